@@ -1,6 +1,6 @@
 """`make bench`: this project beside its peers and the bare limits, in one session.
 
-    python -m bench [--full] [--only GROUP ...] [--lane LANE ...] [--rounds N]
+    python -m bench [--full] [--only GROUP[:ROUNDS] ...] [--lane LANE ...] [--baseline CHECKOUT]
 
 One JSON file a run, and report.html, in bench/results.
 """
@@ -11,22 +11,35 @@ import argparse
 import json
 import platform
 import shlex
-import signal
 import sys
 import time
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from bench.fleet import Fleet
 from bench.grid import FULL, LANES, QUICK, Group
 from bench.install import KAFKA_VERSION
+from bench.interpreters import checkout_argument
+from bench.interrupts import run_interruptibly
 from bench.limits import limits
 from bench.report import page
 from bench.session import Session
 from logd.cli.machine import machine, versions
 
 RESULTS = Path(__file__).resolve().parent / "results"
+_SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records")
+
+
+def _setting(text: str) -> tuple[str, int]:
+    name, _, value = text.partition("=")
+    if name not in _SETTABLE or not value.isdecimal() or not (int(value) or name == "linger_ms"):
+        raise argparse.ArgumentTypeError(
+            f"{text!r}: give a positive whole number for one of {', '.join(_SETTABLE)}"
+        )
+    return name, int(value)
 
 
 def _arguments() -> argparse.ArgumentParser:
@@ -36,9 +49,25 @@ def _arguments() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--full", action="store_true", help="every setting, for hours")
-    parser.add_argument("--only", nargs="*", default=[], help="groups by name")
+    parser.add_argument(
+        "--only", nargs="*", default=[], metavar="GROUP[:ROUNDS]", help="groups, in this order"
+    )
     parser.add_argument("--lane", nargs="*", default=[], choices=sorted(LANES), help="lanes")
     parser.add_argument("--rounds", type=int, help="rounds of each group")
+    parser.add_argument(
+        "--set",
+        nargs="*",
+        default=[],
+        type=_setting,
+        metavar="NAME=NUMBER",
+        help="change in each group: " + ", ".join(_SETTABLE),
+    )
+    parser.add_argument(
+        "--baseline",
+        type=checkout_argument,
+        metavar="CHECKOUT",
+        help="another revision, with its .venv, for the baseline lanes",
+    )
     parser.add_argument("--out", type=Path, default=RESULTS, help="folder for the results")
     parser.add_argument("--data-dir", type=Path, help="where servers put their data")
     parser.add_argument("--report", action="store_true", help="only write the page again")
@@ -48,13 +77,37 @@ def _arguments() -> argparse.ArgumentParser:
 def chosen(
     groups: tuple[Group, ...], only: list[str], lanes: list[str], rounds: int | None
 ) -> list[Group]:
-    """The groups asked for, with the lanes asked for; all without words."""
+    """The groups asked for, with the lanes asked for; all without words. Raises ValueError."""
+    known = {group.name: group for group in (*FULL, *groups)}
     found = []
-    for group in groups:
-        kept = tuple(name for name in group.lanes if not lanes or name in lanes)
-        if kept and (not only or group.name in only):
-            found.append(replace(group, lanes=kept, rounds=rounds or group.rounds))
+    for word in only or [group.name for group in groups]:
+        name, _, count = word.partition(":")
+        if name not in known or (count and not count.isdecimal()):
+            raise ValueError(
+                f"{word!r} is not GROUP or GROUP:ROUNDS; groups are {', '.join(known)}"
+            )
+        group = known[name]
+        if kept := tuple(lane for lane in group.lanes if not lanes or lane in lanes):
+            found.append(replace(group, lanes=kept, rounds=int(count or rounds or group.rounds)))
     return found
+
+
+def _groups(arguments: argparse.Namespace) -> list[Group]:
+    usable = [name for name in LANES if arguments.baseline or LANES[name].system != "baseline"]
+    if not set(arguments.lane) <= set(usable):
+        raise ValueError("the baseline lanes need --baseline CHECKOUT")
+    every = FULL if arguments.full else QUICK
+    groups = chosen(every, arguments.only, arguments.lane or usable, arguments.rounds)
+    if not groups:
+        raise ValueError("none of these groups has one of these lanes")
+    changes = "".join(f", {name}={value}" for name, value in arguments.set)
+    return [replace(group, title=group.title + changes, **dict(arguments.set)) for group in groups]
+
+
+def _write_reports(out: Path) -> None:
+    documents = [json.loads(path.read_text()) for path in sorted(out.glob("*.*.json"))]
+    session = json.loads((out / "session.json").read_text())
+    (out / "report.html").write_text(page(documents, session))
 
 
 def main() -> None:
@@ -62,16 +115,14 @@ def main() -> None:
     arguments = parser.parse_args()
     out: Path = arguments.out
     if arguments.report:
-        documents = [json.loads(path.read_text()) for path in sorted(out.glob("*.*.json"))]
-        session = json.loads((out / "session.json").read_text())
-        (out / "report.html").write_text(page(documents, session))
+        _write_reports(out)
         return
-    every = FULL if arguments.full else QUICK
-    groups = chosen(every, arguments.only, arguments.lane, arguments.rounds)
-    if not groups:
-        parser.error("nothing is left; groups are " + ", ".join(group.name for group in every))
+    try:
+        groups = _groups(arguments)
+    except ValueError as error:
+        parser.error(str(error))
     out.mkdir(parents=True, exist_ok=True)
-    for path in out.glob("*.json"):
+    for path in out.glob("*.*.json"):
         path.unlink()
     facts: dict[str, Any] = {
         "date": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
@@ -79,23 +130,27 @@ def main() -> None:
         "machine": machine(),
         "versions": {**versions(), "kafka": KAFKA_VERSION, "system": platform.platform()},
     }
-    # As Ctrl-C does: what was started is ended.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     begin = time.monotonic()
-    bare = limits(arguments.data_dir)
-    print("bare: " + ", ".join(f"{name} {value:,}" for name, value in bare.items()), flush=True)
-    session = Session(out, arguments.data_dir, facts, lambda text: print(text, flush=True))
-    session.run(groups)
-    about = {
-        **facts,
-        "limits": bare,
-        "skipped": session.skipped,
-        "minutes": round((time.monotonic() - begin) / 60, 1),
-    }
-    (out / "session.json").write_text(json.dumps(about, indent=1) + "\n")
-    (out / "report.html").write_text(page(session.documents, about))
-    print(f"{about['minutes']} minutes; see {out / 'report.html'}")
+
+    def say(text: str) -> None:
+        print(f"{time.monotonic() - begin:4.0f} s {text}", flush=True)
+
+    bare = {} if arguments.only else limits(arguments.data_dir)
+    fleet = Fleet(arguments.data_dir, arguments.baseline)
+    session = Session(out, fleet, facts, say)
+    try:
+        with closing(fleet):
+            session.run(groups)
+    except KeyboardInterrupt:
+        session.skipped.append("interrupted: the last group may lack rounds")
+        raise
+    finally:
+        minutes = round((time.monotonic() - begin) / 60, 1)
+        about = {**facts, "limits": bare, "skipped": session.skipped, "minutes": minutes}
+        (out / "session.json").write_text(json.dumps(about, indent=1) + "\n")
+        _write_reports(out)
+        say(f"see {out / 'report.html'}")
 
 
 if __name__ == "__main__":
-    main()
+    run_interruptibly(main)

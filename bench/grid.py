@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from logd.cli.benchmark import events
+
 
 @dataclass(frozen=True)
 class Lane:
@@ -14,49 +16,30 @@ class Lane:
     driver: str
     send: str
     read: str
-    label: str
+    client: str
 
+    @property
+    def label(self) -> str:
+        return f"{self.client} {self.send} / {self.read}"
+
+
+_CONFLUENT, _RSTREAM = "Kafka, confluent-kafka", "RabbitMQ streams, rstream"
 
 LANES = {
     lane.name: lane
     for lane in (
-        Lane("logd-bulk", "logd", "logd", "send_many", "getmany", "logd send_many / getmany"),
-        Lane("logd-each", "logd", "logd", "send", "iterate", "logd send / iteration"),
-        Lane("sketch", "sketch", "sketch", "batch", "batch", "bare: sketch of the data path"),
-        Lane(
-            "confluent",
-            "kafka",
-            "confluent",
-            "produce",
-            "consume",
-            "Kafka, confluent-kafka produce / consume",
-        ),
-        Lane(
-            "confluent-each",
-            "kafka",
-            "confluent",
-            "produce",
-            "poll",
-            "Kafka, confluent-kafka produce / poll",
-        ),
-        Lane("aiokafka", "kafka", "aio_kafka", "send", "getmany", "Kafka, aiokafka"),
-        Lane("kafka-java", "kafka", "kafka_tools", "java", "java", "Kafka, its own perf tools"),
-        Lane(
-            "rabbit-stream",
-            "rabbitmq",
-            "rabbit_streams",
-            "send_batch",
-            "callback",
-            "RabbitMQ streams, rstream send_batch / callback",
-        ),
-        Lane(
-            "rabbit-stream-each",
-            "rabbitmq",
-            "rabbit_streams",
-            "send",
-            "callback",
-            "RabbitMQ streams, rstream send / callback",
-        ),
+        Lane("logd-bulk", "logd", "logd", "send_many", "getmany", "logd"),
+        Lane("logd-each", "logd", "logd", "send", "iterate", "logd"),
+        Lane("logd-aio", "logd", "logd_aio", "send", "iterate", "logd, asyncio"),
+        Lane("baseline-bulk", "baseline", "logd", "send_many", "getmany", "baseline"),
+        Lane("baseline-each", "baseline", "logd", "send", "iterate", "baseline"),
+        Lane("sketch", "sketch", "sketch", "batch", "batch", "bare gRPC and one file"),
+        Lane("confluent", "kafka", "confluent", "produce", "consume", _CONFLUENT),
+        Lane("confluent-each", "kafka", "confluent", "produce", "poll", _CONFLUENT),
+        Lane("aiokafka", "kafka", "aio_kafka", "send", "iterate", "Kafka, aiokafka"),
+        Lane("kafka-java", "kafka", "kafka_tools", "java", "java", "Kafka, its perf tools"),
+        Lane("rabbit-stream", "rabbitmq", "rabbit_streams", "send_batch", "callback", _RSTREAM),
+        Lane("rabbit-stream-each", "rabbitmq", "rabbit_streams", "send", "callback", _RSTREAM),
         Lane(
             "rabbit-quorum",
             "rabbitmq",
@@ -93,38 +76,76 @@ class Group:
     partitions: int = 1
     workers: int = 1
     rounds: int = 3
-    seconds: float = 1.0
+    seconds: float = 3.0
     rate: float = 0.0
     rate_of: str = ""
-    linger_ms: float = 5.0
+    linger_ms: float = 50.0
     batch_bytes: int = 256 * 1024
+    read_records: int = 500
+    everyday: bool = False
 
 
 UNSYNCED = "like for like: nobody syncs before an acknowledgement"
 SYNCED = "like for like: everybody syncs before every acknowledgement"
 SHIPPED = "as shipped: every server and every client with its own defaults"
+SERVERS_SHIPPED = "servers as shipped: logd syncs before every acknowledgement, Kafka does not"
+
+_BOTH = ("logd-each", "logd-bulk", "confluent-each", "confluent")
+#: These run only with `--baseline`.
+_BASELINE = ("baseline-each", "baseline-bulk")
+
+_EVERYDAY = Group(
+    "everyday",
+    "Everyday, one node",
+    SERVERS_SHIPPED,
+    ("logd-each", "logd-aio", "logd-bulk", "confluent-each", "confluent", "aiokafka"),
+    durability="default",
+    size=events.VALUE_BYTES_MEAN,
+    key_bytes=events.KEY_BYTES,
+    partitions=events.PARTITIONS,
+    rounds=5,
+    everyday=True,
+)
+_EVERYDAY_3 = replace(_EVERYDAY, name="everyday-3-nodes", title="Everyday, three nodes", nodes=3)
+_ZSTD, _ZSTD_3 = (
+    replace(
+        each, name=f"{each.name}-zstd", title=f"{each.title}, zstd", compression="zstd", rounds=3
+    )
+    for each in (_EVERYDAY, _EVERYDAY_3)
+)
+_LONG = replace(
+    _EVERYDAY,
+    name="everyday-long",
+    title="Everyday, one node, ten times as long",
+    lanes=("logd-each", "logd-bulk"),
+    rounds=1,
+    seconds=10 * _EVERYDAY.seconds,
+)
+_KEYS = tuple(
+    Group(
+        f"keys-{count}",
+        f"100 B, keys on {count} partitions, one node, not synced",
+        UNSYNCED,
+        _BOTH,
+        key_bytes=16,
+        partitions=count,
+        rounds=rounds,
+    )
+    for count, rounds in ((100, 5), (1_000, 3))
+)
 
 _MAIN = Group(
     "unsynced",
     "100 B, one node, not synced",
     UNSYNCED,
-    (
-        "logd-bulk",
-        "logd-each",
-        "sketch",
-        "confluent",
-        "confluent-each",
-        "rabbit-stream",
-        "rabbit-stream-each",
-        "redis",
-    ),
+    (*_BOTH, *_BASELINE, "sketch", "rabbit-stream", "rabbit-stream-each", "redis"),
     rounds=5,
 )
 _OTHERS = Group(
     "unsynced-others",
     "100 B, one node, not synced: other clients",
     UNSYNCED,
-    ("logd-bulk", "aiokafka", "kafka-java", "nats"),
+    ("logd-bulk", "kafka-java", "nats"),
     rounds=1,
 )
 _SYNCED = Group(
@@ -139,7 +160,7 @@ _CLUSTER = Group(
     "synced-3-nodes",
     "100 B, three nodes, acks=all, synced",
     SYNCED,
-    ("logd-bulk", "confluent"),
+    (*_BOTH, *_BASELINE),
     durability="sync",
     nodes=3,
     rounds=5,
@@ -168,9 +189,7 @@ _PACED = Group(
     "end-to-end",
     "100 B at 1 000 records a second, one node: latency (clients do not linger)",
     UNSYNCED,
-    ("logd-each", "sketch", "confluent", "rabbit-stream", "redis"),
-    rounds=1,
-    seconds=5.0,
+    ("logd-each", "baseline-each", "sketch", "confluent", "rabbit-stream", "redis"),
     rate=1_000.0,
     linger_ms=0.0,
 )
@@ -178,12 +197,26 @@ _KIB = Group(
     "1-KiB",
     "1 KiB, one node, not synced",
     UNSYNCED,
-    ("logd-bulk", "sketch", "confluent", "rabbit-stream"),
+    (*_BOTH, *_BASELINE, "sketch", "rabbit-stream"),
     size=1024,
     rounds=5,
 )
 
-QUICK = (_MAIN, _KIB, _SYNCED, _CLUSTER, _CLUSTER_PACED, _SHIPPED, _PACED)
+#: Neighbours share servers where they can.
+QUICK = (
+    _EVERYDAY_3,
+    _ZSTD_3,
+    _EVERYDAY,
+    _ZSTD,
+    *_KEYS,
+    _MAIN,
+    _KIB,
+    _PACED,
+    _SHIPPED,
+    _SYNCED,
+    _CLUSTER,
+    _CLUSTER_PACED,
+)
 
 _PAIR = ("logd-bulk", "confluent")
 
@@ -239,9 +272,7 @@ def _grown() -> list[Group]:
 
 
 FULL = (
-    *(
-        replace(each, rounds=max(each.rounds, 5), seconds=max(2.0, each.seconds))
-        for each in (*QUICK, _OTHERS)
-    ),
+    *(replace(each, rounds=max(each.rounds, 5)) for each in (*QUICK, _OTHERS)),
+    _LONG,
     *_grown(),
 )

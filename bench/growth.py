@@ -30,9 +30,10 @@ from typing import Any
 from logd_client import Admin, Consumer, Producer, TopicPartition
 
 from bench.grid import LANES, UNSYNCED, Group
+from bench.interrupts import run_interruptibly
+from bench.runs import Running, run_lanes
 from bench.servers.peers import start_logd
 from bench.servers.process import Processes
-from bench.session import Running, run_lane
 from logd.cli.machine import machine, versions
 
 RESULTS = Path(__file__).resolve().parent / "results"
@@ -121,11 +122,11 @@ def _group(partitions: int, rate: float) -> Group:
     )
 
 
-def _once(node: Node, partitions: int, number: int) -> Row:
+def _once(node: Node, partitions: int) -> Row:
     """As fast as it goes, then at a pace."""
     running = Running(node.processes, node.address)
-    fast = run_lane(_group(partitions, 0.0), LANES["logd-bulk"], running, 0.0, number)
-    paced = run_lane(_group(partitions, PACE), LANES["logd-each"], running, PACE, number)
+    (fast,) = run_lanes(_group(partitions, 0.0), [LANES["logd-bulk"]], running)
+    (paced,) = run_lanes(_group(partitions, PACE), [LANES["logd-each"]], running)
     row: Row = {"partitions": partitions}
     for phase in ("send", "read"):
         done = fast[phase]
@@ -143,11 +144,11 @@ def active(directory: Path | None) -> list[Row]:
     rows: list[Row] = []
     for durability in ("none", "sync"):
         with node_in(directory, durability) as node:
-            _once(node, 1, 0)
+            _once(node, 1)
             found: dict[int, list[Row]] = {count: [] for count in ACTIVE}
-            for number in range(1, ROUNDS + 1):
+            for _ in range(ROUNDS):
                 for count in ACTIVE:
-                    found[count].append(_once(node, count, number))
+                    found[count].append(_once(node, count))
         for runs in found.values():
             middle = {name: round(median(run[name] for run in runs), 2) for name in runs[0]}
             rows.append({"durability": durability, **middle})
@@ -319,4 +320,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_interruptibly(main)

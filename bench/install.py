@@ -170,12 +170,13 @@ def ensure(name: str) -> None:
     install, below = _PARTS[name]
     folder = cache() / below
     mark = cache() / f"{name}.installed"
-    if mark.exists() and folder.exists():
+    wanted = _REQUIREMENTS.read_text() if name == "clients" else ""
+    if mark.exists() and folder.exists() and mark.read_text() == wanted:
         return
     print(f"installing {name} for comparison", flush=True)
     folder.mkdir(parents=True, exist_ok=True)
     install(folder)
-    mark.touch()
+    mark.write_text(wanted)
 
 
 def main() -> None:

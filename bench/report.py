@@ -8,6 +8,7 @@ from statistics import median
 from typing import Any
 
 from bench.goals import GOALS, Goal
+from bench.grid import Lane
 from bench.histogram import Histogram
 from bench.plots import bars, curves
 
@@ -96,7 +97,7 @@ def _limit(goal: Goal) -> str:
 def _by_lane(found: Sequence[Document]) -> dict[str, list[Document]]:
     lanes: dict[str, list[Document]] = {}
     for document in found:
-        lanes.setdefault(document["lane"]["label"], []).append(document)
+        lanes.setdefault(Lane(**document["lane"]).label, []).append(document)
     return lanes
 
 

@@ -47,6 +47,16 @@ class Task:
     tuned: bool = True
     batch_bytes: int = 256 * 1024
     linger_ms: float = 5.0
+    #: The most that one call of `getmany` or `consume` returns.
+    read_records: int = 500
+    #: Records of `logd.cli.benchmark.events`, a delivery callback, and a group that commits.
+    everyday: bool = False
+    #: Another consumer reads the topic after this one.
+    keep_topic: bool = False
+
+    @property
+    def group_id(self) -> str:
+        return f"{self.topic}-{self.api}"
 
     @property
     def slice_records(self) -> int:
@@ -82,6 +92,11 @@ class Outcome:
     latency: Histogram = field(default_factory=Histogram)
     #: Versions of the client library, by name.
     versions: dict[str, str] = field(default_factory=dict)
+    #: What the client was configured with.
+    settings: dict[str, Any] = field(default_factory=dict)
+    #: Resident memory before the client was made, and at its highest.
+    start_bytes: int = 0
+    peak_bytes: int = 0
 
     @property
     def seconds(self) -> float:

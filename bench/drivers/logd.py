@@ -4,92 +4,141 @@ from __future__ import annotations
 
 import itertools
 import time
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
-from logd_client import Admin, Consumer, Producer, ProducerRecord, RecordMetadata, TopicPartition
+from logd_client import (
+    Admin,
+    BulkDelivery,
+    Consumer,
+    Producer,
+    ProducerRecord,
+    RecordMetadata,
+    TopicPartition,
+)
 from logd_wire.errors import LogdError
 
 from bench.drivers.worker import (
+    COMMIT_INTERVAL_MS,
     STAMP_BYTES,
+    Laps,
     Measure,
+    Slices,
     Stall,
+    check_count,
     due_times,
-    keys_of,
     record_latency,
+    records_of,
+    shape_of,
     stamped,
     task_of_arguments,
-    until,
     value_of,
 )
 from bench.task import Task
+from logd.cli.benchmark.events import Deliveries
 
-_PACKAGES = ("logd-client", "grpcio", "protobuf")
+PACKAGES = ("logd-client", "grpcio", "protobuf")
 
 
-def produce(task: Task, measure: Measure) -> None:
-    """Send for as long as was asked and wait for the last acknowledgement."""
+def create_topic(task: Task) -> None:
     if task.number == 0:
         with Admin(task.address) as admin:
             admin.create_topic(
                 task.topic, partitions=task.partitions, replication_factor=task.replicas
             )
-    with Producer(task.address, **_producer_options(task)) as producer:
-        fill = _fill_many if task.api == "send_many" else _fill_each
-        measure.warm_records = fill(producer, task, task.warm_seconds)
-        producer.flush()
-        measure.begin()
-        if task.rate:
-            records = _fill_paced(producer, task, measure)
-        else:
-            records = fill(producer, task, task.seconds)
-        producer.flush()
-        measure.finish(records)
 
 
-def _producer_options(task: Task) -> dict[str, Any]:
-    options: dict[str, Any] = {"acks": task.acks if task.acks == "all" else int(task.acks)}
-    if task.acks != "all":
-        options["enable_idempotence"] = False
-    if task.compression != "none":
-        options["compression_type"] = task.compression
+def delete_topic(task: Task) -> None:
+    if task.number == 0 and not task.keep_topic:
+        with suppress(LogdError), Admin(task.address) as admin:
+            admin.delete_topic(task.topic)
+
+
+def producer_options(task: Task) -> dict[str, Any]:
+    options: dict[str, Any] = {
+        "acks": task.acks if task.acks == "all" else int(task.acks),
+        "enable_idempotence": task.acks == "all",
+        "compression_type": task.compression,
+    }
     if task.tuned:
         options |= {"batch_size": task.batch_bytes, "linger_ms": task.linger_ms}
     return options
 
 
-def _fill_each(producer: Producer[bytes, bytes], task: Task, seconds: float) -> int:
-    send, value, topic, done = producer.send, value_of(task), task.topic, 0
-    keys = itertools.cycle(keys_of(task))
-    numbers = itertools.cycle(range(task.partitions))
-    keyed, spread = bool(task.key_bytes), task.partitions > 1
-    for _ in until(seconds):
-        if keyed:
-            for key in itertools.islice(keys, task.slice_records):
+def consumer_options(task: Task) -> dict[str, Any]:
+    options: dict[str, Any] = {"auto_offset_reset": "earliest"}
+    if task.everyday:
+        options["auto_commit_interval_ms"] = COMMIT_INTERVAL_MS
+    return options
+
+
+def produce(task: Task, measure: Measure) -> None:
+    """Send for as long as was asked and wait for the last acknowledgement."""
+    create_topic(task)
+    bulk = task.api == "send_many"
+    slices, deliveries = Slices(task, _for_bulk(task) if bulk else records_of(task)), Deliveries()
+    with Producer(task.address, **measure.configured(producer_options(task))) as producer:
+
+        def fill(seconds: float) -> int:
+            (_fill_many if bulk else _fill_each)(producer, task, slices.during(seconds), deliveries)
+            return slices.done
+
+        measure.warm_records = fill(task.warm_seconds)
+        measure.begin()
+        measure.finish(_fill_paced(producer, task, measure) if task.rate else fill(task.seconds))
+    if task.everyday:
+        check_count(deliveries, slices.total)
+
+
+def _for_bulk(task: Task) -> list[Any]:
+    records = records_of(task)
+    match shape_of(task):
+        case "everyday":
+            return [ProducerRecord(value, key, headers) for key, value, headers in records]
+        case "keyed":
+            return [ProducerRecord(value, key) for key, value in records]
+        case "placed":
+            return [ProducerRecord(value, partition=number) for number, value in records]
+        case _:
+            return records
+
+
+def _fill_each(
+    producer: Producer[Any, Any], task: Task, slices: Iterable[list[Any]], deliveries: Deliveries
+) -> None:
+    send, topic, note = producer.send, task.topic, deliveries.note
+    records = itertools.chain.from_iterable(slices)
+    match shape_of(task):
+        case "everyday":
+            for key, value, headers in records:
+                send(topic, value, key=key, headers=headers, on_delivery=note)
+        case "keyed":
+            for key, value in records:
                 send(topic, value, key=key)
-        elif spread:
-            for number in itertools.islice(numbers, task.slice_records):
+        case "placed":
+            for number, value in records:
                 send(topic, value, partition=number)
-        else:
-            for _ in range(task.slice_records):
+        case _:
+            for value in records:
                 send(topic, value)
-        done += task.slice_records
-    return done
+    producer.flush()
 
 
-def _fill_many(producer: Producer[bytes, bytes], task: Task, seconds: float) -> int:
-    value, count, done = value_of(task), task.slice_records, 0
-    values: list[Any] = [value] * count
-    if task.key_bytes:
-        values = [ProducerRecord(value, key) for key in keys_of(task)[:count]]
-    elif task.partitions > 1:
-        places = itertools.islice(itertools.cycle(range(task.partitions)), count)
-        values = [ProducerRecord(value, partition=number) for number in places]
-    for _ in until(seconds):
-        producer.send_many(task.topic, values)
-        done += count
-    return done
+def _fill_many(
+    producer: Producer[Any, Any], task: Task, slices: Iterable[list[Any]], deliveries: Deliveries
+) -> None:
+    """`send_many` has no callback: the everyday application takes each handle's result."""
+    handles: deque[BulkDelivery] = deque()
+    for records in slices:
+        handle = producer.send_many(task.topic, records)
+        if task.everyday:
+            handles.append(handle)
+        while handles and handles[0].done():
+            deliveries.acknowledged += len(handles.popleft().result())
+    producer.flush()
+    deliveries.acknowledged += sum(len(handle.result()) for handle in handles)
 
 
 def _fill_paced(producer: Producer[bytes, bytes], task: Task, measure: Measure) -> int:
@@ -114,59 +163,86 @@ def _fill_paced(producer: Producer[bytes, bytes], task: Task, measure: Measure) 
     return done
 
 
-def consume(task: Task, measure: Measure) -> None:
-    """Read everything; a paced run reads what comes while it is sent."""
+def _partitions(task: Task) -> list[TopicPartition]:
+    return [TopicPartition(task.topic, number) for number in task.own_partitions]
+
+
+def stored_records(task: Task) -> int:
     with Consumer(bootstrap_servers=task.address) as consumer:
-        partitions = [TopicPartition(task.topic, number) for number in task.own_partitions]
-        if task.rate:
-            consumer.assign(partitions)
-            consumer.seek_to_end(*partitions)
-            _read_many(consumer, 0, Measure(task))
-            consumer.getmany(timeout=0.2)
-            measure.begin()
-            measure.finish(_read_many(consumer, task.records, measure))
+        return sum(consumer.end_offsets(_partitions(task)).values())
+
+
+def consume(task: Task, measure: Measure) -> None:
+    """Read the topic over and over; a paced run reads what comes while it is sent."""
+    options = measure.configured(consumer_options(task))
+    group_id = task.group_id if task.everyday else None
+    with Consumer(bootstrap_servers=task.address, group_id=group_id, **options) as consumer:
+        if task.everyday:
+            consumer.subscribe([task.topic])
         else:
-            records = task.records
-            if task.workers > 1:
-                records = sum(consumer.end_offsets(partitions).values())
-            measure.begin()
-            consumer.assign(partitions)
-            consumer.seek_to_beginning(*partitions)
-            read = _read_each if task.api == "iterate" else _read_many
-            measure.finish(read(consumer, records, measure))
-    if task.number == 0:
-        with suppress(LogdError), Admin(task.address) as admin:
-            admin.delete_topic(task.topic)
+            consumer.assign(_partitions(task))
+        (_read_paced if task.rate else _read_laps)(consumer, task, measure)
+    delete_topic(task)
 
 
-def _read_many(consumer: Consumer[bytes, bytes], records: int, measure: Measure) -> int:
-    done, size, stall, paced = 0, 0, Stall(), measure.task.rate > 0
-    while done < records:
-        batches = consumer.getmany(timeout=1.0, max_records=10_000)
-        now_ns, before = time.monotonic_ns(), done
-        for found in batches.values():
-            for record in found:
-                size += len(record.value or b"")
-            done += len(found)
-            if paced:
-                for record in found:
-                    record_latency(measure.latency, record.value or b"", now_ns)
-        stall.got(done - before, done, records)
-    return done
+def _read_laps(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -> None:
+    laps, stream = Laps(task, stored_records(task)), iter(consumer)
+
+    def read(seconds: float) -> int:
+        for rewind, count in laps.during(seconds):
+            if rewind:
+                consumer.seek_to_beginning(*_partitions(task))
+            if task.api == "iterate":
+                _look_at(task, itertools.islice(stream, count))
+            else:
+                _read_many(consumer, task, count)
+        if task.everyday:
+            consumer.commit()
+        return laps.done
+
+    read(0)
+    read(task.warm_seconds)
+    measure.begin()
+    measure.finish(read(task.seconds))
 
 
-def _read_each(consumer: Consumer[bytes, bytes], records: int, _measure: Measure) -> int:
+def _read_many(consumer: Consumer[bytes, bytes], task: Task, count: int) -> None:
+    while count:
+        for records in consumer.getmany(max_records=min(count, task.read_records)).values():
+            _look_at(task, records)
+            count -= len(records)
+
+
+def _look_at(task: Task, records: Iterable[Any]) -> None:
     size = 0
-    for done, record in enumerate(consumer, 1):
-        size += len(record.value or b"")
-        if done == records:
-            break
-    return records
+    if task.everyday:
+        for record in records:
+            size += len(record.key) + len(record.value)
+            for _, header in record.headers:
+                size += len(header)
+    else:
+        for record in records:
+            size += len(record.value)
+
+
+def _read_paced(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -> None:
+    consumer.seek_to_end(*_partitions(task))
+    consumer.getmany(timeout=0.2)
+    measure.begin()
+    done, stall = 0, Stall()
+    while done < task.records:
+        batches = consumer.getmany(max_records=10_000)
+        now_ns = time.monotonic_ns()
+        for record in itertools.chain.from_iterable(batches.values()):
+            record_latency(measure.latency, record.value or b"", now_ns)
+            done += 1
+        stall.got(len(batches), done, task.records)
+    measure.finish(done)
 
 
 def main() -> None:
     task = task_of_arguments()
-    measure = Measure(task, *_PACKAGES)
+    measure = Measure(task, *PACKAGES)
     if task.role == "produce":
         produce(task, measure)
     else:

@@ -12,29 +12,26 @@ import sys
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable
-from pathlib import Path
 
 from logd_client import Admin
 from logd_wire.errors import LogdError
 
 from bench import install
+from bench.interpreters import Interpreter, own
 from bench.servers.process import HOST, Processes, ServerError, free_ports
 
-ROOT = Path(__file__).resolve().parent.parent.parent
 _UP_SECONDS = 60.0
 
 
-def own_environment() -> dict[str, str]:
-    """What a child needs to import this checkout."""
-    path = [str(ROOT), str(ROOT / "client"), os.environ.get("PYTHONPATH", "")]
-    return {"PYTHONPATH": os.pathsep.join(filter(None, path))}
-
-
-def start_logd(processes: Processes, durability: str, nodes: int) -> str:
+def start_logd(
+    processes: Processes, durability: str, nodes: int, python: Interpreter | None = None
+) -> str:
     """Nodes as `logd serve` runs them; `default` changes no setting."""
     ports = free_ports(2 * nodes)
     peers = ", ".join(f'"{n + 1}@{HOST}:{ports[nodes + n]}"' for n in range(nodes))
     flush = {"none": "none", "sync": "batch"}.get(durability)
+    processes.settings = {"flush": flush} if flush else {}
+    python = python or own()
     for number in range(nodes):
         config = processes.folder / f"node-{number + 1}.toml"
         data = processes.folder / f"data-{number + 1}"
@@ -47,8 +44,8 @@ def start_logd(processes: Processes, durability: str, nodes: int) -> str:
         if flush:
             lines.append(f'[topic_defaults]\nflush = "{flush}"')
         config.write_text("\n".join(lines) + "\n")
-        command = [sys.executable, "-m", "logd", "serve", "--config", str(config)]
-        processes.start(f"node-{number + 1}", command, own_environment())
+        command = python.command("logd", "serve", "--config", str(config))
+        processes.start(f"node-{number + 1}", command, python.environment())
     for port in ports[:nodes]:
         processes.wait_for_port(port)
         _wait_in_service(processes, f"{HOST}:{port}", nodes)
@@ -77,7 +74,7 @@ def start_sketch(processes: Processes, durability: str, _nodes: int) -> str:
     path = processes.folder / "sketch.log-data"
     sync = "nosync" if durability == "none" else "sync"
     command = [sys.executable, "-m", "bench.servers.sketch", str(port), sync, str(path)]
-    processes.start("sketch", command, own_environment())
+    processes.start("sketch", command, own().environment())
     processes.wait_for_port(port)
     return f"{HOST}:{port}"
 
@@ -103,6 +100,18 @@ def start_kafka(processes: Processes, durability: str, nodes: int) -> str:
     ports = free_ports(2 * nodes)
     voters = ",".join(f"{n + 1}@{HOST}:{ports[nodes + n]}" for n in range(nodes))
     cluster_id = urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
+    processes.settings = {
+        "offsets.topic.replication.factor": nodes,
+        "default.replication.factor": nodes,
+        "min.insync.replicas": 2 if nodes > 1 else 1,
+        # Between runs only: groups form at once, and a deleted topic's pages are dropped
+        # instead of being written out during the next lane's turn.
+        "group.initial.rebalance.delay.ms": 0,
+        "log.segment.delete.delay.ms": 100,
+        "log.initial.task.delay.ms": 100,
+    }
+    if durability == "sync":
+        processes.settings["log.flush.interval.messages"] = 1
     for number in range(nodes):
         settings = {
             "process.roles": "broker,controller",
@@ -113,17 +122,13 @@ def start_kafka(processes: Processes, durability: str, nodes: int) -> str:
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "PLAINTEXT",
             "log.dirs": processes.folder / f"data-{number + 1}",
-            "offsets.topic.replication.factor": nodes,
-            "default.replication.factor": nodes,
-            "min.insync.replicas": 2 if nodes > 1 else 1,
+            **processes.settings,
         }
-        if durability == "sync":
-            settings["log.flush.interval.messages"] = 1
         file = processes.folder / f"kafka-{number + 1}.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
-        form = kafka_command("kafka.tools.StorageTool")
+        form = kafka_command("kafka.tools.StorageTool", "-XX:TieredStopAtLevel=1")
         done = subprocess.run(
-            [*form, "format", "-t", cluster_id, "-c", str(file)],
+            [*form, "format", f"--cluster-id={cluster_id}", "-c", str(file)],
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -142,6 +147,7 @@ def start_nats(processes: Processes, durability: str, _nodes: int) -> str:
     (port,) = free_ports(1)
     file = processes.folder / "nats.conf"
     sync = "  sync_interval: always\n" if durability == "sync" else ""
+    processes.settings = {"sync_interval": "always"} if sync else {}
     file.write_text(
         f'listen: "{HOST}:{port}"\n'
         f'jetstream {{\n  store_dir: "{processes.folder / "data"}"\n'
@@ -161,6 +167,7 @@ def start_redis(processes: Processes, durability: str, _nodes: int) -> str:
     if durability != "default":
         policy = "always" if durability == "sync" else "no"
         command += ["--appendonly", "yes", "--appendfsync", policy, "--save", ""]
+        processes.settings = {"appendonly": "yes", "appendfsync": policy, "save": ""}
     libraries = next(root.glob("lib/*-linux-gnu"))
     processes.start("redis", command, {"LD_LIBRARY_PATH": str(libraries)})
     processes.wait_for_port(port)
@@ -207,6 +214,7 @@ def start_rabbitmq(processes: Processes, _durability: str, _nodes: int) -> str:
 #: System -> (how it starts, the parts of `bench.install` that it needs).
 SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]] = {
     "logd": (start_logd, ()),
+    "baseline": (start_logd, ()),
     "sketch": (start_sketch, ()),
     "kafka": (start_kafka, ("clients", "kafka")),
     "nats": (start_nats, ("clients", "nats")),

@@ -10,6 +10,7 @@ import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 HOST = "127.0.0.1"
 _START_SECONDS = 60.0
@@ -28,11 +29,21 @@ def free_ports(count: int) -> list[int]:
         return [probe.getsockname()[1] for probe in probes]
 
 
+def kill_group(process: subprocess.Popen[Any]) -> None:
+    """SIGKILL to a process that leads its group, and to all that it started."""
+    if process.returncode is None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
 class Processes:
     """The processes of one server or cluster; all are ended together."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        #: What the server was told besides its addresses and folders, for the report.
+        self.settings: dict[str, object] = {}
         self._running: list[tuple[subprocess.Popen[bytes], Path]] = []
 
     def start(
@@ -88,8 +99,7 @@ class Processes:
     def kill(self) -> None:
         """SIGKILL to all, at once."""
         for process, _ in self._running:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
+            kill_group(process)
 
     def stop(self, seconds: float = _STOP_SECONDS) -> None:
         """SIGTERM to each, SIGKILL to what is still there after so long."""
@@ -101,8 +111,7 @@ class Processes:
             try:
                 process.wait(max(0.1, deadline - time.monotonic()))
             except subprocess.TimeoutExpired:
-                os.killpg(process.pid, signal.SIGKILL)
-                process.wait()
+                kill_group(process)
 
 
 def _cpu_of_groups(groups: set[int]) -> list[int]:

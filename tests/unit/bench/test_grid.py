@@ -8,7 +8,7 @@ import pytest
 
 from bench.__main__ import chosen
 from bench.goals import GOALS
-from bench.grid import FULL, LANES, QUICK, SHIPPED, SYNCED, UNSYNCED
+from bench.grid import FULL, LANES, QUICK, SERVERS_SHIPPED, SHIPPED, SYNCED, UNSYNCED
 from bench.servers.peers import SYSTEMS
 
 
@@ -37,10 +37,15 @@ def test_every_goal_is_measured_by_the_quick_run() -> None:
 
 
 def test_both_comparisons_are_always_there() -> None:
-    assert {group.comparison for group in QUICK} == {UNSYNCED, SYNCED, SHIPPED}
+    assert {group.comparison for group in QUICK} == {UNSYNCED, SYNCED, SHIPPED, SERVERS_SHIPPED}
     for group in FULL:
         assert group.tuned == (group.comparison != SHIPPED)
-        expected = {UNSYNCED: "none", SYNCED: "sync", SHIPPED: "default"}[group.comparison]
+        expected = {
+            UNSYNCED: "none",
+            SYNCED: "sync",
+            SHIPPED: "default",
+            SERVERS_SHIPPED: "default",
+        }[group.comparison]
         assert group.durability == expected
 
 

@@ -1,0 +1,60 @@
+"""Which Python runs a child process, and whose code it imports."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from bench import install
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+@dataclass(frozen=True)
+class Interpreter:
+    """A Python, and the folders that come first on its import path."""
+
+    executable: Path
+    path: tuple[Path, ...]
+
+    def command(self, module: str, *arguments: str) -> list[str]:
+        return [str(self.executable), "-P", "-m", module, *arguments]
+
+    def environment(self) -> dict[str, str]:
+        """Bytecode is always cached: a session starts hundreds of processes."""
+        return {
+            "PYTHONPATH": os.pathsep.join(map(str, self.path)),
+            "PYTHONDONTWRITEBYTECODE": "",
+        }
+
+
+def own() -> Interpreter:
+    return Interpreter(Path(sys.executable), (ROOT, ROOT / "client"))
+
+
+def of_peers() -> Interpreter:
+    return Interpreter(install.clients(), (ROOT,))
+
+
+def of_checkout(folder: Path) -> Interpreter:
+    """Node, command line and client of another checkout."""
+    return Interpreter(folder / ".venv" / "bin" / "python", (folder, folder / "client"))
+
+
+def driving_checkout(folder: Path) -> Interpreter:
+    """The drivers of this checkout with the client of another one."""
+    return Interpreter(of_checkout(folder).executable, (ROOT, folder / "client"))
+
+
+def checkout_argument(text: str) -> Path:
+    """The value of `--baseline`."""
+    folder = Path(text).resolve()
+    for needed in (folder / "client" / "logd_client", of_checkout(folder).executable):
+        if not needed.exists():
+            raise argparse.ArgumentTypeError(
+                f"{needed} is missing: name a checkout of this project in which `make demo` has run"
+            )
+    return folder
