@@ -22,6 +22,7 @@ SPEED = Extension(
         "native/intake.c",
         "native/keymap.c",
         "native/module.c",
+        "native/outlet.c",
     ],
     depends=["native/decode.h", "native/speed.h"],
     extra_compile_args=["-O3", "-fvisibility=hidden"],

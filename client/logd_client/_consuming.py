@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from logd_wire import uptime_ms
 from logd_wire.errors import ConfigError
 
+from logd_client import _fork
 from logd_client._config import cluster_config, consumer_config, group_config, integer, number
-from logd_client._core.fetcher import Deserialize, Fetcher
+from logd_client._core.deserializing import deserializer
+from logd_client._core.fetcher import Fetcher
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._engine.group import GroupSession
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import IoThread, comes_free
-from logd_client._runtime import Environment, Life
-from logd_client.read_errors import ReadSerializationError, located
+from logd_client._runtime import Environment, Life, SystemClock
 from logd_client.values import (
     Offset,
     OffsetAndTimestamp,
@@ -24,6 +26,12 @@ from logd_client.values import (
     TopicPartition,
     time_to_ms,
 )
+
+
+class SessionClock(SystemClock):
+    """The clock of consumers. It counts a suspend of the machine, as the coordinator does."""
+
+    monotonic_ms = staticmethod(uptime_ms)
 
 
 class ReadingFront:
@@ -99,6 +107,19 @@ class ReadingFront:
             engine.fetcher.wakeup()
         return engine
 
+    def take_decoded(self) -> Record[Any, Any] | None:
+        """The next record, where a read has nothing else to do for it."""
+        life = self.life
+        if life.engine is not None and life.generation == _fork.current.number and self.started:
+            return next(life.engine.fetcher.outlet, None)
+        return None
+
+    def start_again(self) -> None:
+        """Another subscription takes effect with the next read."""
+        self.started = False
+        if self.life.engine is not None:
+            self.life.engine.fetcher.shut_outlet()
+
     def may_wait(self) -> bool:
         """Whether a call may wait for the I/O thread: no signal handler is in its way."""
         return comes_free(self._lock)
@@ -167,40 +188,6 @@ def time_answers(
 ) -> dict[TopicPartition, OffsetAndTimestamp | None]:
     """None where no record is that late."""
     return {tp: None if answer.offset < 0 else answer for tp, answer in found.items()}
-
-
-def deserializer(
-    of_key: Callable[[bytes], Any] | None, of_value: Callable[[bytes], Any] | None
-) -> Deserialize | None:
-    """One function over a record for both; None when there is nothing to do."""
-    if of_key is None and of_value is None:
-        return None
-
-    def deserialize(record: Record[Any, Any]) -> Record[Any, Any]:
-        key, value = record.key, record.value
-        what = "key"
-        try:
-            if of_key is not None and key is not None:
-                key = of_key(key)
-            what = "value"
-            if of_value is not None and value is not None:
-                value = of_value(value)
-        except Exception as problem:
-            error = located(
-                ReadSerializationError,
-                f"{what}_deserializer failed at {record.topic}[{record.partition}], offset "
-                f"{record.offset}: {problem}",
-                topic=record.topic,
-                partition=record.partition,
-                offset=record.offset,
-                hint=f"skip it with seek(..., {record.offset + 1})",
-            )
-            assert isinstance(error, ReadSerializationError)
-            error.record = record
-            raise error from problem
-        return record._replace(key=key, value=value)
-
-    return deserialize
 
 
 def _check_topics(topics: Sequence[object]) -> None:

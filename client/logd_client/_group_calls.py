@@ -215,11 +215,7 @@ def _by_record(
     each_record: Callable[[Record[Any, Any]], object],
 ) -> Callable[[Batch[Any, Any]], object]:
     def handle(batch: Batch[Any, Any]) -> None:
-        for record in batch:
-            if not batch.is_running() or batch.is_stale():
-                return
-            batch._hand(record)
+        for record in batch._one_by_one():
             each_record(record)
-            batch.resolve(record)
 
     return handle

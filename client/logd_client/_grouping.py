@@ -53,7 +53,7 @@ class GroupFront:
             )
         self.subscription = Subscription(names, pattern or "")
         self.callbacks = callbacks
-        self._front.started = False
+        self._front.start_again()
 
     def unsubscribe(self) -> None:
         self._need_group("unsubscribe", "assign([]) ends reading")

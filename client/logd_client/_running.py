@@ -9,11 +9,11 @@ from typing import Any, Generic, TypeVar
 
 from logd_wire.errors import ConfigError
 
+from logd_client._core.deserializing import deserialized
 from logd_client._core.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._runtime import Life
 from logd_client.on_error import Action, DeadLetter, OnError, Retry, Skip, Stop
-from logd_client.read_errors import ReadError
 from logd_client.values import Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
@@ -62,9 +62,25 @@ class BatchView(Generic[K, V]):
         self.resolved_offset = max(offset + 1, self.resolved_offset or 0)
         self._engine.reading.resolve(self._reader, self.resolved_offset)
 
-    def _hand(self, record: Record[Any, Any]) -> None:
-        """The handler gets record by record, and this one now."""
-        self._engine.reading.hand(self._reader, record)
+    def _one_by_one(self) -> Iterator[Record[K, V]]:
+        """The records for a handler of single ones, while the run goes on and the batch is not
+        stale. Asking for the next resolves the one before.
+
+        The lock is taken only when there is a sign of a change: a seek, a pause and the loss of
+        the partition all begin a new generation.
+        """
+        reader, state = self._reader, self._engine.fetcher.state
+        generation = -1
+        for record in self.records:
+            lease = state.lease
+            changed = reader.generation != generation or reader.hold or state.woken or state.closed
+            if changed or (lease is not None and lease.now_ms() >= lease.until_ms):
+                generation = reader.generation
+                if not self.is_running() or self.is_stale():
+                    return
+            reader.handed_until = behind = record.offset + 1
+            yield record
+            reader.finished = self.resolved_offset = behind
 
     def is_running(self) -> bool:
         """False once the run is to end: after `wakeup` and `close`."""
@@ -155,17 +171,8 @@ class Run:
         reader, raw, error = found
         if error is not None:
             raise error
-        records: list[Record[Any, Any]] = []
-        for record in raw:
-            try:
-                records.append(self._deserialized(record))
-            except ReadError as problem:
-                return Work(reader, raw, records, None if records else problem)
-        return Work(reader, raw, records)
-
-    def _deserialized(self, record: Record[Any, Any]) -> Record[Any, Any]:
-        deserialize = self._fetcher.deserialize
-        return record if deserialize is None else deserialize(record)
+        records, problem = deserialized(raw, self._fetcher.deserialize)
+        return Work(reader, raw, records, None if records else problem)
 
     def begin_wait(self, idle_s: float | None) -> None:
         """That is all once nothing has come for so long from now on; None: never."""

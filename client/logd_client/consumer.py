@@ -19,6 +19,7 @@ from logd_client._config import (
 )
 from logd_client._consuming import (
     ReadingFront,
+    SessionClock,
     only_of,
     spec_of,
     time_answers,
@@ -73,7 +74,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     * `consumer_timeout_ms`: iteration ends when so long no record came.
     """
 
-    _environment: ClassVar[Environment] = Environment()
+    _environment: ClassVar[Environment] = Environment(clock=SessionClock())
 
     @overload
     def __init__(
@@ -178,8 +179,10 @@ class Consumer(GroupCalls[K_co, V_co]):
         front, fetcher = self._front, self._front.fetcher
         seconds = front.iteration_seconds
         while True:
+            # Not started: another subscription is to take effect.
+            if front.started:
+                yield from fetcher.outlet
             try:
-                # Not started: another subscription is to take effect.
                 record = fetcher.take_one() if front.started else None
                 if record is None:
                     record = self._wait_one(None, seconds)
@@ -193,7 +196,9 @@ class Consumer(GroupCalls[K_co, V_co]):
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
         """The next record (of `partitions`, if given); None after `timeout` seconds or `wakeup`."""
-        record = self._reader().take_one(only_of(partitions))
+        record = None if partitions else self._front.take_decoded()
+        if record is None:
+            record = self._reader().take_one(only_of(partitions))
         return self._wait_one(only_of(partitions), timeout) if record is None else record
 
     def getmany(

@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "Intake"
+_NEWEST_NAME: Final = "Outlet"
 
 
 def _chosen(wanted: str) -> str:
@@ -50,6 +50,7 @@ if TYPE_CHECKING or CODEC == "pure":
         decode_batch,
         decode_records,
         decode_rows,
+        decode_span,
         iter_keys,
         iter_records,
     )
@@ -57,22 +58,28 @@ if TYPE_CHECKING or CODEC == "pure":
     from logd_wire._pure_filter import filter_batch
     from logd_wire._pure_intake import Intake, Receipt
     from logd_wire._pure_keymap import KeyMap
+    from logd_wire._pure_outlet import Outlet, Place, convert_row, uptime_ms
     from logd_wire.partitioner import murmur2, partition_for_key
 else:
     from logd_wire._speed import (
         BatchBuilder,
         Intake,
         KeyMap,
+        Outlet,
+        Place,
         Receipt,
+        convert_row,
         decode_batch,
         decode_records,
         decode_rows,
+        decode_span,
         encode_batch,
         filter_batch,
         iter_keys,
         iter_records,
         murmur2,
         partition_for_key,
+        uptime_ms,
     )
 
 __all__ = [
@@ -80,14 +87,19 @@ __all__ = [
     "BatchBuilder",
     "Intake",
     "KeyMap",
+    "Outlet",
+    "Place",
     "Receipt",
+    "convert_row",
     "decode_batch",
     "decode_records",
     "decode_rows",
+    "decode_span",
     "encode_batch",
     "filter_batch",
     "iter_keys",
     "iter_records",
     "murmur2",
     "partition_for_key",
+    "uptime_ms",
 ]

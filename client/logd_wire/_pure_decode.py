@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 from logd_wire.batch import INT64_MAX, INT64_MIN, BatchHeader, verify_batch, whole_header
 from logd_wire.compression import decompress
-from logd_wire.errors import CorruptBatchError, RecordTooLargeError
+from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
 from logd_wire.limits import BATCH_HEADER_BYTES, HEADERS_MAX
 from logd_wire.records import Buffer, Headers, RecordView, WireRecord
 
@@ -56,6 +56,50 @@ def decode_rows(
     Each is (*before, offset, key, value, headers, timestamp, *after), made without calling the
     class: where records come by the million, a call for each costs more than the rest.
     """
+    return decode_records(buffer, position, _row_maker(row, before, after), verify=verify)
+
+
+def decode_span(
+    buffer: Buffer,
+    start: tuple[int, int],
+    row: type[Row],
+    before: tuple[Any, ...],
+    enough: tuple[int, int],
+    /,
+) -> tuple[list[Row], int, int]:
+    """Decode consecutive batches; return their rows, and the position and the offset behind them.
+
+    `start` is a position in `buffer` and the lowest offset that is wanted. Rows are those of
+    `decode_rows` with (the batch's leader epoch, None) at their end. `enough` is a number of rows
+    and one of decompressed bytes: no batch is added to so many rows, and no further batch that is
+    larger than the bytes left.
+
+    The span ends before a batch that needs a decision, so it may be empty: one that cannot be
+    decoded, is a control batch, or begins below the offset. It ends behind a compacted batch, whose
+    last row does not tell where reading goes on.
+    """
+    position, offset = start
+    records_max, bytes_left = enough
+    rows: list[Row] = []
+    while len(rows) < records_max and position < len(buffer):
+        try:
+            header = whole_header(buffer, position)
+            is_too_much = bool(rows) and header.size > bytes_left
+            if is_too_much or header.is_control or header.base_offset < offset:
+                break
+            _, area = open_area(buffer, position, verify=True)
+            rows += decode_area(header, area, _row_maker(row, before, (header.leader_epoch, None)))
+        except LogdError:
+            break
+        bytes_left -= len(area)
+        position += header.size
+        offset = header.next_offset
+        if header.records_count <= header.last_offset_delta:
+            break
+    return rows, position, offset
+
+
+def _row_maker(row: type[Row], before: tuple[Any, ...], after: tuple[Any, ...]) -> Make[Row]:
     new = tuple.__new__
 
     def make(
@@ -63,7 +107,7 @@ def decode_rows(
     ) -> Row:
         return new(row, (*before, offset, key, value, headers, timestamp, *after))
 
-    return decode_records(buffer, position, make, verify=verify)
+    return make
 
 
 def iter_records(buffer: Buffer, position: int = 0, *, verify: bool = True) -> Iterator[RecordView]:

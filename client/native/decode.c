@@ -48,6 +48,11 @@ static inline int read_number(const uint8_t **at, const uint8_t *limit, int64_t 
         *at = from + 1;
         return 1;
     }
+    if (limit - from >= 2 && from[1] <= 0x7F) {
+        *value = ((from[0] & 0x7F) >> 1 | from[1] << 6) ^ -(int64_t)(from[0] & 1);
+        *at = from + 2;
+        return 1;
+    }
     return read_long_number(at, limit, value);
 }
 
@@ -262,6 +267,16 @@ static int batch_bytes(const speed_state *state, PyObject *buffer, int64_t *posi
     return done;
 }
 
+/* 1: the CRC of the batch at `position` is right; 0: it is not; -1: an exception is set. */
+static int check_crc(speed_state *state, PyObject *bytes, int64_t position, const batch *found)
+{
+    const uint8_t *at = (const uint8_t *)PyBytes_AS_STRING(bytes) + position;
+    uint32_t crc;
+    if (speed_crc(state, at + CRC_POSITION, (size_t)found->size - CRC_POSITION, &crc) < 0)
+        return -1;
+    return crc == (uint32_t)get_be(at + CRC_FIELD_POSITION, 4);
+}
+
 int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, PyObject *verify,
                      batch *found, PyObject **bytes, int64_t *offset)
 {
@@ -274,14 +289,8 @@ int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, P
     if (checks < 0)
         return -1;
     int done = overflow ? 0 : batch_bytes(state, buffer, offset, bytes, found);
-    if (done == 1 && checks) {
-        const uint8_t *at = (const uint8_t *)PyBytes_AS_STRING(*bytes) + *offset;
-        uint32_t crc;
-        if (speed_crc(state, at + CRC_POSITION, (size_t)found->size - CRC_POSITION, &crc) < 0)
-            done = -1;
-        else if (crc != (uint32_t)get_be(at + CRC_FIELD_POSITION, 4))
-            done = 0;
-    }
+    if (done == 1 && checks)
+        done = check_crc(state, *bytes, *offset, found);
     if (done == 1)
         done = open_records(state, *bytes, *offset, found);
     if (done != 1)
@@ -298,23 +307,73 @@ PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size)
     return PyBytes_FromStringAndSize((const char *)bytes, (Py_ssize_t)size);
 }
 
-/* The headers of a record that was read before, so nothing in them is wrong. */
-static PyObject *headers_tuple(const speed_state *state, const uint8_t *at, const uint8_t *end,
-                               int64_t count)
+/* Objects of the record before (owned, or NULL). Records that follow each other mostly have the
+ * same header names, and often the same header values and timestamp: they share the objects. */
+typedef struct {
+    int64_t timestamp;
+    PyObject *time;
+    PyObject *headers;
+} previous;
+
+static void forget_previous(previous *last)
 {
-    if (count == 0)
-        return Py_NewRef(state->empty_tuple);
-    PyObject *headers = PyTuple_New((Py_ssize_t)count);
-    for (Py_ssize_t i = 0; headers != NULL && i < count; i++) {
-        const uint8_t *name = NULL, *value = NULL;
-        int64_t name_size = 0, value_size = 0;
-        read_nullable(&at, end, &name, &name_size);
-        read_nullable(&at, end, &value, &value_size);
-        PyObject *text = PyUnicode_DecodeUTF8((const char *)name, (Py_ssize_t)name_size, NULL);
-        PyObject *data = speed_nullable_bytes(value, value_size);
-        PyObject *pair = text == NULL || data == NULL ? NULL : PyTuple_Pack(2, text, data);
+    Py_XDECREF(last->time);
+    Py_XDECREF(last->headers);
+}
+
+static int is_name(PyObject *text, const uint8_t *name, int64_t size)
+{
+    return PyUnicode_IS_ASCII(text) && PyUnicode_GET_LENGTH(text) == size
+           && memcmp(PyUnicode_DATA(text), name, (size_t)size) == 0;
+}
+
+static int is_value(PyObject *data, const uint8_t *value, int64_t size)
+{
+    if (data == Py_None || value == NULL)
+        return data == Py_None && value == NULL;
+    return PyBytes_GET_SIZE(data) == size
+           && memcmp(PyBytes_AS_STRING(data), value, (size_t)size) == 0;
+}
+
+/* The next header as (name, value), of the objects of the pair `like` (or NULL) where they fit. */
+static PyObject *header_pair(const uint8_t **at, const uint8_t *end, PyObject *like)
+{
+    const uint8_t *name = NULL, *value = NULL;
+    int64_t name_size = 0, value_size = 0;
+    read_nullable(at, end, &name, &name_size);
+    read_nullable(at, end, &value, &value_size);
+    int named = like != NULL && name != NULL && is_name(PyTuple_GET_ITEM(like, 0), name, name_size);
+    if (named && is_value(PyTuple_GET_ITEM(like, 1), value, value_size))
+        return Py_NewRef(like);
+    PyObject *text = named ? Py_NewRef(PyTuple_GET_ITEM(like, 0))
+                           : PyUnicode_DecodeUTF8((const char *)name, (Py_ssize_t)name_size, NULL);
+    PyObject *data = text == NULL ? NULL : speed_nullable_bytes(value, value_size);
+    PyObject *pair = data == NULL ? NULL : PyTuple_New(2);
+    if (pair == NULL) {
         Py_XDECREF(text);
         Py_XDECREF(data);
+        return NULL;
+    }
+    PyObject_GC_UnTrack(pair);
+    PyTuple_SET_ITEM(pair, 0, text);
+    PyTuple_SET_ITEM(pair, 1, data);
+    return pair;
+}
+
+/* The headers of a record that was read before, so nothing in them is wrong. `like`: those of
+ * another record, or NULL. Text and bytes make no cycle, so the collector is spared the tuples. */
+static PyObject *headers_tuple(const speed_state *state, const record *found, PyObject *like)
+{
+    if (found->headers_count == 0)
+        return Py_NewRef(state->empty_tuple);
+    PyObject *headers = PyTuple_New((Py_ssize_t)found->headers_count);
+    if (headers == NULL)
+        return NULL;
+    PyObject_GC_UnTrack(headers);
+    const uint8_t *at = found->headers;
+    Py_ssize_t known = like == NULL ? 0 : PyTuple_GET_SIZE(like);
+    for (Py_ssize_t i = 0; headers != NULL && i < found->headers_count; i++) {
+        PyObject *pair = header_pair(&at, found->end, i < known ? PyTuple_GET_ITEM(like, i) : NULL);
         if (pair == NULL)
             Py_CLEAR(headers);
         else
@@ -323,33 +382,28 @@ static PyObject *headers_tuple(const speed_state *state, const uint8_t *at, cons
     return headers;
 }
 
-/* A timestamp as an object; records that follow each other often share it. */
-typedef struct {
-    int64_t value;
-    PyObject *object;
-} time_cache;
-
-static PyObject *time_object(time_cache *cache, int64_t timestamp)
+static PyObject *time_object(previous *last, int64_t timestamp)
 {
-    if (cache->object == NULL || cache->value != timestamp) {
-        Py_XDECREF(cache->object);
-        cache->object = PyLong_FromLongLong(timestamp);
-        cache->value = timestamp;
+    if (last->time == NULL || last->timestamp != timestamp) {
+        Py_XSETREF(last->time, PyLong_FromLongLong(timestamp));
+        last->timestamp = timestamp;
     }
-    return Py_XNewRef(cache->object);
+    return Py_XNewRef(last->time);
 }
 
 /* Fills `parts` with the five new references of a record; -1, and none are left. */
 static int record_parts(const speed_state *state, const batch *from, const record *found,
-                        time_cache *times, PyObject **parts)
+                        previous *last, PyObject **parts)
 {
     int64_t timestamp = from->fields.attributes & APPEND_TIME_BIT ? from->fields.max_timestamp
                                                                   : found->timestamp;
     parts[0] = PyLong_FromLongLong(from->fields.base_offset + found->offset_delta);
-    parts[1] = time_object(times, timestamp);
+    parts[1] = time_object(last, timestamp);
     parts[2] = speed_nullable_bytes(found->key, found->key_size);
     parts[3] = speed_nullable_bytes(found->value, found->value_size);
-    parts[4] = headers_tuple(state, found->headers, found->end, found->headers_count);
+    parts[4] = headers_tuple(state, found, last->headers);
+    if (found->headers_count != 0)
+        Py_XSETREF(last->headers, Py_XNewRef(parts[4]));
     if (parts[0] && parts[1] && parts[2] && parts[3] && parts[4])
         return 0;
     for (int i = 0; i < 5; i++)
@@ -399,7 +453,7 @@ static int may_be_cyclic(PyObject *items)
 static PyObject *made_tuple(const maker *how, PyObject **parts)
 {
     Py_ssize_t before = PyTuple_GET_SIZE(how->before), after = PyTuple_GET_SIZE(how->after);
-    PyTupleObject *made = PyObject_GC_NewVar(PyTupleObject, how->type, before + 5 + after);
+    PyTupleObject *made = untracked_tuple(how->type, before + 5 + after);
     if (made == NULL)
         return NULL;
     PyObject **to = made->ob_item;
@@ -437,7 +491,7 @@ static PyObject *made_object(const maker *how, PyObject **parts)
 
 /* The list of what `how` makes; 0 in `*sound`: the batch is damaged, no exception is set. */
 static PyObject *decode_all(const speed_state *state, const batch *from, const maker *how,
-                            int *sound)
+                            previous *last, int *sound)
 {
     int64_t count = from->fields.records_count, expected = 0;
     *sound = count * RECORD_BYTES_MIN <= from->limit - from->area;
@@ -446,14 +500,13 @@ static PyObject *decode_all(const speed_state *state, const batch *from, const m
         return NULL;
     /* Code that runs meanwhile must not find the list: it has holes. */
     PyObject_GC_UnTrack(list);
-    time_cache times = {0, NULL};
     const uint8_t *at = from->area;
     record found;
     PyObject *parts[5];
     for (Py_ssize_t i = 0; i < count; i++) {
         *sound = speed_read_record(state, from, at, expected, &found);
         PyObject *made = NULL;
-        if (*sound && record_parts(state, from, &found, &times, parts) == 0)
+        if (*sound && record_parts(state, from, &found, last, parts) == 0)
             made = made_object(how, parts);
         if (made == NULL) {
             Py_CLEAR(list);
@@ -463,7 +516,6 @@ static PyObject *decode_all(const speed_state *state, const batch *from, const m
         at = found.end;
         expected = found.offset_delta + 1;
     }
-    Py_XDECREF(times.object);
     if (list != NULL) {
         *sound = at == from->limit;
         if (*sound)
@@ -490,7 +542,9 @@ static PyObject *decode_with(speed_state *state, PyObject *buffer, PyObject *pos
     *left = opened == 0 ? UNREADABLE : NOT_LEFT;
     if (opened != 1)
         return NULL;
-    PyObject *list = decode_all(state, &found, how, &sound);
+    previous last = {0};
+    PyObject *list = decode_all(state, &found, how, &last, &sound);
+    forget_previous(&last);
     Py_DECREF(found.owner);
     Py_DECREF(bytes);
     if (!sound)
@@ -595,6 +649,109 @@ PyObject *speed_decode_batch(PyObject *module, PyObject *const *args, Py_ssize_t
     return list;
 }
 
+/* ---- decode_span ----------------------------------------------------------------------------- */
+
+enum { CONTROL_BIT = 0x20 };
+
+typedef struct {
+    PyObject *rows;
+    int64_t position;
+    int64_t offset;
+    int64_t records_max;
+    int64_t bytes_left;
+    maker how;            /* its `after` is owned, and NULL before the first batch */
+    int32_t leader_epoch; /* the one in `how.after` */
+    previous last;
+} span;
+
+/* The rows of the batch `found` at the span's end; NULL without an exception: it is damaged. */
+static PyObject *span_rows(speed_state *state, PyObject *bytes, span *to, batch *found)
+{
+    if (to->how.after == NULL || to->leader_epoch != found->fields.leader_epoch) {
+        to->leader_epoch = found->fields.leader_epoch;
+        Py_XSETREF(to->how.after, Py_BuildValue("(iO)", (int)to->leader_epoch, Py_None));
+        if (to->how.after == NULL)
+            return NULL;
+    }
+    if (check_crc(state, bytes, to->position, found) != 1
+        || open_records(state, bytes, to->position, found) != 1) {
+        if (PyErr_Occurred() && PyErr_ExceptionMatches(state->logd_error))
+            PyErr_Clear();
+        return NULL;
+    }
+    int sound;
+    PyObject *rows = decode_all(state, found, &to->how, &to->last, &sound);
+    to->bytes_left -= found->limit - found->area;
+    Py_DECREF(found->owner);
+    return rows;
+}
+
+/* Adds the next batch if it belongs to the span. 1: another may follow; -1: an exception is set. */
+static int extend_span(speed_state *state, PyObject *bytes, span *to)
+{
+    batch found;
+    Py_ssize_t count = PyList_GET_SIZE(to->rows);
+    if (count >= to->records_max || to->position > PyBytes_GET_SIZE(bytes)
+        || !read_fixed(state, (const uint8_t *)PyBytes_AS_STRING(bytes) + to->position,
+                       PyBytes_GET_SIZE(bytes) - to->position, &found)
+        || found.fields.attributes & CONTROL_BIT || found.fields.base_offset < to->offset
+        || (count > 0 && found.size > to->bytes_left))
+        return 0;
+    PyObject *rows = span_rows(state, bytes, to, &found);
+    if (rows == NULL)
+        return PyErr_Occurred() ? -1 : 0;
+    if (count == 0) {
+        Py_SETREF(to->rows, rows);
+    } else {
+        int status = PyList_SetSlice(to->rows, count, count, rows);
+        Py_DECREF(rows);
+        if (status < 0)
+            return -1;
+    }
+    to->position += found.size;
+    to->offset = found.fields.base_offset + found.fields.last_offset_delta + 1;
+    return found.fields.records_count > found.fields.last_offset_delta;
+}
+
+/* Whether `object` is an int from 0 to INT64_MAX. */
+static int is_count(PyObject *object, int64_t *value)
+{
+    int overflow;
+    return PyLong_CheckExact(object)
+           && (*value = PyLong_AsLongLongAndOverflow(object, &overflow)) >= 0;
+}
+
+static int are_counts(PyObject *pair, int64_t *first, int64_t *second)
+{
+    return PyTuple_CheckExact(pair) && PyTuple_GET_SIZE(pair) == 2
+           && is_count(PyTuple_GET_ITEM(pair, 0), first)
+           && is_count(PyTuple_GET_ITEM(pair, 1), second);
+}
+
+PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    speed_state *state = PyModule_GetState(module);
+    span made = {.how.order = {OFFSET, KEY, VALUE, HEADERS, TIMESTAMP}};
+    if (nargs != 5 || !PyBytes_CheckExact(args[0])
+        || !are_counts(args[1], &made.position, &made.offset) || !speed_is_plain_tuple(args[2])
+        || !PyTuple_Check(args[3]) || !are_counts(args[4], &made.records_max, &made.bytes_left))
+        return PyObject_Vectorcall(state->pure_decode_span, args, (size_t)nargs, NULL);
+    made.how.type = (PyTypeObject *)args[2];
+    made.how.before = args[3];
+    made.how.cyclic = may_be_cyclic(args[3]);
+    made.rows = PyList_New(0);
+    int more = made.rows == NULL ? -1 : 1;
+    while (more == 1)
+        more = extend_span(state, args[0], &made);
+    forget_previous(&made.last);
+    Py_XDECREF(made.how.after);
+    if (more < 0) {
+        Py_XDECREF(made.rows);
+        return NULL;
+    }
+    return Py_BuildValue("(NLL)", made.rows, (long long)made.position, (long long)made.offset);
+}
+
 /* ---- lazy iteration -------------------------------------------------------------------------- */
 
 /* A record whose objects are made when they are asked for. `owner` keeps what is pointed at. */
@@ -630,8 +787,7 @@ static PyObject *view_value(record_view *self, void *closure)
 static PyObject *view_headers(record_view *self, void *closure)
 {
     (void)closure;
-    return headers_tuple(self->state, self->found.headers, self->found.end,
-                         self->found.headers_count);
+    return headers_tuple(self->state, &self->found, NULL);
 }
 
 static PyMemberDef view_members[] = {
@@ -697,6 +853,7 @@ static PyObject *next_key(batch_iterator *self, const record *found)
             PyTuple_SET_ITEM(self->reused, i, parts[i]);
             Py_DECREF(old); /* an int, bytes, None or a bool: no code runs */
         }
+        forget_hash((PyTupleObject *)self->reused);
         return Py_NewRef(self->reused);
     }
     PyObject *tuple = parts[0] && parts[1] ? PyTuple_Pack(3, parts[0], parts[1], parts[2]) : NULL;

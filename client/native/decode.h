@@ -42,6 +42,25 @@ int speed_is_sound(const speed_state *state, const batch *checked);
 int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, PyObject *verify,
                      batch *found, PyObject **bytes, int64_t *offset);
 
+/* From Python 3.14 on a tuple caches its hash: one that is filled by hand has none yet. */
+static inline void forget_hash(PyTupleObject *tuple)
+{
+#if PY_VERSION_HEX >= 0x030E0000
+    tuple->ob_hash = -1;
+#else
+    (void)tuple;
+#endif
+}
+
+/* A tuple of a plain class that the collector does not know. The caller sets every item. */
+static inline PyTupleObject *untracked_tuple(PyTypeObject *type, Py_ssize_t size)
+{
+    PyTupleObject *made = PyObject_GC_NewVar(PyTupleObject, type, size);
+    if (made != NULL)
+        forget_hash(made);
+    return made;
+}
+
 /* None for NULL. */
 PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size);
 

@@ -29,6 +29,14 @@ static PyMethodDef speed_methods[] = {
     {"decode_rows", FAST_NAMED(speed_decode_rows),
      "decode_rows($module, buffer, position, row, before, after, *, verify=True)\n--\n\n"
      "Decode the batch at `position` into tuples of the class `row`."},
+    {"decode_span", (PyCFunction)(void (*)(void))speed_decode_span, METH_FASTCALL,
+     "decode_span($module, buffer, start, row, before, enough, /)\n--\n\n"
+     "Decode consecutive batches; return their rows, and the position and offset behind them."},
+    {"convert_row", (PyCFunction)(void (*)(void))speed_convert_row, METH_FASTCALL,
+     "convert_row($module, of_key, of_value, refusal, row, /)\n--\n\n"
+     "Return `row` with its key and value passed through these functions."},
+    {"uptime_ms", speed_uptime_ms, METH_NOARGS,
+     "uptime_ms($module, /)\n--\n\nMilliseconds on a monotonic clock that counts a suspend."},
     {"iter_records", FAST_NAMED(speed_iter_records),
      "iter_records($module, buffer, position=0, *, verify=True)\n--\n\n"
      "Iterate over the batch at `position`; objects are made when they are asked for."},
@@ -89,6 +97,9 @@ static int find_objects(PyObject *module, speed_state *state)
         {&state->decompress, "logd_wire.compression", "decompress"},
         {&state->pure_decode_records, "logd_wire._pure_decode", "decode_records"},
         {&state->pure_decode_rows, "logd_wire._pure_decode", "decode_rows"},
+        {&state->pure_decode_span, "logd_wire._pure_decode", "decode_span"},
+        {&state->pure_convert_row, "logd_wire._pure_outlet", "convert_row"},
+        {&state->logd_error, "logd_wire.errors", "LogdError"},
         {&state->pure_iter_records, "logd_wire._pure_decode", "iter_records"},
         {&state->pure_iter_keys, "logd_wire._pure_decode", "iter_keys"},
         {&state->pure_filter_batch, "logd_wire._pure_filter", "filter_batch"},
@@ -133,6 +144,8 @@ static int speed_exec(PyObject *module)
         || limit("HEADER_BYTES_MAX", &state->header_bytes_max) < 0
         || limit("KEY_BYTES_MAX", &state->key_bytes_max) < 0
         || limit("RECORD_BYTES_MAX", &state->record_bytes_max) < 0)
+        return -1;
+    if (speed_add_outlet(module, state) < 0)
         return -1;
     state->builder_type =
         (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_builder_spec, NULL);

@@ -44,6 +44,9 @@ typedef struct {
     PyObject *decompress;
     PyObject *pure_decode_records;
     PyObject *pure_decode_rows;
+    PyObject *pure_decode_span;
+    PyObject *pure_convert_row;
+    PyObject *logd_error;
     PyObject *pure_iter_records;
     PyObject *pure_iter_keys;
     PyObject *pure_filter_batch;
@@ -62,6 +65,7 @@ typedef struct {
     PyTypeObject *intake_type;
     PyTypeObject *iterator_type;
     PyTypeObject *view_type;
+    PyTypeObject *place_type;
     PyTypeObject *key_map_type;
     int64_t batch_bytes_max;
     int64_t records_max;
@@ -145,6 +149,13 @@ PyObject *speed_iter_records(PyObject *module, PyObject *const *args, Py_ssize_t
                              PyObject *kwnames);
 PyObject *speed_iter_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                           PyObject *kwnames);
+PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+
+/* outlet.c */
+/* Adds the classes Place and Outlet to the module. */
+int speed_add_outlet(PyObject *module, speed_state *state);
+PyObject *speed_convert_row(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+PyObject *speed_uptime_ms(PyObject *module, PyObject *unused);
 
 /* filter.c */
 PyObject *speed_filter_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,

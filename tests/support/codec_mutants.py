@@ -105,8 +105,8 @@ MUTANTS = (
     Mutant(
         "crc-not-compared",
         "decode",
-        "else if (crc != (uint32_t)",
-        "else if (0 && crc != (uint32_t)",
+        "return crc == (uint32_t)",
+        "return 1 || crc == (uint32_t)",
     ),
     Mutant(
         "broker-time-not-used",
@@ -142,7 +142,7 @@ MUTANTS = (
     Mutant(
         "timestamp-object-leaks",
         "decode",
-        "    Py_XDECREF(times.object);\n",
+        "    Py_XDECREF(last->time);\n",
         "",
     ),
     Mutant(

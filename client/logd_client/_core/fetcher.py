@@ -1,16 +1,18 @@
 """The callers' side of a consumer: assignment, positions, and taking records.
 
 Callers may be on any thread. They meet the I/O thread under one lock that is held only for
-moments: decoding happens outside of it, and a `generation` tells whether it was in vain.
+moments: decoding and deserializing happen outside of it, and a `generation` tells whether they
+were in vain. Reads of single records take the first of a span here, and the rest from `outlet`.
 """
 
 from __future__ import annotations
 
 import logging
 import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
+from logd_wire import Outlet
 from logd_wire.batch import INT64_MAX
 from logd_wire.errors import (
     ClosedError,
@@ -20,6 +22,7 @@ from logd_wire.errors import (
     RebalanceError,
 )
 
+from logd_client._core.deserializing import Deserialize, deserialized
 from logd_client._core.fetch_state import CREDIT_PORTION, FetchState
 from logd_client._core.partition_reader import (
     PartitionReader,
@@ -28,17 +31,16 @@ from logd_client._core.partition_reader import (
     decode_next,
 )
 from logd_client._core.ports import Lock
-from logd_client.read_errors import ReadError
 from logd_client.values import Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
 
 #: Batches from this size on are decoded away from an application's event loop.
 HEAVY_BATCH_BYTES: Final = 256 * 1024
+#: Reads of single records decode so many ahead; then it is another partition's turn.
+SPAN_RECORDS: Final = 500
 
 Records = dict[TopicPartition, list[Record[Any, Any]]]
-#: Returns the record with key and value as the application wants them; raises ReadError.
-Deserialize = Callable[[Record[Any, Any]], Record[Any, Any]]
 
 
 class Fetcher:
@@ -52,8 +54,9 @@ class Fetcher:
         self._reading = reading
         #: What makes of a record what the application wants.
         self.deserialize = deserialize
-        #: Whose decoded records `take_one` goes through.
-        self._current: PartitionReader | None = None
+        #: The decoded records behind the one that `take_one` returned; it never decodes.
+        self.outlet = Outlet(self.lock, reading, deserialize)
+        self._span_bytes = min(HEAVY_BATCH_BYTES, state.config.partition_max_bytes)
 
     # ---- assignment and positions ----------------------------------------------------------
 
@@ -178,6 +181,11 @@ class Fetcher:
         partition, with nothing in hand that would be lost; the others have their turn before it is
         raised again.
         """
+        return self._take(max_records, only, 0)
+
+    def _take(
+        self, max_records: int, only: frozenset[TopicPartition] | None, ahead: int
+    ) -> Records:
         found: Records = {}
         left = max_records
         with self._reading:
@@ -186,9 +194,8 @@ class Fetcher:
                 self._came_back(only)
                 if self.state.has_announcements or self.state.woken:
                     return found
-                ready = [reader for reader in self.state.ready if _wanted(reader, only)]
-            for reader in ready:
-                records, error = self._take_from(reader, left, self.deserialize)
+            for reader in self._in_turn(only):
+                records, error = self._take_from(reader, left, self.deserialize, ahead=ahead)
                 if records:
                     found[reader.tp] = records
                     left -= len(records)
@@ -197,65 +204,61 @@ class Fetcher:
                     raise error
                 if left <= 0:
                     break
+            if ahead and found:
+                self._open_outlet(reader)
         return found
 
     def take_one(self, only: frozenset[TopicPartition] | None = None) -> Record[Any, Any] | None:
         """The next record, if there is one now; errors as `take`."""
-        if only is None:
-            record = self.take_decoded()
-            if record is not None:
-                return record
-        for tp, records in self.take(1, only).items():
-            if self.deserialize is None and only is None:
-                self._go_on_with(tp)
-            return records[0]
-        return None
+        record: Record[Any, Any] | None = next(self.outlet, None) if only is None else None
+        if record is None:
+            for records in self._take(1, only, SPAN_RECORDS if only is None else 0).values():
+                return records[0]
+        return record
 
-    def _go_on_with(self, tp: TopicPartition) -> None:
+    def _in_turn(self, only: frozenset[TopicPartition] | None) -> Iterator[PartitionReader]:
+        """Ready readers, each once. A read pays for those that it gets to, not for all."""
+        seen: set[PartitionReader] = set()
+        while True:
+            with self.lock:
+                for reader in self.state.ready:
+                    if reader not in seen and _wanted(reader, only):
+                        break
+                else:
+                    return
+            seen.add(reader)
+            yield reader
+
+    def _open_outlet(self, reader: PartitionReader) -> None:
         """The next reads may go the short way, unless something has come up meanwhile."""
         state = self.state
         with self.lock:
-            reader = state.readers.get(tp)
-            if reader is not None and not reader.hold and not state.announcements:
-                self._current = reader
-            if state.woken:
-                # `wakeup` takes no lock, and says this before it forgets the current one.
-                self._current = None
+            if reader.decoded and not reader.hold and not state.announcements:
+                self.outlet.place = reader
+            if state.woken or state.closed:
+                # `wakeup` and `close` take no lock, and say this before they shut the outlet.
+                self.shut_outlet()
 
-    def take_decoded(self) -> Record[Any, Any] | None:
-        """The next record of the batch that `take_one` goes through; never decodes.
-
-        None for the last one of the batch too: that and all else that is rare goes the long way.
-        """
-        with self.lock:
-            reader = self._current
-            if self.state.closed or reader is None or reader.cursor >= len(reader.decoded) - 1:
-                return None
-            lease = self.state.lease
-            if lease is not None and lease.over():
-                return None
-            # The one before came from here too, and whoever asks for the next is done with it.
-            reader.finished = reader.position
-            record = reader.decoded[reader.cursor]
-            reader.cursor += 1
-            reader.position = record.offset + 1
-            return record
+    def shut_outlet(self) -> None:
+        """The next read goes the long way. Needs no lock."""
+        self.outlet.place = None
 
     def heavy(self, only: frozenset[TopicPartition] | None = None) -> bool:
         """Whether the next `take` has to decode a batch so large that it would be felt."""
-        with self.lock:
-            for reader in self.state.ready:
-                if _wanted(reader, only):
+        for reader in self._in_turn(only):
+            with self.lock:
+                if reader.has_data:
                     return not reader.decoded and reader.next_batch_bytes() >= HEAVY_BATCH_BYTES
         return False
 
     def prepare(self, only: frozenset[TopicPartition] | None = None) -> None:
         """Do that decoding, hand out nothing. From any thread."""
         with self._reading:
-            with self.lock:
-                ready = [reader for reader in self.state.ready if _wanted(reader, only)]
-            if ready and not ready[0].decoded:
-                self._decode(ready[0])
+            reader = next((each for each in self._in_turn(only) if each.has_data), None)
+            if reader is not None and not reader.decoded:
+                if self.outlet.place is reader:
+                    self.shut_outlet()
+                self._decode(reader, 1)
 
     def _check(self) -> None:
         state = self.state
@@ -271,7 +274,7 @@ class Fetcher:
             raise failure
 
     def _came_back(self, only: frozenset[TopicPartition] | None) -> None:
-        self._current = None
+        self.shut_outlet()
         self.state.reads += 1
         if self.state.in_hand:
             self.state.come_back(only)
@@ -283,27 +286,39 @@ class Fetcher:
         deserialize: Deserialize | None,
         *,
         handled: bool = False,
+        ahead: int = 0,
     ) -> tuple[list[Record[Any, Any]], LogdError | None]:
         taken: list[Record[Any, Any]] = []
         state = self.state
+        # Deserialized in this generation, not handed out yet, and the failure behind them.
+        made: list[Record[Any, Any]] = []
+        generation, error = -1, None
         while True:
             with self.lock:
                 if reader.hold or (state.lease is not None and state.lease.over()):
                     return taken, None
-                if reader.cursor < len(reader.decoded):
+                if reader.decoded and (deserialize is None or generation == reader.generation):
                     state.in_hand[reader] = handled or state.in_hand.get(reader, False)
-                    records, error = _hand_out(reader, count - len(taken), deserialize)
-                    taken = taken + records if taken else records
+                    if deserialize is None:
+                        made = reader.hand_out(count - len(taken))
+                    else:
+                        reader.hand_out(len(made))
+                    taken += made
                     if error is not None:
                         return taken, error
                     if len(taken) >= count:
                         self._served(reader)
                         return taken, None
-                if not reader.frames:
+                raw = reader.decoded[reader.cursor : reader.cursor + count - len(taken)]
+                if not raw and not reader.frames:
                     if reader.error is None:
                         state.ready.pop(reader, None)
                     return taken, reader.error
-            self._decode(reader)
+                generation = reader.generation if raw else -1
+            if raw:
+                made, error = deserialized(raw, deserialize)
+            else:
+                self._decode(reader, max(count - len(taken), ahead))
 
     def _served(self, reader: PartitionReader) -> None:
         """The others first, next time; `reader` is out when it has nothing more. With the lock."""
@@ -322,14 +337,14 @@ class Fetcher:
                 self.state.attend(reader)
             self._served(reader)
 
-    def _decode(self, reader: PartitionReader) -> None:
-        """Decode the next batch of `reader`, without the lock while it lasts."""
+    def _decode(self, reader: PartitionReader, count: int) -> None:
+        """Decode batches of `reader` for `count` records, without the lock while it lasts."""
         with self.lock:
             if not reader.frames:
                 return
             frame, begin = reader.frames[0], reader.frame_position
             generation, position = reader.generation, reader.position or 0
-        result = decode_next(reader, frame, begin, position)
+        result = decode_next(reader, frame, begin, position, (count, self._span_bytes))
         with self.lock:
             if reader.generation != generation:
                 return
@@ -381,12 +396,11 @@ class Fetcher:
         with self._reading:
             self._check()
             with self.lock:
-                self._current = None
+                self.shut_outlet()
                 self.state.reads += 1
                 if self.state.has_announcements:
                     return None
-                ready = [reader for reader in self.state.ready if _wanted(reader, None)]
-            for reader in ready:
+            for reader in self._in_turn(None):
                 records, error = self._take_from(reader, max_records, None, handled=True)
                 if records:
                     return reader, records, None
@@ -394,10 +408,6 @@ class Fetcher:
                     self._had_its_turn(reader)
                     return reader, records, error
         return None
-
-    def forget_current(self) -> None:
-        """The next read goes the long way; called with the lock held."""
-        self._current = None
 
     # ---- waiting -----------------------------------------------------------------------------
 
@@ -431,7 +441,7 @@ class Fetcher:
         moment sees `woken_up` at the end of its slice.
         """
         self.state.woken = True
-        self._current = None
+        self.shut_outlet()
         for waiter in list(self.state.waiters):
             waiter()
 
@@ -449,24 +459,10 @@ class Fetcher:
     def close(self) -> None:
         """Every read from now on raises ClosedError. Takes no lock, as `wakeup`."""
         self.state.closed = True
+        self.shut_outlet()
         for waiter in list(self.state.waiters):
             waiter()
 
 
 def _wanted(reader: PartitionReader, only: frozenset[TopicPartition] | None) -> bool:
     return not (reader.paused or reader.hold) and (only is None or reader.tp in only)
-
-
-def _hand_out(
-    reader: PartitionReader, count: int, deserialize: Deserialize | None
-) -> tuple[list[Record[Any, Any]], LogdError | None]:
-    if deserialize is None:
-        return reader.hand_out(count), None
-    records: list[Record[Any, Any]] = []
-    while len(records) < count and reader.cursor < len(reader.decoded):
-        try:
-            records.append(deserialize(reader.decoded[reader.cursor]))
-        except ReadError as error:
-            return records, error
-        reader.hand_out(1)
-    return records, None

@@ -45,7 +45,7 @@ class GroupReading:
     def hold(self, partitions: Iterable[TopicPartition], why: Hold) -> None:
         """Hand out nothing of these from now on."""
         with self._lock:
-            self._fetcher.forget_current()
+            self._fetcher.shut_outlet()
             for reader in self._readers(partitions):
                 reader.hold |= why
 
@@ -72,7 +72,7 @@ class GroupReading:
     def drop(self, partitions: Iterable[TopicPartition]) -> None:
         """Read these no more."""
         with self._lock:
-            self._fetcher.forget_current()
+            self._fetcher.shut_outlet()
             for reader in self._readers(partitions):
                 self._state.drop(reader)
             self._state.wake()
@@ -98,18 +98,19 @@ class GroupReading:
     def begin(self, lease: Lease, on_finished: Callable[[], None]) -> None:
         """From now on the group says what is read, as long as the lease lasts."""
         with self._lock:
-            self._state.lease = lease
+            self._state.lease = self._fetcher.outlet.lease = lease
             self._state.on_finished = on_finished
 
     def end(self) -> None:
         """The group says nothing any more."""
         with self._lock:
-            self._state.lease = None
+            self._state.lease = self._fetcher.outlet.lease = None
             self._state.announcements.clear()
 
     def fail(self, error: LogdError) -> None:
         """Every read raises `error` from now on."""
         with self._lock:
+            self._fetcher.shut_outlet()
             self._state.final_failure = error
             self._state.notify()
 
@@ -120,7 +121,7 @@ class GroupReading:
     ) -> None:
         """Have the next read tell the application; `done` is called after that."""
         with self._lock:
-            self._fetcher.forget_current()
+            self._fetcher.shut_outlet()
             self._state.announcements.append(Announcement(news, partitions, done))
             self._state.notify()
 
@@ -270,6 +271,7 @@ class GroupReading:
     def come_back(self) -> None:
         """The application is done with everything that earlier reads have returned."""
         with self._lock:
+            self._fetcher.shut_outlet()
             self._state.come_back()
 
     def is_held(self, reader: PartitionReader) -> bool:
@@ -283,11 +285,6 @@ class GroupReading:
         """Whether it is, stays so for now, and nobody has paused it or sought since `sought`."""
         stays = not (reader.paused or reader.hold & Hold.REVOKING)
         return self.is_held(reader) and stays and reader.sought == sought
-
-    def hand(self, reader: PartitionReader, record: Record[Any, Any]) -> None:
-        """A handler is given this one, and none behind it yet."""
-        with self._lock:
-            reader.handed_until = record.offset + 1
 
     def resolve(self, reader: PartitionReader, next_offset: int) -> None:
         """The handler is done with everything below `next_offset`."""

@@ -1,10 +1,10 @@
 """One partition on the reading side: what was fetched, and where its reader stands.
 
-    frames (whole batches as they came) -> decoded (records of one batch) -> the caller
+    frames (whole batches as they came) -> decoded (records of a few batches) -> the caller
 
 `position` is the offset of the next record to be handed out, `fetch_offset` that of the next one
-to be fetched; what is between them is buffered here. Batches are decoded one at a time, by the
-caller's thread, when it gets there.
+to be fetched; what is between them is buffered here. Batches are decoded by the caller's thread
+when it gets there, as many at a time as it has use for.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections import deque
 from enum import Enum, IntFlag
 from typing import Any, Final, NamedTuple
 
-from logd_wire import decode_rows, read_header
+from logd_wire import Place, decode_rows, decode_span, read_header
 from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
 
 from logd_client.read_errors import ReadCorruptBatchError, ReadError, located
@@ -51,7 +51,7 @@ class Frame(NamedTuple):
     account: str
 
 
-class PartitionReader:
+class PartitionReader(Place):
     """See the module. Fields are guarded by the fetcher's lock."""
 
     __slots__ = (
@@ -60,12 +60,8 @@ class PartitionReader:
         "attempts",
         "blocked_until_ms",
         "committed",
-        "cursor",
-        "decoded",
-        "decoded_next_offset",
         "error",
         "fetch_offset",
-        "finished",
         "first_offset",
         "frame_position",
         "frames",
@@ -78,7 +74,6 @@ class PartitionReader:
         "log_start_offset",
         "looking_up",
         "paused",
-        "position",
         "reset",
         "resets",
         "settled",
@@ -97,7 +92,7 @@ class PartitionReader:
         #: Where it stood is not in the log: it begins at `reset`, whatever the group has committed,
         #: which may be the same place.
         self.resets = False
-        self.position: int | None = None
+        self.position = None
         self.fetch_offset = -1
         self.frames: deque[Frame] = deque()
         self.frame_position = 0
@@ -115,8 +110,7 @@ class PartitionReader:
         self.topic_id = assigned_id
         self.paused = False
         self.hold = Hold.NONE
-        #: What the application is done with ends here; None: it has begun with nothing.
-        self.finished: int | None = None
+        self.finished = None
         #: Where what a handler was given ends that gets record by record; None: at the position.
         self.handed_until: int | None = None
         #: As the group keeps it; None: not known.
@@ -194,7 +188,7 @@ class PartitionReader:
 
 
 class Decoded(NamedTuple):
-    """One batch taken out of a frame, or why that is impossible.
+    """Batches taken out of a frame, or why that is impossible.
 
     `size` bytes of the frame are used up; `next_offset` is where reading goes on.
     """
@@ -205,11 +199,22 @@ class Decoded(NamedTuple):
     error: LogdError | None = None
 
 
-def decode_next(reader: PartitionReader, frame: Frame, begin: int, position: int) -> Decoded:
-    """Decode the batch of `frame` at byte `begin`; records below `position` are left out.
+def decode_next(
+    reader: PartitionReader, frame: Frame, begin: int, position: int, enough: tuple[int, int]
+) -> Decoded:
+    """Decode batches of `frame` from byte `begin` on, until there are `enough` records or bytes;
+    records below `position` are left out.
 
     Runs without the lock: it uses of `reader` only what never changes.
     """
+    records, end, behind = decode_span(frame.records, (begin, position), _RECORD, reader.tp, enough)
+    if end > begin:
+        return Decoded(records, end - begin, behind)
+    return _decode_unusual(reader, frame, begin, position)
+
+
+def _decode_unusual(reader: PartitionReader, frame: Frame, begin: int, position: int) -> Decoded:
+    """One batch that is damaged, is not for applications, or begins below `position`."""
     buffer = frame.records
     topic, partition = reader.tp
     try:

@@ -18,8 +18,9 @@ from logd_wire.errors import (
 )
 from logd_wire.words import counted
 
+from logd_client._core.deserializing import Deserialize
 from logd_client._core.fetch_state import FetchConfig, FetchState, News
-from logd_client._core.fetcher import Deserialize, Fetcher
+from logd_client._core.fetcher import Fetcher
 from logd_client._core.group_member import Subscription
 from logd_client._core.group_reading import GroupReading
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset

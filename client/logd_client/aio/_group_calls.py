@@ -147,7 +147,7 @@ class GroupCalls(PlainCalls, TakesTurns, Generic[K_co, V_co]):
         engine = self._life.use()
         count = self._front.most(max_records)
         run = Run(engine, on_error or stop(), count, time.monotonic)
-        handler = _by_record(each_record, self._give_way) if each_record else _by_batch(each_batch)
+        handler = self._by_record(each_record) if each_record else _by_batch(each_batch)
         try:
             fetcher = await self._reader()
             while await self._run_once(run, fetcher, handler):
@@ -206,20 +206,20 @@ class GroupCalls(PlainCalls, TakesTurns, Generic[K_co, V_co]):
         else:
             run.done(work, batch)
 
+    def _by_record(
+        self, each_record: Callable[[Record[Any, Any]], object]
+    ) -> Callable[[Batch[Any, Any]], Awaitable[None]]:
+        async def handle(batch: Batch[Any, Any]) -> None:
+            for record in batch._one_by_one():
+                answer = each_record(record)
+                if answer is not None and inspect.isawaitable(answer):
+                    await answer
+                if time.monotonic() >= self._turn_ends_s:
+                    # It is finished also when the run is cancelled here.
+                    batch.resolve(record)
+                    await self._give_way()
 
-def _by_record(
-    each_record: Callable[[Record[Any, Any]], object], give_way: Callable[[], Awaitable[None]]
-) -> Callable[[Batch[Any, Any]], Awaitable[None]]:
-    async def handle(batch: Batch[Any, Any]) -> None:
-        for record in batch:
-            if not batch.is_running() or batch.is_stale():
-                return
-            batch._hand(record)
-            await _result(each_record(record))
-            batch.resolve(record)
-            await give_way()
-
-    return handle
+        return handle
 
 
 def _by_batch(

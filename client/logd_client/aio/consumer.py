@@ -23,6 +23,7 @@ from logd_client._config import (
 )
 from logd_client._consuming import (
     ReadingFront,
+    SessionClock,
     only_of,
     spec_of,
     time_answers,
@@ -76,7 +77,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     * `consumer_timeout_ms`: iteration ends when so long no record came.
     """
 
-    _environment: ClassVar[Environment] = Environment()
+    _environment: ClassVar[Environment] = Environment(clock=SessionClock())
 
     @overload
     def __init__(
@@ -181,11 +182,14 @@ class Consumer(GroupCalls[K_co, V_co]):
         front, fetcher = self._front, self._front.fetcher
         seconds = front.iteration_seconds
         while True:
+            # Not started: another subscription is to take effect.
+            if front.started:
+                for decoded in fetcher.outlet:
+                    yield decoded
+                    if time.monotonic() >= self._turn_ends_s:
+                        await self._give_way()
             try:
-                # Not started: another subscription is to take effect.
-                record = fetcher.take_decoded() if front.started else None
-                if record is None:
-                    record = await self._wait_one(None, seconds)
+                record = await self._wait_one(None, seconds)
             except ClosedError:
                 return
             if record is None:
@@ -196,7 +200,9 @@ class Consumer(GroupCalls[K_co, V_co]):
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
         """The next record (of `partitions`, if given); None after `timeout` seconds or `wakeup`."""
-        return await self._wait_one(only_of(partitions), timeout)
+        is_quick = not partitions and time.monotonic() < self._turn_ends_s
+        record = self._front.take_decoded() if is_quick else None
+        return await self._wait_one(only_of(partitions), timeout) if record is None else record
 
     async def getmany(
         self,

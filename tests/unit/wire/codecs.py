@@ -15,6 +15,7 @@ from logd_wire import (
     _pure_filter,
     _pure_intake,
     _pure_keymap,
+    _pure_outlet,
     partitioner,
 )
 from logd_wire.errors import LogdError
@@ -24,6 +25,11 @@ NAMES = (
     "decode_batch",
     "decode_records",
     "decode_rows",
+    "Outlet",
+    "Place",
+    "convert_row",
+    "decode_span",
+    "uptime_ms",
     "encode_batch",
     "Intake",
     "KeyMap",
@@ -43,7 +49,9 @@ def _codec(*modules: Any) -> SimpleNamespace:
     return SimpleNamespace(**found)
 
 
-PURE = _codec(_pure_decode, _pure_encode, _pure_filter, _pure_intake, _pure_keymap, partitioner)
+PURE = _codec(
+    _pure_decode, _pure_encode, _pure_filter, _pure_intake, _pure_keymap, _pure_outlet, partitioner
+)
 
 try:
     SPEED: SimpleNamespace | None = _codec(importlib.import_module("logd_wire._speed"))
@@ -102,6 +110,7 @@ READERS: tuple[Callable[[Any, Any], object], ...] = (
     lambda codec, data: codec.decode_batch(data, verify=False),
     lambda codec, data: codec.decode_records(data, 0, lambda *parts: parts, verify=False),
     lambda codec, data: codec.decode_rows(data, 0, Row, ("t", 1), (), verify=False),
+    lambda codec, data: codec.decode_span(data, (0, 0), Row, ("t", 1), (500, 2**20)),
     lambda codec, data: [fields(view) for view in codec.iter_records(data, verify=False)],
     lambda codec, data: list(codec.iter_keys(data, verify=False)),
     lambda codec, data: codec.filter_batch(data, 0, keep_some, verify=False),

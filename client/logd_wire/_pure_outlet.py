@@ -1,0 +1,149 @@
+"""What a consumer does for each record, in pure Python: the definition of the compiled one.
+
+A *row* is a record as `decode_span` makes it: a tuple of topic, partition, offset, key, value, ...
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Any, Final, Protocol, Self
+
+from logd_wire._pure_decode import Row
+
+_OFFSET: Final = 2
+_KEY: Final = 3
+_VALUE: Final = 4
+
+#: Linux leaves a suspend out of CLOCK_MONOTONIC. macOS counts it there, and has no CLOCK_BOOTTIME.
+_CLOCK: Final[int | None] = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
+
+
+def uptime_ms() -> float:
+    """Milliseconds on a monotonic clock that also counts while the machine is suspended."""
+    return (time.monotonic() if _CLOCK is None else time.clock_gettime(_CLOCK)) * 1000
+
+
+def convert_row(
+    of_key: Callable[[Any], object] | None,
+    of_value: Callable[[Any], object] | None,
+    refusal: Callable[[Row, str, Exception], Exception],
+    row: Row,
+    /,
+) -> Row:
+    """Return `row` with its key and value passed through these functions; a null stays None.
+
+    When one of them fails, raises `refusal(row, "key" or "value", its exception)`.
+    """
+    key, value = row[_KEY], row[_VALUE]
+    what = "key"
+    try:
+        if of_key is not None and key is not None:
+            key = of_key(key)
+        what = "value"
+        if of_value is not None and value is not None:
+            value = of_value(value)
+    except Exception as problem:
+        raise refusal(row, what, problem) from problem
+    return tuple.__new__(type(row), (*row[:_KEY], key, value, *row[_VALUE + 1 :]))
+
+
+class Place:
+    """Where a reader stands in one partition: the fields that an `Outlet` advances.
+
+    A subclass gives them their first values.
+    """
+
+    __slots__ = ("cursor", "decoded", "decoded_next_offset", "finished", "position")
+
+    #: Rows, of which those from `cursor` on are not handed out yet.
+    decoded: list[Any]
+    cursor: int
+    #: The position behind the last of them.
+    decoded_next_offset: int
+    #: Offset of the next record to hand out; None: not known.
+    position: int | None
+    #: What the application is done with ends here; None: it has begun with nothing.
+    finished: int | None
+
+
+class Deadline(Protocol):
+    """Has passed from `until_ms` on the clock `now_ms` on."""
+
+    now_ms: Callable[[], float]
+    until_ms: float
+
+
+class Outlet:
+    """Hands out the decoded rows of `place` one by one. Asking for a row finishes the one before.
+
+    Iteration stops while `place` is None or has no rows, and while `lease` has passed.
+    It can go on once that has changed.
+
+    Each step is atomic for whoever holds `lock`. `convert` runs without that lock and with
+    `converting`; a row at which it raises stays the next one, and `place` becomes None.
+    """
+
+    __slots__ = ("_convert", "_converting", "_lock", "lease", "place")
+
+    def __init__(
+        self,
+        lock: AbstractContextManager[object, None],
+        converting: AbstractContextManager[object, None],
+        convert: Callable[[Any], Any] | None,
+        /,
+    ) -> None:
+        self._lock = lock
+        self._converting = converting
+        self._convert = convert
+        self.place: Place | None = None
+        self.lease: Deadline | None = None
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:
+        if self.place is None:
+            raise StopIteration
+        if self._convert is None:
+            with self._lock:
+                return _advance(self._come_back())
+        with self._converting:
+            with self._lock:
+                place = self._come_back()
+                row = place.decoded[place.cursor]
+            try:
+                converted = self._convert(row)
+            except BaseException:
+                self.place = None
+                raise
+            with self._lock:
+                place = self._come_back()
+                if place.decoded[place.cursor] is not row:
+                    raise StopIteration
+                _advance(place)
+            return converted
+
+    def _come_back(self) -> Place:
+        """The place, finished up to its position. StopIteration unless a row may be handed out."""
+        lease = self.lease
+        if lease is not None and lease.now_ms() >= lease.until_ms:
+            raise StopIteration
+        place = self.place
+        if place is None or not 0 <= place.cursor < len(place.decoded):
+            raise StopIteration
+        place.finished = place.position
+        return place
+
+
+def _advance(place: Place) -> Any:
+    row = place.decoded[place.cursor]
+    if place.cursor + 1 < len(place.decoded):
+        place.position = row[_OFFSET] + 1
+        place.cursor += 1
+    else:
+        place.position = place.decoded_next_offset
+        place.decoded = []
+        place.cursor = 0
+    return row

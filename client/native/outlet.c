@@ -1,0 +1,440 @@
+/* What a consumer does for each record; logd_wire/_pure_outlet.py is the definition. */
+
+#include "decode.h"
+
+#include <structmember.h>
+#include <time.h>
+
+enum { ROW_OFFSET = 2, ROW_KEY = 3, ROW_VALUE = 4 };
+
+PyObject *speed_uptime_ms(PyObject *module, PyObject *unused)
+{
+    (void)module;
+    (void)unused;
+#ifdef CLOCK_BOOTTIME
+    const clockid_t clock = CLOCK_BOOTTIME;
+#else
+    const clockid_t clock = CLOCK_MONOTONIC;
+#endif
+    struct timespec now;
+    if (clock_gettime(clock, &now) != 0)
+        return PyErr_SetFromErrno(PyExc_OSError);
+    return PyFloat_FromDouble(((double)now.tv_sec + (double)now.tv_nsec * 1e-9) * 1000);
+}
+
+/* ---- convert_row ----------------------------------------------------------------------------- */
+
+/* Replaces the Exception that is set by the one that `refusal` makes of it. */
+static void refuse(PyObject *refusal, PyObject *row, const char *what)
+{
+    PyObject *type, *problem, *traceback;
+    PyErr_Fetch(&type, &problem, &traceback);
+    PyErr_NormalizeException(&type, &problem, &traceback);
+    if (traceback != NULL)
+        PyException_SetTraceback(problem, traceback);
+    PyObject *error = PyObject_CallFunction(refusal, "OsO", row, what, problem);
+    if (error != NULL && PyExceptionInstance_Check(error)) {
+        PyException_SetCause(error, Py_NewRef(problem));
+        PyException_SetContext(error, Py_NewRef(problem));
+        PyErr_Restore(Py_NewRef(Py_TYPE(error)), Py_NewRef(error), NULL);
+    } else if (error != NULL) {
+        PyErr_SetString(PyExc_TypeError, "exceptions must derive from BaseException");
+    }
+    Py_XDECREF(error);
+    Py_DECREF(type);
+    Py_DECREF(problem);
+    Py_XDECREF(traceback);
+}
+
+static PyObject *converted_item(PyObject *function, PyObject *refusal, PyObject *row, int index)
+{
+    PyObject *item = PyTuple_GET_ITEM(row, index);
+    if (function == Py_None || item == Py_None)
+        return Py_NewRef(item);
+    PyObject *made = PyObject_CallOneArg(function, item);
+    if (made == NULL && PyErr_ExceptionMatches(PyExc_Exception))
+        refuse(refusal, row, index == ROW_KEY ? "key" : "value");
+    return made;
+}
+
+PyObject *speed_convert_row(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    if (nargs != 4 || !speed_is_plain_tuple((PyObject *)Py_TYPE(args[3]))
+        || PyTuple_GET_SIZE(args[3]) <= ROW_VALUE) {
+        speed_state *state = PyModule_GetState(module);
+        return PyObject_Vectorcall(state->pure_convert_row, args, (size_t)nargs, NULL);
+    }
+    PyObject *row = args[3];
+    Py_ssize_t size = PyTuple_GET_SIZE(row);
+    PyObject *key = converted_item(args[0], args[2], row, ROW_KEY);
+    PyObject *value = key == NULL ? NULL : converted_item(args[1], args[2], row, ROW_VALUE);
+    PyTupleObject *made = value == NULL ? NULL : untracked_tuple(Py_TYPE(row), size);
+    if (made == NULL) {
+        Py_XDECREF(key);
+        Py_XDECREF(value);
+        return NULL;
+    }
+    for (Py_ssize_t i = 0; i < size; i++)
+        made->ob_item[i] =
+            i == ROW_KEY ? key : i == ROW_VALUE ? value : Py_NewRef(PyTuple_GET_ITEM(row, i));
+    if (PyObject_IS_GC(key) || PyObject_IS_GC(value) || PyObject_GC_IsTracked(row))
+        PyObject_GC_Track(made);
+    return (PyObject *)made;
+}
+
+/* ---- Place ----------------------------------------------------------------------------------- */
+
+/* Python may put anything into the objects, or delete them (NULL). */
+typedef struct {
+    PyObject_HEAD
+    PyObject *decoded;
+    PyObject *decoded_next_offset;
+    PyObject *position;
+    PyObject *finished;
+    Py_ssize_t cursor;
+} place;
+
+static int place_traverse(place *self, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE(self));
+    Py_VISIT(self->decoded);
+    Py_VISIT(self->decoded_next_offset);
+    Py_VISIT(self->position);
+    Py_VISIT(self->finished);
+    return 0;
+}
+
+static int place_clear(place *self)
+{
+    Py_CLEAR(self->decoded);
+    Py_CLEAR(self->decoded_next_offset);
+    Py_CLEAR(self->position);
+    Py_CLEAR(self->finished);
+    return 0;
+}
+
+static void place_dealloc(place *self)
+{
+    PyTypeObject *type = Py_TYPE(self);
+    PyObject_GC_UnTrack(self);
+    place_clear(self);
+    type->tp_free(self);
+    Py_DECREF(type);
+}
+
+static PyMemberDef place_members[] = {
+    {"decoded", T_OBJECT_EX, offsetof(place, decoded), 0, NULL},
+    {"decoded_next_offset", T_OBJECT_EX, offsetof(place, decoded_next_offset), 0, NULL},
+    {"position", T_OBJECT_EX, offsetof(place, position), 0, NULL},
+    {"finished", T_OBJECT_EX, offsetof(place, finished), 0, NULL},
+    {"cursor", T_PYSSIZET, offsetof(place, cursor), 0, NULL},
+    {NULL, 0, 0, 0, NULL},
+};
+
+static PyType_Slot place_slots[] = {
+    {Py_tp_doc, "Where a reader stands in one partition."},
+    {Py_tp_dealloc, place_dealloc},
+    {Py_tp_traverse, place_traverse},
+    {Py_tp_clear, place_clear},
+    {Py_tp_members, place_members},
+    {0, NULL},
+};
+
+static PyType_Spec place_spec = {
+    .name = "logd_wire._speed.Place",
+    .basicsize = sizeof(place),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE | Py_TPFLAGS_BASETYPE
+             | Py_TPFLAGS_HAVE_GC,
+    .slots = place_slots,
+};
+
+/* ---- Outlet ---------------------------------------------------------------------------------- */
+
+/* Bound methods of a lock. */
+typedef struct {
+    PyObject *enter;
+    PyObject *exit;
+} guard;
+
+typedef struct {
+    PyObject_HEAD
+    speed_state *state;
+    guard lock;
+    guard converting;
+    PyObject *locked; /* lock.locked; NULL: it has no such method */
+    PyObject *convert;
+    PyObject *place;
+    PyObject *lease;
+    PyObject *spare; /* an empty list for the place that runs out next */
+    PyObject *now_name;
+    PyObject *until_name;
+} outlet;
+
+static int find_guard(guard *to, PyObject *lock)
+{
+    to->enter = PyObject_GetAttrString(lock, "__enter__");
+    to->exit = to->enter == NULL ? NULL : PyObject_GetAttrString(lock, "__exit__");
+    return to->exit == NULL ? -1 : 0;
+}
+
+static int status_of(PyObject *result)
+{
+    if (result == NULL)
+        return -1;
+    Py_DECREF(result);
+    return 0;
+}
+
+static int enter(const guard *lock)
+{
+    return status_of(PyObject_CallNoArgs(lock->enter));
+}
+
+/* An exception that is set stays. */
+static int leave(const guard *lock)
+{
+    PyObject *type, *problem, *traceback, *nothing[3] = {Py_None, Py_None, Py_None};
+    PyErr_Fetch(&type, &problem, &traceback);
+    int status = status_of(PyObject_Vectorcall(lock->exit, nothing, 3, NULL));
+    if (type != NULL)
+        PyErr_Restore(type, problem, traceback);
+    return status;
+}
+
+/* 1: somebody may hold the lock; 0: nobody does; -1: an exception is set. */
+static int may_be_held(const outlet *self)
+{
+    if (self->locked == NULL)
+        return 1;
+    PyObject *answer = PyObject_CallNoArgs(self->locked);
+    int held = answer != Py_False;
+    return status_of(answer) < 0 ? -1 : held;
+}
+
+/* 1: the deadline has passed; -1: an exception is set. */
+static int is_late(const outlet *self)
+{
+    if (self->lease == NULL || self->lease == Py_None)
+        return 0;
+    PyObject *lease = Py_NewRef(self->lease);
+    PyObject *clock = PyObject_GetAttr(lease, self->now_name);
+    PyObject *now = clock == NULL ? NULL : PyObject_CallNoArgs(clock);
+    PyObject *until = now == NULL ? NULL : PyObject_GetAttr(lease, self->until_name);
+    int late = until == NULL ? -1 : PyObject_RichCompareBool(now, until, Py_GE);
+    Py_XDECREF(until);
+    Py_XDECREF(now);
+    Py_XDECREF(clock);
+    Py_DECREF(lease);
+    return late;
+}
+
+/* 1: in time, and nobody holds the lock. Until the caller runs Python code, the interpreter's lock
+ * keeps every other thread out, which is as good as holding it. 0: too late; -1: an exception. */
+static int wait_for_turn(const outlet *self)
+{
+    int late = is_late(self);
+    int held = late ? 0 : may_be_held(self);
+    if (held < 0 || (held && enter(&self->lock) < 0))
+        return -1;
+    if (held) {
+        /* The wait took time, and the holder may have moved the deadline. */
+        late = is_late(self);
+        if (leave(&self->lock) < 0)
+            return -1;
+    }
+    return late < 0 ? -1 : !late;
+}
+
+static int is_offset(PyObject *object)
+{
+    return object != NULL && (object == Py_None || PyLong_CheckExact(object));
+}
+
+/* The place (borrowed), finished up to its position. NULL unless a row may be handed out, with or
+ * without an exception. */
+static place *come_back(outlet *self)
+{
+    /* Making a list may start the collector, and with it any code: not in the middle of a step. */
+    if (self->spare == NULL) {
+        PyObject *empty = PyList_New(0);
+        if (empty == NULL)
+            return NULL;
+        Py_XSETREF(self->spare, empty);
+    }
+    if (wait_for_turn(self) != 1 || self->place == NULL || self->place == Py_None
+        || self->spare == NULL)
+        return NULL;
+    place *at = (place *)self->place;
+    if (!PyObject_TypeCheck(self->place, self->state->place_type) || at->decoded == NULL
+        || !PyList_CheckExact(at->decoded) || !is_offset(at->decoded_next_offset)
+        || !is_offset(at->position) || !is_offset(at->finished)) {
+        PyErr_SetString(PyExc_TypeError, "place is not a Place with a list of rows and offsets");
+        return NULL;
+    }
+    if (at->cursor < 0 || at->cursor >= PyList_GET_SIZE(at->decoded))
+        return NULL;
+    Py_SETREF(at->finished, Py_NewRef(at->position));
+    return at;
+}
+
+static PyObject *offset_behind(PyObject *row)
+{
+    if (PyTuple_Check(row) && PyTuple_GET_SIZE(row) > ROW_OFFSET
+        && PyLong_CheckExact(PyTuple_GET_ITEM(row, ROW_OFFSET))) {
+        int overflow;
+        int64_t offset = PyLong_AsLongLongAndOverflow(PyTuple_GET_ITEM(row, ROW_OFFSET), &overflow);
+        if (!overflow && offset < INT64_MAX)
+            return PyLong_FromLongLong(offset + 1);
+    }
+    PyErr_SetString(PyExc_TypeError, "a row has no offset");
+    return NULL;
+}
+
+/* The next row of what `come_back` has just returned. */
+static PyObject *advance(outlet *self, place *at)
+{
+    PyObject *row = PyList_GET_ITEM(at->decoded, at->cursor);
+    int last = at->cursor + 1 == PyList_GET_SIZE(at->decoded);
+    PyObject *position = last ? Py_NewRef(at->decoded_next_offset) : offset_behind(row);
+    if (position == NULL)
+        return NULL;
+    Py_INCREF(row);
+    Py_SETREF(at->position, position);
+    at->cursor = last ? 0 : at->cursor + 1;
+    if (last) {
+        PyObject *empty = self->spare;
+        self->spare = NULL;
+        Py_SETREF(at->decoded, empty);
+    }
+    return row;
+}
+
+static PyObject *next_converted(outlet *self)
+{
+    place *at = come_back(self);
+    if (at == NULL)
+        return NULL;
+    PyObject *row = Py_NewRef(PyList_GET_ITEM(at->decoded, at->cursor));
+    PyObject *made = PyObject_CallOneArg(self->convert, row);
+    if (made == NULL)
+        Py_CLEAR(self->place);
+    else if ((at = come_back(self)) == NULL || PyList_GET_ITEM(at->decoded, at->cursor) != row
+             || status_of(advance(self, at)) < 0)
+        Py_CLEAR(made);
+    Py_DECREF(row);
+    return made;
+}
+
+static PyObject *outlet_next(outlet *self)
+{
+    if (self->place == NULL || self->place == Py_None)
+        return NULL;
+    if (self->convert == Py_None) {
+        place *at = come_back(self);
+        return at == NULL ? NULL : advance(self, at);
+    }
+    if (enter(&self->converting) < 0)
+        return NULL;
+    PyObject *made = next_converted(self);
+    if (leave(&self->converting) < 0)
+        Py_CLEAR(made);
+    return made;
+}
+
+static PyObject *outlet_new(PyTypeObject *type, PyObject *args, PyObject *named)
+{
+    static char *names[] = {"", "", "", NULL};
+    PyObject *lock, *converting, *convert;
+    if (!PyArg_ParseTupleAndKeywords(args, named, "OOO:Outlet", names, &lock, &converting,
+                                     &convert))
+        return NULL;
+    outlet *self = (outlet *)type->tp_alloc(type, 0);
+    if (self == NULL)
+        return NULL;
+    self->state = PyType_GetModuleState(type);
+    self->convert = Py_NewRef(convert);
+    if ((self->now_name = PyUnicode_InternFromString("now_ms")) == NULL
+        || (self->until_name = PyUnicode_InternFromString("until_ms")) == NULL
+        || find_guard(&self->lock, lock) < 0 || find_guard(&self->converting, converting) < 0
+        || (PyObject_HasAttrString(lock, "locked")
+            && (self->locked = PyObject_GetAttrString(lock, "locked")) == NULL))
+        Py_CLEAR(self);
+    return (PyObject *)self;
+}
+
+static int outlet_traverse(outlet *self, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE(self));
+    Py_VISIT(self->lock.enter);
+    Py_VISIT(self->lock.exit);
+    Py_VISIT(self->converting.enter);
+    Py_VISIT(self->converting.exit);
+    Py_VISIT(self->locked);
+    Py_VISIT(self->convert);
+    Py_VISIT(self->place);
+    Py_VISIT(self->lease);
+    Py_VISIT(self->spare);
+    return 0;
+}
+
+/* What is set once stays until the end, as the items of a tuple do. */
+static int outlet_clear(outlet *self)
+{
+    Py_CLEAR(self->place);
+    Py_CLEAR(self->lease);
+    Py_CLEAR(self->spare);
+    return 0;
+}
+
+static void outlet_dealloc(outlet *self)
+{
+    PyTypeObject *type = Py_TYPE(self);
+    PyObject_GC_UnTrack(self);
+    outlet_clear(self);
+    Py_XDECREF(self->lock.enter);
+    Py_XDECREF(self->lock.exit);
+    Py_XDECREF(self->converting.enter);
+    Py_XDECREF(self->converting.exit);
+    Py_XDECREF(self->locked);
+    Py_XDECREF(self->convert);
+    Py_XDECREF(self->now_name);
+    Py_XDECREF(self->until_name);
+    type->tp_free(self);
+    Py_DECREF(type);
+}
+
+static PyMemberDef outlet_members[] = {
+    {"place", T_OBJECT, offsetof(outlet, place), 0, NULL},
+    {"lease", T_OBJECT, offsetof(outlet, lease), 0, NULL},
+    {NULL, 0, 0, 0, NULL},
+};
+
+static PyType_Slot outlet_slots[] = {
+    {Py_tp_doc, "Hands out the decoded rows of a place one by one."},
+    {Py_tp_new, outlet_new},
+    {Py_tp_dealloc, outlet_dealloc},
+    {Py_tp_traverse, outlet_traverse},
+    {Py_tp_clear, outlet_clear},
+    {Py_tp_iter, PyObject_SelfIter},
+    {Py_tp_iternext, outlet_next},
+    {Py_tp_members, outlet_members},
+    {0, NULL},
+};
+
+static PyType_Spec outlet_spec = {
+    .name = "logd_wire._speed.Outlet",
+    .basicsize = sizeof(outlet),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE | Py_TPFLAGS_HAVE_GC,
+    .slots = outlet_slots,
+};
+
+int speed_add_outlet(PyObject *module, speed_state *state)
+{
+    state->place_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &place_spec, NULL);
+    if (state->place_type == NULL || PyModule_AddType(module, state->place_type) < 0)
+        return -1;
+    PyObject *type = PyType_FromModuleAndSpec(module, &outlet_spec, NULL);
+    int added = type == NULL ? -1 : PyModule_AddType(module, (PyTypeObject *)type);
+    Py_XDECREF(type);
+    return added;
+}
