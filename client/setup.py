@@ -18,13 +18,15 @@ SPEED = Extension(
     sources=[
         "native/decode.c",
         "native/encode.c",
+        "native/fields.c",
         "native/filter.c",
         "native/intake.c",
         "native/keymap.c",
         "native/module.c",
         "native/outlet.c",
+        "native/receipts.c",
     ],
-    depends=["native/decode.h", "native/speed.h"],
+    depends=["native/decode.h", "native/produce.h", "native/speed.h"],
     extra_compile_args=["-O3", "-fvisibility=hidden"],
     optional=True,
 )

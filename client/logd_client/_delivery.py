@@ -3,43 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import threading
 import time
 from collections.abc import Callable, Generator
-from functools import partial
 from typing import TYPE_CHECKING
 
-from logd_wire import Receipt
+from logd_wire import Receipt, Runs, locate
 from logd_wire.errors import (
     LogdError,
     TimeoutError,
 )
 
 from logd_client import _fork
-from logd_client._io_thread import check_uninterrupted, io_thread, wait_event
+from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
 
 if TYPE_CHECKING:
     from logd_client._core.batch import ProducerBatch
 
-logger = logging.getLogger("logd.client.producer")
-
 #: Called once with (error, metadata), one of them None, as confluent-kafka does.
 OnDelivery = Callable[[LogdError | None, RecordMetadata | None], object]
-
-
-def metadata_of(batch: ProducerBatch, index: int, timestamp_ms: int) -> RecordMetadata:
-    """Where record `index` of a batch is that has succeeded."""
-    base = batch.base_offset
-    return RecordMetadata(
-        batch.topic,
-        batch.partition,
-        base + index if base >= 0 else -1,
-        timestamp_ms,
-        batch.durable,
-        batch.replicas,
-    )
 
 
 class DeliveryHandle(Receipt):
@@ -60,30 +43,7 @@ class DeliveryHandle(Receipt):
         return None if self._batch.done else self._batch.last_error
 
     def _outcome(self) -> RecordMetadata:
-        batch = self._batch
-        if batch.error is not None:
-            raise batch.error
-        return metadata_of(batch, self._index, self._timestamp_ms)
-
-
-def report(callback: OnDelivery, handle: DeliveryHandle) -> None:
-    """Have `callback` called with the outcome of one record, on the I/O thread."""
-    index, stamp = handle._index, handle._timestamp_ms
-
-    def done(batch: ProducerBatch) -> None:
-        try:
-            if batch.error is not None:
-                callback(batch.error, None)
-            else:
-                callback(None, metadata_of(batch, index, stamp))
-        except BaseException:
-            # SystemExit too: it would end the I/O thread, and with it every client.
-            logger.exception("an on_delivery callback failed")
-
-    batch = handle._batch
-    if not batch.will_call(done, batch.queue.topic.accumulator.lock):
-        # Not here: the callback may want a lock that whoever sends holds.
-        io_thread().call_soon(partial(done, batch))
+        return self._batch.metadata(self._index, self._timestamp_ms)
 
 
 class Delivery(DeliveryHandle):
@@ -113,42 +73,34 @@ class AsyncDelivery(DeliveryHandle):
 
 
 class BulkHandle:
-    """Handle of one `send_many`: runs of (batch, first index, count), and the records' times."""
+    """Handle of one `send_many`."""
 
-    __slots__ = ("_runs", "_timestamps")
+    __slots__ = ("_distinct", "_runs")
 
-    def __init__(
-        self, runs: list[tuple[ProducerBatch, int, int]], timestamps: int | list[int]
-    ) -> None:
+    def __init__(self, runs: Runs) -> None:
         self._runs = runs
-        self._timestamps = timestamps
+        self._distinct: list[ProducerBatch] | None = None
 
     def __len__(self) -> int:
-        return sum(count for _, _, count in self._runs)
+        return sum(self._runs[2::4])
 
     def done(self) -> bool:
         """Whether the fate of every record is known."""
-        return all(batch.done for batch, _, _ in self._runs)
+        return all(batch.done for batch in self._batches())
 
     @property
     def last_error(self) -> LogdError | None:
         """What the last try ended in, of the first record whose fate is not known; None: none has
         failed yet."""
-        return next((batch.last_error for batch, _, _ in self._runs if not batch.done), None)
+        return next((batch.last_error for batch in self._batches() if not batch.done), None)
 
     def _batches(self) -> list[ProducerBatch]:
-        return list(dict.fromkeys(batch for batch, _, _ in self._runs))
+        if self._distinct is None:
+            self._distinct = list(dict.fromkeys(self._runs[::4]))
+        return self._distinct
 
     def _outcomes(self) -> list[RecordMetadata]:
-        found: list[RecordMetadata] = []
-        stamps = self._timestamps
-        for batch, first, count in self._runs:
-            if batch.error is not None:
-                raise batch.error
-            for index in range(first, first + count):
-                stamp = stamps if isinstance(stamps, int) else stamps[len(found)]
-                found.append(metadata_of(batch, index, stamp))
-        return found
+        return locate(self._runs, {batch: batch.metadata() for batch in self._batches()})
 
 
 class BulkDelivery(BulkHandle):

@@ -4,34 +4,34 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final, NoReturn
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NoReturn, TypeVar
 
-from logd_wire import Headers
+from logd_wire import Receipt, Runs
 from logd_wire.errors import ConfigError
 
 from logd_client import _fork
 from logd_client._config import cluster_config, producer_config
 from logd_client._core.accumulator import queue_for
-from logd_client._core.batch import ProducerBatch, TopicQueues
+from logd_client._core.batch import TopicQueues
 from logd_client._core.ports import OwnedLock
 from logd_client._engine.producer import ProducerEngine
 from logd_client._io_thread import IoThread, check_uninterrupted
 from logd_client._runtime import Environment, Life
-from logd_client.serializers import plain_bytes, serialized, wire_headers
+from logd_client.serializers import plain_bytes, serializer_failed, wire_headers
 from logd_client.values import HeadersLike, ProducerRecord, Time, time_to_ms
 
 #: Records of one `send_many` that are appended without letting go of the lock.
 CHUNK_RECORDS: Final = 512
 
-Runs = list[tuple[ProducerBatch, int, int]]
+R = TypeVar("R", bound=Receipt)
 
 
 class Front:
     """Options, serializers and the engine of one producer.
 
-    Call `check` first, then `topic` (None: not known yet, look it up with the engine), then wait
-    for room while `full`, then append.
+    A record is `converted` if the producer `converts`, then offered to the intake of its topic. If
+    that declines it, the caller waits for room while `full`, and calls `append`.
     """
 
     def __init__(
@@ -55,8 +55,8 @@ class Front:
         self.partitioner = partitioner
         self._key_serializer = key_serializer
         self._value_serializer = value_serializer
-        #: A value of bytes is a record as it is, and may go to the sticky partition.
-        self.plain_values = value_serializer is None and partitioner is None
+        #: Whether code of the application sees each record before it is appended.
+        self.converts = not (key_serializer is value_serializer is partitioner is None)
         # One that knows who holds it: see `check_uninterrupted`.
         lock: OwnedLock = threading.RLock()  # type: ignore[assignment]
         self.lock = lock
@@ -91,83 +91,102 @@ class Front:
         return not self.lock._is_owned()
 
     def full(self, topic: TopicQueues) -> bool:
-        return topic.accumulator.used_bytes >= self.buffer_bytes
+        return topic.accumulator.budget.used >= self.buffer_bytes
 
-    def value_bytes(self, value: object) -> bytes | None:
-        if value is None:
-            return None
-        if self._value_serializer is None:
-            return plain_bytes("value", value)
-        return serialized("value", self._value_serializer, value)
-
-    def key_bytes(self, key: object) -> bytes | None:
-        if key is None:
-            return None
-        if self._key_serializer is None:
-            return plain_bytes("key", key)
-        return serialized("key", self._key_serializer, key)
+    def converted(
+        self, topic: TopicQueues, value: Any, key: Any, partition: int | None
+    ) -> tuple[Any, Any, int | None]:
+        """Value, key and partition as the serializers and the partitioner make them."""
+        if value is not None:
+            serializer = self._value_serializer
+            if serializer is not None:
+                try:
+                    value = serializer(value)
+                except Exception as problem:
+                    raise serializer_failed("value", value, problem) from problem
+            if type(value) is not bytes:
+                value = plain_bytes("value", value)
+        if key is not None and (serializer := self._key_serializer) is not None:
+            try:
+                key = serializer(key)
+            except Exception as problem:
+                raise serializer_failed("key", key, problem) from problem
+            if type(key) is not bytes:
+                key = plain_bytes("key", key)
+        if partition is None and (partitioner := self.partitioner) is not None:
+            key = None if key is None else plain_bytes("key", key)
+            partition = partitioner(topic.name, key, topic.partitions)
+        return value, key, partition
 
     # ---- appending -------------------------------------------------------------------------
 
     def append(  # noqa: PLR0917 (keywords would cost a tenth of a `send`)
         self,
         topic: TopicQueues,
+        receipt: type[R],
         value: Any,
         key: Any,
         headers: HeadersLike | None,
         partition: int | None,
         timestamp: Time | None,
-    ) -> tuple[ProducerBatch, int, int]:
-        """Append one record; return its batch, its index there, and its time."""
-        if value.__class__ is not bytes or self._value_serializer is not None:
-            value = self.value_bytes(value)
-        queue = None
+        callback: object = None,
+    ) -> R:
+        """Append a record that the intake has declined, or raise what is wrong with it."""
+        if value is not None and type(value) is not bytes:
+            value = plain_bytes("value", value)
         if key is not None:
-            key = self.key_bytes(key)
-        if key is not None or partition is not None or self.partitioner is not None:
-            queue = queue_for(topic, key, partition, self.partitioner)
+            key = plain_bytes("key", key)
+        queue = queue_for(topic, key, partition)
         stamp = time.time_ns() // 1_000_000 if timestamp is None else time_to_ms(timestamp)
-        wire: Headers = wire_headers(headers) if headers else ()
-        # Asked here already, which spares nearly every `send` a call.
-        if self.lock._is_owned():
-            check_uninterrupted(self.lock)
+        # A type was all that it minded, for example that of a datetime.
+        number = None if queue is None else queue.partition
+        made = topic.add(value, receipt, time.time_ns, key, headers, number, stamp, callback)
+        if made is not None:
+            return made
+        wire = wire_headers(headers) if headers else ()
+        check_uninterrupted(self.lock)
         with self.lock:
-            batch, index = topic.accumulator.append(
-                topic,
-                queue,
-                stamp,
-                key,
-                value,
-                wire,
-            )
-        return batch, index, stamp
+            batch, index = topic.accumulator.append(topic, queue, stamp, key, value, wire, callback)
+        return receipt(batch, index, stamp)
 
-    def append_chunk(self, topic: TopicQueues, values: Sequence[object]) -> tuple[Runs, list[int]]:
-        """Append records of one `send_many`; return runs, and the time of each record."""
-        stamp = time.time_ns() // 1_000_000
-        found: Runs = []
-        if self.plain_values:
+    def append_many(self, topic: TopicQueues, values: Iterable[Any], runs: Runs) -> Iterator[None]:
+        """Append the records of one `send_many`, and their places to `runs`.
+
+        Yields before each chunk and when the buffer is full: the caller waits for room then.
+        """
+        if isinstance(values, str | bytes | Mapping):
+            _refuse_values(values)
+        for chunk in chunks_of(self._all_converted(topic, values) if self.converts else values):
+            yield
             check_uninterrupted(self.lock)
-            with self.lock:
-                found = topic.accumulator.append_values(topic, stamp, values)
-        done = sum(count for _, _, count in found)
-        stamps = [stamp] * done
-        for value in values[done:]:
-            record = value if isinstance(value, ProducerRecord) else ProducerRecord(value)
-            batch, index, at = self.append(
-                topic,
-                record.value,
-                record.key,
-                record.headers,
-                record.partition,
-                stamp if record.timestamp is None else record.timestamp,
-            )
-            stamps.append(at)
-            if found and found[-1][0] is batch and found[-1][1] + found[-1][2] == index:
-                found[-1] = (batch, found[-1][1], found[-1][2] + 1)
+            stamp = time.time_ns() // 1_000_000
+            position = 0
+            while True:
+                with self.lock:
+                    position = topic.intake.extend(chunk, position, stamp, ProducerRecord, runs)
+                if position == len(chunk):
+                    break
+                if self.full(topic):
+                    yield
+                each = chunk[position]
+                if not isinstance(each, ProducerRecord):
+                    each = ProducerRecord(each)
+                at = stamp if each.timestamp is None else each.timestamp
+                made = self.append(
+                    topic, Receipt, each.value, each.key, each.headers, each.partition, at
+                )
+                runs += (made._batch, made._index, 1, made._timestamp_ms)
+                position += 1
+
+    def _all_converted(self, topic: TopicQueues, values: Iterable[Any]) -> Iterator[object]:
+        converted = self.converted
+        for each in values:
+            if isinstance(each, ProducerRecord):
+                value, key, partition = converted(topic, each.value, each.key, each.partition)
+                yield ProducerRecord(value, key, each.headers, partition, each.timestamp)
             else:
-                found.append((batch, index, 1))
-        return found, stamps
+                value, _, partition = converted(topic, each, None, None)
+                yield value if partition is None else ProducerRecord(value, None, (), partition)
 
 
 def chunks_of(values: Iterable[object]) -> Iterable[Sequence[object]]:
@@ -176,8 +195,6 @@ def chunks_of(values: Iterable[object]) -> Iterable[Sequence[object]]:
         for begin in range(0, len(values), CHUNK_RECORDS):
             yield values[begin : begin + CHUNK_RECORDS]
         return
-    if isinstance(values, str | bytes | Mapping):
-        _refuse_values(values)
     chunk: list[object] = []
     try:
         for value in values:

@@ -8,13 +8,15 @@ from time import time_ns
 from types import TracebackType
 from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
 
+from logd_wire import Runs
+
 from logd_client import _fork
 from logd_client._config import Acks, CompressionName, ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
-from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, report
+from logd_client._delivery import BulkDelivery, Delivery, OnDelivery
 from logd_client._engine.producer import ProducerEngine
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
-from logd_client._producing import Front, Runs, chunks_of
+from logd_client._producing import Front
 from logd_client._runtime import Environment
 from logd_client.values import (
     HeadersLike,
@@ -153,19 +155,18 @@ class Producer(Generic[K_contra, V_contra]):
         queues = front.topics.get(topic)
         if queues is None or self._life.generation != _fork.current.number:
             queues = self._topic(topic)
-        delivery = None
-        if key is partition is timestamp is None and headers is None and front.plain_values:
-            # The most frequent case. Loaded first: a slot called at once takes longer.
-            add = queues.add
-            delivery = add(value, Delivery, time_ns)
-        if delivery is None:
-            if front.full(queues):
-                self._wait_room()
-            batch, index, stamp = front.append(queues, value, key, headers, partition, timestamp)
-            delivery = Delivery(batch, index, stamp)
-        if on_delivery is not None:
-            report(on_delivery, delivery)
-        return delivery
+        if front.converts:
+            value, key, partition = front.converted(queues, value, key, partition)
+        # Loaded first: a slot called at once takes longer.
+        add = queues.add
+        delivery = add(value, Delivery, time_ns, key, headers, partition, timestamp, on_delivery)
+        if delivery is not None:
+            return delivery
+        if front.full(queues):
+            self._wait_room()
+        return front.append(
+            queues, Delivery, value, key, headers, partition, timestamp, on_delivery
+        )
 
     def send_and_wait(
         self,
@@ -194,14 +195,10 @@ class Producer(Generic[K_contra, V_contra]):
         """
         queues = self._topic(topic)
         runs: Runs = []
-        stamps: list[int] = []
-        for chunk in chunks_of(values):
+        for _ in self._front.append_many(queues, values, runs):
             if self._front.full(queues):
                 self._wait_room()
-            found, times = self._front.append_chunk(queues, chunk)
-            runs += found
-            stamps += times
-        return BulkDelivery(runs, stamps)
+        return BulkDelivery(runs)
 
     def _topic(self, topic: str) -> TopicQueues:
         engine = self._front.use()

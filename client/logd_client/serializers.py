@@ -48,15 +48,20 @@ def serialized(what: str, serializer: Any, value: object) -> bytes:
     try:
         data = serializer(value)
     except Exception as problem:
-        error = SerializationError(
-            f"{what}_serializer failed on a {type(value).__name__}: {problem}",
-            hint="the record was not sent",
-        )
-        error.record = value
-        raise error from problem
+        raise serializer_failed(what, value, problem) from problem
     if type(data) is not bytes:
         return plain_bytes(what, data)
     return data
+
+
+def serializer_failed(what: str, value: object, problem: Exception) -> SerializationError:
+    """The error for a serializer that raised `problem` on `value`."""
+    error = SerializationError(
+        f"{what}_serializer failed on a {type(value).__name__}: {problem}",
+        hint="the record was not sent",
+    )
+    error.record = value
+    return error
 
 
 def wire_headers(headers: HeadersLike) -> Headers:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from logd_wire import Headers
+from logd_wire import Headers, RecordFields
 from logd_wire.errors import ConfigError
 
 K = TypeVar("K")
@@ -102,7 +102,7 @@ class Record(NamedTuple, Generic[K, V]):
 
 
 @dataclass(frozen=True, slots=True)
-class ProducerRecord(Generic[K, V]):
+class ProducerRecord(RecordFields, Generic[K, V]):
     """One record for `send_many` that is more than a value."""
 
     value: V | None = None
@@ -110,6 +110,10 @@ class ProducerRecord(Generic[K, V]):
     headers: HeadersLike = ()
     partition: int | None = None
     timestamp: Time | None = None
+
+
+# The inherited one takes the same arguments, and compiled it is several times as fast.
+del ProducerRecord.__init__
 
 
 class OffsetAndTimestamp(NamedTuple):

@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "Outlet"
+_NEWEST_NAME: Final = "RecordFields"
 
 
 def _chosen(wanted: str) -> str:
@@ -56,18 +56,22 @@ if TYPE_CHECKING or CODEC == "pure":
     )
     from logd_wire._pure_encode import BatchBuilder, encode_batch
     from logd_wire._pure_filter import filter_batch
-    from logd_wire._pure_intake import Intake, Receipt
+    from logd_wire._pure_intake import Budget, Intake, RecordFields
     from logd_wire._pure_keymap import KeyMap
     from logd_wire._pure_outlet import Outlet, Place, convert_row, uptime_ms
+    from logd_wire._pure_receipts import Receipt, call_back, locate
     from logd_wire.partitioner import murmur2, partition_for_key
 else:
     from logd_wire._speed import (
         BatchBuilder,
+        Budget,
         Intake,
         KeyMap,
         Outlet,
         Place,
         Receipt,
+        RecordFields,
+        call_back,
         convert_row,
         decode_batch,
         decode_records,
@@ -77,6 +81,7 @@ else:
         filter_batch,
         iter_keys,
         iter_records,
+        locate,
         murmur2,
         partition_for_key,
         uptime_ms,
@@ -85,11 +90,14 @@ else:
 __all__ = [
     "CODEC",
     "BatchBuilder",
+    "Budget",
     "Intake",
     "KeyMap",
     "Outlet",
     "Place",
     "Receipt",
+    "RecordFields",
+    "call_back",
     "convert_row",
     "decode_batch",
     "decode_records",
@@ -99,6 +107,7 @@ __all__ = [
     "filter_batch",
     "iter_keys",
     "iter_records",
+    "locate",
     "murmur2",
     "partition_for_key",
     "uptime_ms",

@@ -22,6 +22,8 @@ HEADER_BYTES_MAX: Final = 64 * KIB
 RECORD_BYTES_MAX: Final = MIB
 #: Framing that one record adds at the most: length, deltas, counts and the headers' lengths.
 RECORD_FRAMING_BYTES_MAX: Final = 64 + HEADERS_MAX * 10
+#: What a producer's buffer counts for one record beside its encoded bytes.
+RECORD_OVERHEAD_BYTES: Final = 40
 
 BATCH_RECORDS_MAX: Final = 100_000
 BATCH_BYTES_MAX: Final = 8 * MIB

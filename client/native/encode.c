@@ -1,11 +1,8 @@
 /* Making batches: the incremental builder, encode_batch, the fixed part; and the partitioner. */
 
-#include "speed.h"
+#include "produce.h"
 
 #include <structmember.h>
-
-/* One less than what 64 bits hold, so that the delta between any two timestamps fits. */
-#define TIMESTAMP_MAX (INT64_MAX - 1)
 
 /* ---- bytes that grow ------------------------------------------------------------------------- */
 
@@ -85,114 +82,111 @@ int speed_arguments(const char *function, const char *const *names, int names_co
     return 0;
 }
 
-/* The value of an int (no subclass) from `min` to `max`; 0: it is something else. */
-static int plain_int(PyObject *object, int64_t min, int64_t max, int64_t *value)
-{
-    int overflow;
-    if (!PyLong_CheckExact(object))
-        return 0;
-    long long found = PyLong_AsLongLongAndOverflow(object, &overflow);
-    *value = found;
-    return !overflow && found >= min && found <= max;
-}
-
 /* ---- one record ------------------------------------------------------------------------------ */
 
-/* What a record holds, looked at but not copied; valid while the caller holds the objects. A NULL
- * pointer is a null; the objects behind the pointers are immutable. */
-typedef struct {
-    const char *key;
-    const char *value;
-    size_t key_size;
-    size_t value_size;
-    PyObject *headers; /* a plain tuple, or NULL: none */
-    size_t headers_bytes;
-} content;
-
-static int plain_bytes(PyObject *object, const char **bytes, size_t *size)
+/* The UTF-8 of a str, which the str keeps; 0: it has none, no exception is set. */
+static inline int plain_text(PyObject *object, span *found)
 {
-    if (object == Py_None) {
-        *bytes = NULL;
-        *size = 0;
-        return 1;
-    }
-    if (!PyBytes_CheckExact(object))
-        return 0;
-    *bytes = PyBytes_AS_STRING(object);
-    *size = (size_t)PyBytes_GET_SIZE(object);
-    return 1;
-}
-
-static size_t nullable_size(const char *bytes, size_t size)
-{
-    return bytes == NULL ? 1 : varint_size(size << 1) + size;
-}
-
-static uint8_t *put_nullable(uint8_t *to, const char *bytes, size_t size)
-{
-    if (bytes == NULL) {
-        *to++ = 1;
-        return to;
-    }
-    to = put_varint(to, size << 1);
-    memcpy(to, bytes, size);
-    return to + size;
-}
-
-/* The parts of one header; 0: not of the plain types, no exception is set. */
-static int plain_header(PyObject *header, const char **name, size_t *name_size,
-                        const char **value, size_t *value_size)
-{
-    if (!PyTuple_CheckExact(header) || PyTuple_GET_SIZE(header) != 2
-        || !PyUnicode_CheckExact(PyTuple_GET_ITEM(header, 0)))
+    if (!PyUnicode_CheckExact(object))
         return 0;
     Py_ssize_t size;
-    *name = PyUnicode_AsUTF8AndSize(PyTuple_GET_ITEM(header, 0), &size);
-    if (*name == NULL) {
+    if (PyUnicode_IS_COMPACT_ASCII(object)) {
+        found->bytes = PyUnicode_DATA(object);
+        size = PyUnicode_GET_LENGTH(object);
+    } else if ((found->bytes = PyUnicode_AsUTF8AndSize(object, &size)) == NULL) {
         PyErr_Clear();
         return 0;
     }
-    *name_size = (size_t)size;
-    return plain_bytes(PyTuple_GET_ITEM(header, 1), value, value_size);
+    found->size = (size_t)size;
+    return 1;
 }
 
-/* Looks at a record; 0: it takes the general way, which may refuse it. */
-static int look_at(const speed_state *state, PyObject *key, PyObject *value, PyObject *headers,
-                   content *found)
+static inline int plain_bytes(PyObject *object, int lenient, span *found)
 {
-    if (!plain_bytes(key, &found->key, &found->key_size)
-        || !plain_bytes(value, &found->value, &found->value_size)
-        || (int64_t)found->key_size > state->key_bytes_max)
+    if (PyBytes_CheckExact(object))
+        *found = (span){PyBytes_AS_STRING(object), (size_t)PyBytes_GET_SIZE(object)};
+    else if (object == Py_None)
+        *found = (span){NULL, 0};
+    else
+        return lenient && plain_text(object, found);
+    return 1;
+}
+
+static inline size_t nullable_size(span data)
+{
+    return data.bytes == NULL ? 1 : varint_size(data.size << 1) + data.size;
+}
+
+static inline uint8_t *put_nullable(uint8_t *to, span data)
+{
+    if (data.bytes == NULL) {
+        *to++ = 1;
+        return to;
+    }
+    to = put_varint(to, data.size << 1);
+    memcpy(to, data.bytes, data.size);
+    return to + data.size;
+}
+
+static inline int look_at_header(PyObject *name, PyObject *value, int lenient, content *found)
+{
+    if (found->headers_count == HEADER_SLOTS)
         return 0;
-    found->headers = NULL;
-    found->headers_bytes = 0;
-    size_t content_size = 0;
-    if (headers != state->empty_tuple && headers != NULL) {
-        if (!PyTuple_CheckExact(headers) || PyTuple_GET_SIZE(headers) > state->headers_max)
-            return 0;
-        found->headers = headers;
-        for (Py_ssize_t i = 0; i < PyTuple_GET_SIZE(headers); i++) {
-            const char *name, *data;
-            size_t name_size, data_size;
-            if (!plain_header(PyTuple_GET_ITEM(headers, i), &name, &name_size, &data, &data_size))
+    span *pair = found->headers[found->headers_count++];
+    return plain_text(name, &pair[0]) && plain_bytes(value, lenient, &pair[1]);
+}
+
+static inline int is_sequence(PyObject *object, int lenient)
+{
+    return PyTuple_CheckExact(object) || (lenient && PyList_CheckExact(object));
+}
+
+static int look_at_headers(PyObject *headers, int lenient, content *found)
+{
+    if (lenient && PyDict_CheckExact(headers)) {
+        PyObject *name, *value;
+        for (Py_ssize_t at = 0; PyDict_Next(headers, &at, &name, &value);)
+            if (!look_at_header(name, value, lenient, found))
                 return 0;
-            found->headers_bytes += nullable_size(name, name_size) + nullable_size(data, data_size);
-            content_size += name_size + data_size;
-        }
-        if (content_size > (size_t)state->header_bytes_max)
+        return 1;
+    }
+    if (!is_sequence(headers, lenient))
+        return 0;
+    for (Py_ssize_t i = 0; i < PySequence_Fast_GET_SIZE(headers); i++) {
+        PyObject *pair = PySequence_Fast_GET_ITEM(headers, i);
+        if (!is_sequence(pair, lenient) || PySequence_Fast_GET_SIZE(pair) != 2
+            || !look_at_header(PySequence_Fast_GET_ITEM(pair, 0), PySequence_Fast_GET_ITEM(pair, 1),
+                               lenient, found))
             return 0;
     }
-    return found->key_size + found->value_size + content_size <= (size_t)state->record_bytes_max;
+    return 1;
+}
+
+int speed_look_at(const speed_state *state, PyObject *key, PyObject *value, PyObject *headers,
+                  int lenient, content *found)
+{
+    found->headers_count = found->headers_bytes = 0;
+    if (!plain_bytes(key, lenient, &found->key) || !plain_bytes(value, lenient, &found->value)
+        || (headers != NULL && !look_at_headers(headers, lenient, found))
+        || (int64_t)found->headers_count > state->headers_max
+        || (int64_t)found->key.size > state->key_bytes_max)
+        return 0;
+    size_t size = 0;
+    for (size_t i = 0; i < found->headers_count; i++) {
+        const span *pair = found->headers[i];
+        found->headers_bytes += nullable_size(pair[0]) + nullable_size(pair[1]);
+        size += pair[0].size + pair[1].size;
+    }
+    return size <= (size_t)state->header_bytes_max
+           && found->key.size + found->value.size + size <= (size_t)state->record_bytes_max;
 }
 
 /* Bytes behind the length of the record. */
 static size_t body_size(const content *record, uint64_t time, uint64_t offset)
 {
-    Py_ssize_t headers = record->headers == NULL ? 0 : PyTuple_GET_SIZE(record->headers);
-    return 1 + varint_size(time) + varint_size(offset)
-           + nullable_size(record->key, record->key_size)
-           + nullable_size(record->value, record->value_size)
-           + varint_size((uint64_t)headers << 1) + record->headers_bytes;
+    return 1 + varint_size(time) + varint_size(offset) + nullable_size(record->key)
+           + nullable_size(record->value) + varint_size(record->headers_count << 1)
+           + record->headers_bytes;
 }
 
 /* Appends a record whose body has `size` bytes (of body_size). */
@@ -205,17 +199,12 @@ static int append_record(byte_area *area, const content *record, uint64_t time, 
     *to++ = 0;
     to = put_varint(to, time);
     to = put_varint(to, offset);
-    to = put_nullable(to, record->key, record->key_size);
-    to = put_nullable(to, record->value, record->value_size);
-    Py_ssize_t headers = record->headers == NULL ? 0 : PyTuple_GET_SIZE(record->headers);
-    to = put_varint(to, (uint64_t)headers << 1);
-    for (Py_ssize_t i = 0; i < headers; i++) {
-        const char *name = NULL, *data = NULL;
-        size_t name_size = 0, data_size = 0;
-        /* Cannot fail: look_at saw the same immutable objects, and kept the text's bytes. */
-        plain_header(PyTuple_GET_ITEM(record->headers, i), &name, &name_size, &data, &data_size);
-        to = put_nullable(to, name, name_size);
-        to = put_nullable(to, data, data_size);
+    to = put_nullable(to, record->key);
+    to = put_nullable(to, record->value);
+    to = put_varint(to, record->headers_count << 1);
+    for (size_t i = 0; i < record->headers_count; i++) {
+        to = put_nullable(to, record->headers[i][0]);
+        to = put_nullable(to, record->headers[i][1]);
     }
     area->size = (size_t)(to - area->bytes);
     return 0;
@@ -376,8 +365,8 @@ static int encode_one(speed_state *state, encoder *to, PyObject *record)
         && plain_int(time_given, -1, TIMESTAMP_MAX, &timestamp)
         && to->fields.base_offset >= 0
         && offset - to->fields.base_offset > to->delta
-        && look_at(state, PyTuple_GET_ITEM(record, 2), PyTuple_GET_ITEM(record, 3),
-                   PyTuple_GET_ITEM(record, 4), &found)) {
+        && speed_look_at(state, PyTuple_GET_ITEM(record, 2), PyTuple_GET_ITEM(record, 3),
+                         PyTuple_GET_ITEM(record, 4), 0, &found)) {
         int64_t delta = offset - to->fields.base_offset;
         uint64_t time = zigzag(timestamp - to->fields.base_timestamp);
         size_t size = body_size(&found, time, zigzag(delta));
@@ -477,21 +466,6 @@ done:
 }
 
 /* ---- the builder ----------------------------------------------------------------------------- */
-
-/* `size_estimate` is always FIXED_BYTES + area.size. */
-typedef struct {
-    PyObject_HEAD
-    speed_state *state; /* the type keeps the module, and the object the type */
-    PyObject *compression;
-    PyObject *level;
-    byte_area area;
-    int64_t bytes_max;
-    int64_t base_timestamp;
-    int64_t max_timestamp;
-    int64_t count;
-    int64_t size_estimate;
-    int closed;
-} builder;
 
 static PyObject *builder_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 {
@@ -597,8 +571,7 @@ static PyObject *builder_append_any(builder *self, PyObject *const *slots)
     return index;
 }
 
-/* Adds a record that was looked at; returns its index, -1: full, -2: MemoryError. */
-static int64_t builder_append_plain(builder *self, int64_t timestamp, const content *record)
+int64_t speed_builder_add(builder *self, int64_t timestamp, const content *record)
 {
     uint64_t time = self->count == 0 ? 0 : zigzag(timestamp - self->base_timestamp);
     uint64_t offset = (uint64_t)self->count << 1;
@@ -608,15 +581,6 @@ static int64_t builder_append_plain(builder *self, int64_t timestamp, const cont
     if (append_record(&self->area, record, time, offset, size) < 0)
         return -2;
     return builder_added(self, timestamp);
-}
-
-int64_t speed_builder_add(PyObject *object, int64_t timestamp, PyObject *value)
-{
-    builder *self = (builder *)object;
-    content record;
-    if (timestamp < -1 || !look_at(self->state, Py_None, value, NULL, &record))
-        return -1;
-    return builder_append_plain(self, timestamp, &record);
 }
 
 static PyObject *builder_append(builder *self, PyObject *const *args, Py_ssize_t nargs,
@@ -633,11 +597,11 @@ static PyObject *builder_append(builder *self, PyObject *const *args, Py_ssize_t
     int64_t timestamp;
     content record;
     if (!plain_int(args[0], -1, TIMESTAMP_MAX, &timestamp)
-        || !look_at(self->state, args[1], args[2], headers, &record)) {
+        || !speed_look_at(self->state, args[1], args[2], headers, 0, &record)) {
         PyObject *all[4] = {args[0], args[1], args[2], headers};
         return builder_append_any(self, all);
     }
-    int64_t index = builder_append_plain(self, timestamp, &record);
+    int64_t index = speed_builder_add(self, timestamp, &record);
     return index < -1 ? NULL : PyLong_FromLongLong(index);
 }
 
@@ -667,7 +631,9 @@ static PyObject *builder_extend(builder *self, PyObject *const *args, Py_ssize_t
         if (!PyBytes_CheckExact(value) || PyBytes_GET_SIZE(value) > self->state->record_bytes_max)
             break;
         if (is_plain) {
-            index = speed_builder_add((PyObject *)self, timestamp, value);
+            content record;
+            speed_look_at(self->state, Py_None, value, NULL, 0, &record);
+            index = speed_builder_add(self, timestamp, &record);
         } else {
             Py_INCREF(value);
             PyObject *record[3] = {args[0], Py_None, value};
@@ -783,6 +749,11 @@ static int32_t murmur2(const uint8_t *data, size_t size)
     return (int32_t)state;
 }
 
+int64_t speed_partition_of(span key, int64_t partitions)
+{
+    return (murmur2((const uint8_t *)key.bytes, key.size) & INT32_MAX) % (int32_t)partitions;
+}
+
 PyObject *speed_murmur2(PyObject *module, PyObject *data)
 {
     if (!PyBytes_CheckExact(data)) {
@@ -801,7 +772,6 @@ PyObject *speed_partition_for_key(PyObject *module, PyObject *const *args, Py_ss
         speed_state *state = PyModule_GetState(module);
         return PyObject_Vectorcall(state->pure_partition_for_key, args, (size_t)nargs, NULL);
     }
-    int32_t hash =
-        murmur2((const uint8_t *)PyBytes_AS_STRING(args[0]), (size_t)PyBytes_GET_SIZE(args[0]));
-    return PyLong_FromLongLong((hash & INT32_MAX) % partitions);
+    span key = {PyBytes_AS_STRING(args[0]), (size_t)PyBytes_GET_SIZE(args[0])};
+    return PyLong_FromLongLong(speed_partition_of(key, partitions));
 }

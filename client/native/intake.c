@@ -1,117 +1,149 @@
-/* What a producer does for each record: a value goes into the batch that is open, and whoever sent
- * it gets a receipt. */
+/* What a producer does for each record that it is given: see logd_wire/_pure_intake.py.
+ *
+ * Callers take no lock. So no Python code may run between looking at a record and counting it, and
+ * no object may be made there that could start the garbage collector.
+ */
 
-#include "speed.h"
+#include "produce.h"
 
 #include <structmember.h>
 #include <time.h>
 
-/* ---- receipts -------------------------------------------------------------------------------- */
+/* ---- the budget ------------------------------------------------------------------------------ */
 
-/* One that leads to a batch whose error was raised is part of a cycle: hence the collector. */
 typedef struct {
     PyObject_HEAD
-    PyObject *batch;
-    long long index;
-    long long timestamp_ms;
-} receipt;
+    long long limit;
+    long long used;
+} budget;
 
-static PyObject *receipt_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
+static PyObject *budget_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 {
-    static char *names[] = {"", "", "", NULL};
-    PyObject *batch;
-    long long index, timestamp_ms;
-    if (!PyArg_ParseTupleAndKeywords(args, kwargs, "OLL:Receipt", names, &batch, &index,
-                                     &timestamp_ms))
+    static char *names[] = {"", NULL};
+    PyObject *given;
+    if (!PyArg_ParseTupleAndKeywords(args, kwargs, "O!:Budget", names, &PyLong_Type, &given))
         return NULL;
-    receipt *self = (receipt *)type->tp_alloc(type, 0);
-    if (self == NULL)
-        return NULL;
-    self->batch = Py_NewRef(batch);
-    self->index = index;
-    self->timestamp_ms = timestamp_ms;
+    int overflow;
+    long long limit = PyLong_AsLongLongAndOverflow(given, &overflow);
+    budget *self = (budget *)type->tp_alloc(type, 0);
+    if (self != NULL)
+        self->limit = overflow > 0 ? INT64_MAX : limit;
     return (PyObject *)self;
 }
 
-static int receipt_traverse(receipt *self, visitproc visit, void *arg)
+static void charge(budget *self, int64_t size)
 {
-    Py_VISIT(Py_TYPE(self));
-    Py_VISIT(self->batch);
-    return 0;
+    self->used = (long long)((uint64_t)self->used + (uint64_t)size);
 }
 
-static int receipt_clear(receipt *self)
+static PyObject *budget_charge(budget *self, PyObject *given)
 {
-    Py_CLEAR(self->batch);
-    return 0;
+    long long size = PyLong_AsLongLong(given);
+    if (size == -1 && PyErr_Occurred())
+        return NULL;
+    charge(self, size);
+    Py_RETURN_NONE;
 }
 
-static void receipt_dealloc(receipt *self)
-{
-    PyTypeObject *type = Py_TYPE(self);
-    PyObject_GC_UnTrack(self);
-    Py_XDECREF(self->batch);
-    type->tp_free(self);
-    Py_DECREF(type);
-}
+static PyMethodDef budget_methods[] = {
+    {"charge", (PyCFunction)budget_charge, METH_O,
+     "charge($self, size, /)\n--\n\nCount `size` bytes as used; a negative size gives them back."},
+    {NULL, NULL, 0, NULL},
+};
 
-static PyMemberDef receipt_members[] = {
-    {"_batch", T_OBJECT_EX, offsetof(receipt, batch), READONLY, NULL},
-    {"_index", T_LONGLONG, offsetof(receipt, index), READONLY, NULL},
-    {"_timestamp_ms", T_LONGLONG, offsetof(receipt, timestamp_ms), READONLY, NULL},
+static PyMemberDef budget_members[] = {
+    {"limit", T_LONGLONG, offsetof(budget, limit), READONLY, NULL},
+    {"used", T_LONGLONG, offsetof(budget, used), READONLY, NULL},
     {NULL, 0, 0, 0, NULL},
 };
 
-static PyType_Slot receipt_slots[] = {
-    {Py_tp_doc, "Receipt(batch, index, timestamp_ms, /)\n--\n\nWhere a record of a batch is."},
-    {Py_tp_new, receipt_new},
-    {Py_tp_traverse, receipt_traverse},
-    {Py_tp_clear, receipt_clear},
-    {Py_tp_dealloc, receipt_dealloc},
-    {Py_tp_members, receipt_members},
+static PyType_Slot budget_slots[] = {
+    {Py_tp_doc, "Budget(limit, /)\n--\n\nThe buffer memory that the intakes of a producer share."},
+    {Py_tp_new, budget_new},
+    {Py_tp_methods, budget_methods},
+    {Py_tp_members, budget_members},
     {0, NULL},
 };
 
-PyType_Spec speed_receipt_spec = {
-    .name = "logd_wire._speed.Receipt",
-    .basicsize = sizeof(receipt),
-    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC,
-    .slots = receipt_slots,
+PyType_Spec speed_budget_spec = {
+    .name = "logd_wire._speed.Budget",
+    .basicsize = sizeof(budget),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE,
+    .slots = budget_slots,
 };
 
-/* ---- the intake ------------------------------------------------------------------------------ */
+/* ---- the open batches ------------------------------------------------------------------------ */
+
+/* All NULL: the partition has none. */
+typedef struct {
+    builder *builder;
+    PyObject *batch;
+    PyObject *calls; /* a list, or NULL */
+} open_batch;
 
 typedef struct {
     PyObject_HEAD
     speed_state *state; /* the type keeps the module, and the object the type */
-    PyObject *builder;  /* of the module's type, or NULL */
-    PyObject *batch;
+    budget *budget;
+    PyObject *interrupted; /* or NULL */
+    open_batch *open;      /* by partition */
+    int64_t open_size;
+    int64_t partitions;
+    int64_t sticky;
 } intake;
 
 static PyObject *intake_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 {
-    static char *names[] = {NULL};
+    static char *names[] = {"", "", NULL};
     speed_state *state = PyType_GetModuleState(type);
-    if (state == NULL || !PyArg_ParseTupleAndKeywords(args, kwargs, ":Intake", names))
+    PyObject *shared = Py_None, *interrupted = Py_None;
+    if (state == NULL
+        || !PyArg_ParseTupleAndKeywords(args, kwargs, "|OO:Intake", names, &shared, &interrupted))
         return NULL;
-    intake *self = (intake *)type->tp_alloc(type, 0);
-    if (self != NULL)
-        self->state = state;
+    if (shared != Py_None && !Py_IS_TYPE(shared, state->budget_type))
+        return PyErr_Format(PyExc_TypeError, "Intake() takes a Budget, or None");
+    shared = shared != Py_None
+                 ? Py_NewRef(shared)
+                 : PyObject_CallFunction((PyObject *)state->budget_type, "L", (long long)INT64_MAX);
+    intake *self = shared == NULL ? NULL : (intake *)type->tp_alloc(type, 0);
+    if (self == NULL) {
+        Py_XDECREF(shared);
+        return NULL;
+    }
+    self->state = state;
+    self->budget = (budget *)shared;
+    self->interrupted = interrupted == Py_None ? NULL : Py_NewRef(interrupted);
+    self->partitions = 1;
     return (PyObject *)self;
 }
 
 static int intake_traverse(intake *self, visitproc visit, void *arg)
 {
     Py_VISIT(Py_TYPE(self));
-    Py_VISIT(self->builder);
-    Py_VISIT(self->batch);
+    Py_VISIT(self->interrupted);
+    for (int64_t i = 0; i < self->open_size; i++) {
+        Py_VISIT(self->open[i].batch);
+        Py_VISIT(self->open[i].calls);
+    }
     return 0;
+}
+
+/* Takes over the references of `with`. It is in place before anything old goes, whose end may run
+ * code that adds. */
+static void replace(intake *self, int64_t partition, open_batch with)
+{
+    open_batch old = self->open[partition];
+    self->open[partition] = with;
+    Py_XDECREF(old.builder);
+    Py_XDECREF(old.batch);
+    Py_XDECREF(old.calls);
 }
 
 static int intake_clear(intake *self)
 {
-    Py_CLEAR(self->builder);
-    Py_CLEAR(self->batch);
+    Py_CLEAR(self->interrupted);
+    for (int64_t i = 0; i < self->open_size; i++)
+        replace(self, i, (open_batch){0});
     return 0;
 }
 
@@ -120,31 +152,61 @@ static void intake_dealloc(intake *self)
     PyTypeObject *type = Py_TYPE(self);
     PyObject_GC_UnTrack(self);
     intake_clear(self);
+    Py_XDECREF(self->budget);
+    PyMem_Free(self->open);
     type->tp_free(self);
     Py_DECREF(type);
 }
 
-static PyObject *intake_put(intake *self, PyObject *const *args, Py_ssize_t nargs)
+/* An argument from `min` to INT32_MAX; 0 with an error. */
+static int number_argument(const char *name, PyObject *given, int64_t min, int64_t *value)
 {
-    if (nargs != 2) {
-        PyErr_Format(PyExc_TypeError, "put() takes 2 arguments, not %zd", nargs);
+    if (plain_int(given, min, INT32_MAX, value))
+        return 1;
+    PyErr_Format(PyLong_CheckExact(given) ? PyExc_ValueError : PyExc_TypeError,
+                 "%s is out of range", name);
+    return 0;
+}
+
+static PyObject *intake_route(intake *self, PyObject *const *args, Py_ssize_t nargs)
+{
+    int64_t partitions, sticky;
+    if (!has_arguments("route", nargs, 2, 2)
+        || !number_argument("partitions", args[0], 0, &partitions)
+        || !number_argument("sticky", args[1], INT32_MIN, &sticky))
         return NULL;
-    }
-    PyObject *builder = args[0] == Py_None ? NULL : args[0];
-    if (builder != NULL && !Py_IS_TYPE(builder, self->state->builder_type)) {
-        PyErr_SetString(PyExc_TypeError, "put() takes a BatchBuilder, or None");
-        return NULL;
-    }
-    PyObject *batch = Py_NewRef(args[1]);
-    Py_XINCREF(builder);
-    /* Both are there before anything old goes, whose end may run code that adds. */
-    PyObject *old_builder = self->builder, *old_batch = self->batch;
-    self->builder = builder;
-    self->batch = batch;
-    Py_XDECREF(old_builder);
-    Py_XDECREF(old_batch);
+    self->partitions = partitions;
+    self->sticky = sticky;
     Py_RETURN_NONE;
 }
+
+static PyObject *intake_put(intake *self, PyObject *const *args, Py_ssize_t nargs)
+{
+    int64_t partition = 0;
+    if (!has_arguments("put", nargs, 2, 4)
+        || (nargs > 2 && !number_argument("partition", args[2], 0, &partition)))
+        return NULL;
+    PyObject *calls = nargs > 3 && args[3] != Py_None ? args[3] : NULL;
+    if (args[0] != Py_None && !Py_IS_TYPE(args[0], self->state->builder_type))
+        return PyErr_Format(PyExc_TypeError, "put() takes a BatchBuilder, or None");
+    if (calls != NULL && !PyList_CheckExact(calls))
+        return PyErr_Format(PyExc_TypeError, "put() takes a list for the calls, or None");
+    if (partition >= self->open_size) {
+        open_batch *grown = PyMem_Realloc(self->open, (size_t)(partition + 1) * sizeof *grown);
+        if (grown == NULL)
+            return PyErr_NoMemory();
+        self->open = grown;
+        while (self->open_size <= partition)
+            grown[self->open_size++] = (open_batch){0};
+    }
+    open_batch with = {0};
+    if (args[0] != Py_None)
+        with = (open_batch){(builder *)Py_NewRef(args[0]), Py_NewRef(args[1]), Py_XNewRef(calls)};
+    replace(self, partition, with);
+    Py_RETURN_NONE;
+}
+
+/* ---- adding ---------------------------------------------------------------------------------- */
 
 /* Milliseconds since 1970 by a clock of nanoseconds; -1 with an error. The one of the machine is
  * read without a call. */
@@ -165,56 +227,186 @@ static int64_t now_ms(const speed_state *state, PyObject *time_ns)
     return ns / 1000000 - (ns % 1000000 < 0);
 }
 
+enum { DECLINED = -1, FAILED = -2 };
+
+static int has_room(const intake *self)
+{
+    return self->budget->used < self->budget->limit;
+}
+
+/* Adds the record of `fields` at the time `stamp`. Returns its index in `*batch` (borrowed),
+ * DECLINED, or FAILED with MemoryError. */
+static int64_t place(intake *self, PyObject *const *fields, int64_t stamp, PyObject *callback,
+                     PyObject **batch)
+{
+    content record;
+    PyObject *headers = fields[FIELD_HEADERS] == Py_None ? NULL : fields[FIELD_HEADERS];
+    if (self->partitions == 0
+        || !speed_look_at(self->state, fields[FIELD_KEY], fields[FIELD_VALUE], headers, 1, &record))
+        return DECLINED;
+    int64_t partition = self->sticky;
+    if (fields[FIELD_PARTITION] != Py_None) {
+        if (!plain_int(fields[FIELD_PARTITION], 0, INT32_MAX, &partition))
+            return DECLINED;
+    } else if (record.key.bytes != NULL) {
+        partition = speed_partition_of(record.key, self->partitions);
+    }
+    if (partition < 0 || partition >= self->partitions || partition >= self->open_size)
+        return DECLINED;
+    const open_batch *to = &self->open[partition];
+    if (to->builder == NULL || (callback != Py_None && to->calls == NULL))
+        return DECLINED;
+    int64_t before = to->builder->size_estimate;
+    int64_t index = speed_builder_add(to->builder, stamp, &record);
+    if (index < 0)
+        return index;
+    charge(self->budget, to->builder->size_estimate - before + self->state->record_overhead_bytes);
+    *batch = to->batch;
+    return to->calls != NULL && speed_note_call(to->calls, index, stamp, callback) < 0 ? FAILED
+                                                                                       : index;
+}
+
+/* The time of a record that may be added, from -1 on; anything below: it may not, or an error is
+ * set. Runs Python code. */
+static int64_t admitted_at(intake *self, PyObject *timestamp, PyObject *time_ns)
+{
+    if (self->interrupted != NULL) {
+        PyObject *answer = PyObject_CallNoArgs(self->interrupted);
+        int interrupted = answer == NULL || PyObject_IsTrue(answer) != 0;
+        Py_XDECREF(answer);
+        if (interrupted)
+            return INT64_MIN;
+    }
+    int64_t stamp;
+    if (timestamp != Py_None)
+        return plain_int(timestamp, -1, TIMESTAMP_MAX, &stamp) ? stamp : INT64_MIN;
+    stamp = now_ms(self->state, time_ns);
+    return stamp < 0 && PyErr_Occurred() ? INT64_MIN : stamp;
+}
+
 static PyObject *intake_add(intake *self, PyObject *const *args, Py_ssize_t nargs)
 {
-    if (nargs != 3) {
-        PyErr_Format(PyExc_TypeError, "add() takes 3 arguments, not %zd", nargs);
+    if (!has_arguments("add", nargs, 3, 8))
         return NULL;
-    }
     PyTypeObject *type = (PyTypeObject *)args[1];
     if (!PyType_Check(args[1]) || !PyType_IsSubtype(type, self->state->receipt_type)) {
         PyErr_SetString(PyExc_TypeError, "add() takes a class of receipts");
         return NULL;
     }
-    if (self->builder == NULL || !PyBytes_CheckExact(args[0]))
-        Py_RETURN_NONE;
+    /* The fields, and the callback behind them. */
+    PyObject *given[FIELDS + 1] = {args[0]}, *batch = NULL;
+    for (int i = 1; i <= FIELDS; i++)
+        given[i] = i + 2 < nargs ? args[i + 2] : Py_None;
     /* Making the receipt may run the collector, and the clock may be anybody's: code that puts
      * another builder here or adds to this one. Both come first, what they are for behind them. */
     receipt *made = (receipt *)type->tp_alloc(type, 0);
     if (made == NULL)
         return NULL;
-    int64_t stamp = now_ms(self->state, args[2]);
-    if (stamp < 0 && PyErr_Occurred()) {
-        Py_DECREF(made);
-        return NULL;
-    }
-    int64_t index = self->builder == NULL ? -1 : speed_builder_add(self->builder, stamp, args[0]);
+    int64_t stamp = admitted_at(self, given[FIELD_TIMESTAMP], args[2]);
+    int64_t index = DECLINED;
+    if (stamp >= -1 && has_room(self))
+        index = place(self, given, stamp, given[FIELDS], &batch);
     if (index < 0) {
         Py_DECREF(made);
-        if (index < -1)
-            return NULL;
-        Py_RETURN_NONE;
+        return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
     }
-    made->batch = Py_NewRef(self->batch);
+    made->batch = Py_NewRef(batch);
     made->index = index;
     made->timestamp_ms = stamp;
     return (PyObject *)made;
 }
 
+/* Consecutive records of one batch and one time. The objects are owned; NULL: there are none. */
+typedef struct {
+    PyObject *batch;
+    PyObject *time;
+    int64_t stamp;
+    int64_t first;
+    int64_t count;
+} run;
+
+static int end_run(run *last, PyObject *runs)
+{
+    int noted = last->batch == NULL || PyErr_Occurred()
+                    ? 0
+                    : speed_note_run(runs, last->batch, last->first, last->count, last->time);
+    Py_CLEAR(last->batch);
+    Py_CLEAR(last->time);
+    return noted;
+}
+
+/* Adds one record of `extend`; 0: it is declined, or an error is set. */
+static int extend_by(intake *self, PyObject *const *fields, PyObject *time, run *last,
+                     PyObject *runs)
+{
+    for (int i = 0; i < FIELDS; i++)
+        if (fields[i] == NULL)
+            return 0;
+    if (fields[FIELD_TIMESTAMP] != Py_None)
+        time = fields[FIELD_TIMESTAMP];
+    int64_t stamp = last->stamp;
+    if (time != last->time && !plain_int(time, -1, TIMESTAMP_MAX, &stamp))
+        return 0;
+    PyObject *batch = NULL;
+    int64_t index = place(self, fields, stamp, Py_None, &batch);
+    if (index < 0)
+        return 0;
+    if (batch != last->batch || stamp != last->stamp) {
+        if (end_run(last, runs) < 0)
+            return 0;
+        *last = (run){Py_NewRef(batch), Py_NewRef(time), stamp, index, 0};
+    }
+    last->count++;
+    return 1;
+}
+
+static PyObject *intake_extend(intake *self, PyObject *const *args, Py_ssize_t nargs)
+{
+    int64_t at;
+    if (!has_arguments("extend", nargs, 5, 5) || !number_argument("start", args[1], 0, &at))
+        return NULL;
+    PyTypeObject *kind = (PyTypeObject *)args[3];
+    if (!PyType_Check(args[3]) || !PyType_IsSubtype(kind, self->state->fields_type)
+        || !PyList_CheckExact(args[4]))
+        return PyErr_Format(PyExc_TypeError, "extend() takes a class of records and a list");
+    PyObject *records = PySequence_Fast(args[0], "records is not a sequence");
+    if (records == NULL)
+        return NULL;
+    PyObject *bare[FIELDS] = {NULL, Py_None, Py_None, Py_None, Py_None};
+    run last = {0};
+    for (int filling = 0; at < PySequence_Fast_GET_SIZE(records); at++) {
+        PyObject *record = bare[FIELD_VALUE] = PySequence_Fast_GET_ITEM(records, at);
+        if (!has_room(self) && !(filling && PyBytes_CheckExact(record)))
+            break;
+        filling = PyBytes_CheckExact(record);
+        PyObject **fields = Py_IS_TYPE(record, kind) ? ((record_fields *)record)->items : bare;
+        if (!extend_by(self, fields, args[2], &last, args[4]))
+            break;
+    }
+    end_run(&last, args[4]);
+    Py_DECREF(records);
+    return PyErr_Occurred() ? NULL : PyLong_FromLongLong(at);
+}
+
 static PyMethodDef intake_methods[] = {
+    {"route", (PyCFunction)(void (*)(void))intake_route, METH_FASTCALL,
+     "route($self, partitions, sticky, /)\n--\n\n"
+     "Spread keys over `partitions`; records without a key go to `sticky` (-1: nowhere)."},
     {"put", (PyCFunction)(void (*)(void))intake_put, METH_FASTCALL,
-     "put($self, builder, batch, /)\n--\n\n"
-     "From now on add to `builder` (None: to nothing), which makes `batch`."},
+     "put($self, builder, batch, partition=0, calls=None, /)\n--\n\n"
+     "Add the records of `partition` to `builder` (None: decline them), which makes `batch`."},
     {"add", (PyCFunction)(void (*)(void))intake_add, METH_FASTCALL,
-     "add($self, value, receipt, time_ns, /)\n--\n\n"
-     "Add a record that is only a value, of now; return its receipt, of the class `receipt`.\n\n"
-     "None, and nothing was added: no builder is there or it is full, or the value is no bytes or\n"
-     "too large."},
+     "add($self, value, receipt, time_ns, key=None, headers=None, partition=None,\n"
+     "    timestamp=None, callback=None, /)\n--\n\n"
+     "Add a record and return its receipt, of the class `receipt`; None: it is declined."},
+    {"extend", (PyCFunction)(void (*)(void))intake_extend, METH_FASTCALL,
+     "extend($self, records, start, stamp, kind, runs, /)\n--\n\n"
+     "Add `records` from `start` on; return the position of the first that is declined."},
     {NULL, NULL, 0, NULL},
 };
 
 static PyType_Slot intake_slots[] = {
-    {Py_tp_doc, "Intake()\n--\n\nWhere values go that are all there is to a record."},
+    {Py_tp_doc, "Intake(budget=None, interrupted=None, /)\n--\n\nThe open batches of one topic."},
     {Py_tp_new, intake_new},
     {Py_tp_traverse, intake_traverse},
     {Py_tp_clear, intake_clear},

@@ -52,6 +52,11 @@ static PyMethodDef speed_methods[] = {
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,
      "partition_for_key($module, key, partitions, /)\n--\n\n"
      "Return the partition in 0 to `partitions` - 1 that the Java client would choose."},
+    {"call_back", (PyCFunction)(void (*)(void))speed_call_back, METH_FASTCALL,
+     "call_back($module, calls, count, outcome, on_raised, /)\n--\n\n"
+     "Call the callbacks of a batch of `count` records, in their order."},
+    {"locate", (PyCFunction)(void (*)(void))speed_locate, METH_FASTCALL,
+     "locate($module, runs, first_rows, /)\n--\n\nReturn the row of each record of `runs`."},
     {"_ignore", (PyCFunction)(void (*)(void))ignore_all, METH_FASTCALL, NULL},
     {NULL, NULL, 0, NULL},
 };
@@ -143,9 +148,16 @@ static int speed_exec(PyObject *module)
         || limit("HEADERS_MAX", &state->headers_max) < 0
         || limit("HEADER_BYTES_MAX", &state->header_bytes_max) < 0
         || limit("KEY_BYTES_MAX", &state->key_bytes_max) < 0
+        || limit("RECORD_OVERHEAD_BYTES", &state->record_overhead_bytes) < 0
         || limit("RECORD_BYTES_MAX", &state->record_bytes_max) < 0)
         return -1;
     if (speed_add_outlet(module, state) < 0)
+        return -1;
+    state->budget_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_budget_spec, NULL);
+    state->fields_type = speed_fields_type(module);
+    if (!state->budget_type || !state->fields_type
+        || PyModule_AddType(module, state->budget_type) < 0
+        || PyModule_AddType(module, state->fields_type) < 0)
         return -1;
     state->builder_type =
         (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_builder_spec, NULL);

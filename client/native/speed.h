@@ -1,6 +1,6 @@
 /* The compiled batch codec: what its parts share.
  *
- * encode.c makes batches, intake.c hands it the values of a producer, decode.c reads and filter.c
+ * encode.c makes batches, intake.c hands it records of a producer, decode.c reads and filter.c
  * thins them, keymap.c remembers keys for the cleaner, module.c is what Python sees. The Python
  * modules `_pure_*` are the definition. Whatever is out of the ordinary (a bad batch, a field out
  * of range, an odd type, compression) is handed to them, so errors and their words exist once; the
@@ -62,6 +62,8 @@ typedef struct {
     PyObject *ignore; /* a callable that takes anything and returns None */
     PyTypeObject *builder_type;
     PyTypeObject *receipt_type;
+    PyTypeObject *budget_type;
+    PyTypeObject *fields_type;
     PyTypeObject *intake_type;
     PyTypeObject *iterator_type;
     PyTypeObject *view_type;
@@ -74,6 +76,7 @@ typedef struct {
     int64_t header_bytes_max;
     int64_t key_bytes_max;
     int64_t record_bytes_max;
+    int64_t record_overhead_bytes;
 } speed_state;
 
 /* The fields of a batch's fixed part, without length, magic and CRC. */
@@ -165,14 +168,20 @@ PyObject *speed_filter_batch(PyObject *module, PyObject *const *args, Py_ssize_t
 extern PyType_Spec speed_key_map_spec;
 
 /* intake.c */
-extern PyType_Spec speed_receipt_spec;
+extern PyType_Spec speed_budget_spec;
 extern PyType_Spec speed_intake_spec;
+
+/* fields.c */
+/* The type RecordFields, a new reference. */
+PyTypeObject *speed_fields_type(PyObject *module);
+
+/* receipts.c */
+extern PyType_Spec speed_receipt_spec;
+PyObject *speed_call_back(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+PyObject *speed_locate(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* encode.c */
 extern PyType_Spec speed_builder_spec;
-/* Adds a record of nothing but `value`, which is bytes, to a builder; returns its index, -1: full,
- * or no record may be like this, -2: MemoryError. */
-int64_t speed_builder_add(PyObject *builder, int64_t timestamp, PyObject *value);
 PyObject *speed_encode_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                              PyObject *kwnames);
 PyObject *speed_murmur2(PyObject *module, PyObject *data);

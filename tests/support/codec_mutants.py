@@ -21,6 +21,7 @@ TESTS = (
     "tests/unit/wire/test_compiled.py",
     "tests/unit/wire/test_filter.py",
     "tests/unit/wire/test_intake.py",
+    "tests/unit/wire/test_intake_records.py",
     "tests/unit/wire/test_compiled_memory.py",
 )
 
@@ -217,20 +218,20 @@ MUTANTS = (
     Mutant(
         "key-limit-ignored",
         "encode",
-        "        || (int64_t)found->key_size > state->key_bytes_max)\n",
+        "        || (int64_t)found->key.size > state->key_bytes_max)\n",
         "        )\n",
     ),
     Mutant(
         "null-header-value-is-empty",
         "encode",
-        "    if (bytes == NULL) {\n        *to++ = 1;",
-        "    if (bytes == NULL) {\n        *to++ = 0;",
+        "    if (data.bytes == NULL) {\n        *to++ = 1;",
+        "    if (data.bytes == NULL) {\n        *to++ = 0;",
     ),
     Mutant(
         "text-error-left-set",
         "encode",
-        "    if (*name == NULL) {\n        PyErr_Clear();\n",
-        "    if (*name == NULL) {\n",
+        "&size)) == NULL) {\n        PyErr_Clear();\n",
+        "&size)) == NULL) {\n",
     ),
     Mutant(
         "made-record-leaks",
@@ -245,11 +246,22 @@ MUTANTS = (
         "(uint32_t)data[at] << 8 * (size - 1 - at);",
     ),
     # what is taken in
+    Mutant("more-headers-than-slots", "encode", "found->headers_count == HEADER_SLOTS", "0"),
+    Mutant("empty-key-is-none", "intake", "record.key.bytes != NULL", "record.key.size != 0"),
+    Mutant("partition-beyond-the-table", "intake", " || partition >= self->open_size", ""),
+    Mutant("budget-is-ignored", "intake", "stamp >= -1 && has_room(self)", "stamp >= -1"),
+    Mutant("run-spans-two-times", "intake", " || stamp != last->stamp", ""),
+    Mutant(
+        "method-of-another-object",
+        "receipts",
+        "PyMethod_GET_SELF(one) == PyMethod_GET_SELF(other)",
+        "1",
+    ),
     Mutant(
         "receipt-borrows-its-batch",
         "intake",
-        "    made->batch = Py_NewRef(self->batch);",
-        "    made->batch = self->batch;",
+        "    made->batch = Py_NewRef(batch);",
+        "    made->batch = batch;",
     ),
     Mutant(
         "receipt-of-any-class",
@@ -260,8 +272,8 @@ MUTANTS = (
     Mutant(
         "taken-in-by-any-builder",
         "intake",
-        "    if (builder != NULL && !Py_IS_TYPE(builder, self->state->builder_type)) {",
-        "    if (builder == NULL && args[0] != Py_None) {",
+        "if (args[0] != Py_None && !Py_IS_TYPE(args[0], self->state->builder_type))",
+        "if (0)",
     ),
     Mutant(
         "receipt-of-what-is-refused",
@@ -271,7 +283,7 @@ MUTANTS = (
     ),
     Mutant(
         "receipt-leads-nowhere-for-the-collector",
-        "intake",
+        "receipts",
         "static int receipt_traverse(receipt *self, visitproc visit, void *arg)\n{\n"
         "    Py_VISIT(Py_TYPE(self));\n    Py_VISIT(self->batch);",
         "static int receipt_traverse(receipt *self, visitproc visit, void *arg)\n{\n"

@@ -1,6 +1,7 @@
 """Where records wait for their batch to be sent.
 
-Callers append under a lock; the I/O thread takes batches out. The rule of when an open batch is
+Most records go straight into an open batch, by the intake of their topic. Those that it declines
+are appended here, under a lock. The I/O thread takes batches out. The rule of when an open batch is
 closed (adaptive linger): when it is full; when nothing of its partition is in flight and the node
 is not busy; when somebody waits for it; when it is `linger_ms` old; when the buffer is full. While
 two batches of its partition are in flight, only a full one is closed.
@@ -8,22 +9,29 @@ two batches of its partition are in flight, only a full one is closed.
 
 from __future__ import annotations
 
+import logging
 import operator
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from logd_wire import Compression, Headers, partition_for_key
-from logd_wire.errors import ClosedError, ConfigError, ErrorCode, UnknownTopicError
-
-from logd_client._core.batch import (
-    RECORD_OVERHEAD_BYTES,
-    PartitionQueue,
-    ProducerBatch,
-    TopicQueues,
+from logd_wire import (
+    BatchBuilder,
+    Budget,
+    Compression,
+    Headers,
+    call_back,
+    note_call,
+    partition_for_key,
 )
+from logd_wire.errors import ClosedError, ConfigError, ErrorCode, UnknownTopicError
+from logd_wire.limits import RECORD_OVERHEAD_BYTES
+
+from logd_client._core.batch import PartitionQueue, ProducerBatch, TopicQueues
 from logd_client._core.partitioner import next_sticky
 from logd_client._core.ports import OwnedLock, Rng
+
+logger = logging.getLogger("logd.client.producer")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +63,7 @@ class Accumulator:
         self.config = config
         self.lock = lock
         self.topics: dict[str, TopicQueues] = {}
-        self.used_bytes = 0
+        self.budget = Budget(config.buffer_bytes)
         #: Queues to look at, in the order in which they asked for it.
         self.work: dict[PartitionQueue, None] = {}
         #: Batches by age, for the delivery deadline; those at the front may be done.
@@ -72,6 +80,11 @@ class Accumulator:
         self._woken = False
         self._order = 0
 
+    @property
+    def used_bytes(self) -> int:
+        """Of the buffer, by batches that are not done."""
+        return self.budget.used
+
     # ---- callers, with the lock held -------------------------------------------------------
 
     def append(  # noqa: PLR0917 (keywords would cost a tenth of a `send`)
@@ -82,106 +95,59 @@ class Accumulator:
         key: bytes | None,
         value: bytes | None,
         headers: Headers,
+        callback: object = None,
     ) -> tuple[ProducerBatch, int]:
         """Add one record to `queue` (None: to the sticky one); return its batch and index there.
 
         The caller has seen that `has_room`. Raises RecordTooLargeError, InvalidRecordError, or
         ClosedError.
         """
-        target = queue or topic.sticky or self._move_sticky(topic)
-        batch = target.open
-        if batch is not None:
-            index = batch.append(timestamp, key, value, headers)
-            if index >= 0:
-                size = RECORD_OVERHEAD_BYTES
-                if value is not None:
-                    size += len(value)
-                if key is not None:
-                    size += len(key)
-                batch.charged_bytes += size
-                self.used_bytes += size
-                return batch, index
-            self._check_open()
-            self.close(target)
-            if queue is None and topic.sticky is not None:
-                target = topic.sticky
-                if target.open is not None:
-                    return self.append(topic, target, timestamp, key, value, headers)
-        return self._append_first(target, timestamp, key, value, headers)
-
-    def append_values(
-        self, topic: TopicQueues, timestamp: int, values: Sequence[object]
-    ) -> list[tuple[ProducerBatch, int, int]]:
-        """Add records that are only a value to the sticky partition, up to the first value that
-        is no bytes; return runs of (batch, first index, count). The same as `append` for each."""
-        runs: list[tuple[ProducerBatch, int, int]] = []
-        position, end = 0, len(values)
-        while position < end:
-            value = values[position]
-            if value.__class__ is not bytes:
-                break
-            batch, first = self.append(topic, None, timestamp, None, value, ())
-            position += 1
+        if self.closed:
+            # The caller was busy with its record while another one closed the producer.
+            raise ClosedError("the producer is closed")
+        while True:
+            target = queue or topic.sticky or self._move_sticky(topic)
+            batch = target.open or self._new_batch(target)
             builder = batch.builder
             assert builder is not None
-            added = builder.extend(timestamp, values, position)
-            size = sum(map(len, values[position : position + added]))  # type: ignore[arg-type]
-            size += added * RECORD_OVERHEAD_BYTES
-            batch.charged_bytes += size
-            self.used_bytes += size
-            position += added
-            runs.append((batch, first, added + 1))
-        return runs
-
-    def _append_first(
-        self,
-        queue: PartitionQueue,
-        timestamp: int,
-        key: bytes | None,
-        value: bytes | None,
-        headers: Headers,
-    ) -> tuple[ProducerBatch, int]:
-        self._check_open()
-        config = self.config
-        now_ms = self._monotonic_ms()
-        batch = ProducerBatch(
-            queue,
-            self._order,
-            compression=config.compression,
-            bytes_max=queue.topic.batch_bytes,
-            created_ms=now_ms,
-            deadline_ms=now_ms + config.delivery_timeout_ms,
-        )
-        index = batch.append(timestamp, key, value, headers)
-        self._order += 1
-        batch.charged_bytes = RECORD_OVERHEAD_BYTES + len(value or b"") + len(key or b"")
-        self.used_bytes += batch.charged_bytes
-        queue.open = batch
-        if queue is queue.topic.sticky:
-            self._open_intake(queue)
-        self.by_age.append(batch)
-        self.attend(queue)
+            # Callers without the lock stay out until the record is counted and its callback noted.
+            topic.intake.put(None, None, target.partition)
+            before = _cost(builder)
+            index = builder.append(timestamp, key, value, headers)
+            if index >= 0:
+                break
+            self.close(target)
+        self.budget.charge(_cost(builder) - before)
+        note_call(batch.calls, index, timestamp, callback)
+        if index == 0:
+            self._order += 1
+            target.open = batch
+            self.by_age.append(batch)
+            self.attend(target)
+        topic.intake.put(builder, batch, target.partition, batch.calls)
         return batch, index
 
-    def _check_open(self) -> None:
-        """A caller may have been busy with its record while another one closed the producer."""
-        if self.closed:
-            raise ClosedError("the producer is closed")
+    def _new_batch(self, queue: PartitionQueue) -> ProducerBatch:
+        now_ms = self._monotonic_ms()
+        return ProducerBatch(
+            queue,
+            self._order,
+            compression=self.config.compression,
+            bytes_max=queue.topic.batch_bytes,
+            created_ms=now_ms,
+            deadline_ms=now_ms + self.config.delivery_timeout_ms,
+        )
 
     def _move_sticky(self, topic: TopicQueues) -> PartitionQueue:
         current = topic.sticky.partition if topic.sticky is not None else -1
         chosen = next_sticky(current, topic.available, topic.partitions, self._rng)
         topic.sticky = topic.queues[chosen]
-        self._open_intake(topic.sticky)
+        topic.intake.route(topic.partitions, chosen)
         return topic.sticky
-
-    def _open_intake(self, sticky: PartitionQueue) -> None:
-        """Values alone go to the open batch of `sticky`; while there is no room, by `append`."""
-        sticky.topic.take_in(sticky.open if self.has_room() else None)
 
     def has_room(self) -> bool:
         """Whether one more record may be taken."""
-        return self.used_bytes < self.config.buffer_bytes
+        return self.budget.used < self.budget.limit
 
     def attend(self, queue: PartitionQueue) -> None:
         """Have the I/O thread look at `queue`."""
@@ -209,19 +175,24 @@ class Accumulator:
         batch = queue.open
         assert batch is not None and batch.builder is not None
         batch.count = batch.builder.close()
-        # What the intake added is charged here.
-        charged = batch.builder.size_estimate + batch.count * RECORD_OVERHEAD_BYTES
-        self.used_bytes += charged - batch.charged_bytes
-        batch.charged_bytes = charged
+        batch.charged_bytes = _cost(batch.builder)
+        queue.topic.intake.put(None, None, queue.partition)
         queue.open = None
         queue.urgent = False
         queue.closed.append(batch)
-        if queue.topic.sticky is queue:
-            if queue.topic.partitions > 1:
-                self._move_sticky(queue.topic)
-            else:
-                queue.topic.take_in(None)
+        if queue.topic.sticky is queue and queue.topic.partitions > 1:
+            self._move_sticky(queue.topic)
         self.attend(queue)
+
+    def shut(self) -> list[ProducerBatch]:
+        """Take no more records; return every batch that is not done, oldest first."""
+        self.closed = True
+        rest = [batch for batch in self.by_age if not batch.done]
+        self.by_age.clear()
+        for batch in rest:
+            if batch.queue.open is batch:
+                self.close(batch.queue)
+        return rest
 
     def set_partitions(
         self, name: str, partitions: int, available: Sequence[int], *, batch_bytes_max: int = 0
@@ -240,6 +211,7 @@ class Accumulator:
         topic.available = list(available)
         if topic.sticky is not None and topic.sticky.partition >= partitions:
             self._move_sticky(topic)
+        topic.intake.route(partitions, -1 if topic.sticky is None else topic.sticky.partition)
         configured = self.config.batch_bytes
         topic.batch_bytes = min(configured, batch_bytes_max or configured)
         self.topics[name] = topic
@@ -263,24 +235,34 @@ class Accumulator:
         with self.lock:
             batch.done = True
             callbacks, batch.callbacks = batch.callbacks, []
-            self.used_bytes -= batch.charged_bytes
+            self.budget.charge(-batch.charged_bytes)
             waiters: list[Callable[[], None]] = []
             if self.space_waiters and self.has_room():
                 waiters = list(self.space_waiters)
                 self.space_waiters.clear()
-        batch.forget_records()
+        batch.builder = None
         batch.encoded = None
+        if batch.calls:
+            calls, batch.calls = batch.calls, []
+            call_back(calls, batch.count, batch.error or batch.metadata(), _log_raised)
         for callback in callbacks:
             callback(batch)
         for waiter in waiters:
             waiter()
 
 
+def _cost(builder: BatchBuilder) -> int:
+    """What its records take of the buffer."""
+    return builder.size_estimate + builder.count * RECORD_OVERHEAD_BYTES if builder.count else 0
+
+
+def _log_raised(raised: BaseException) -> None:
+    # SystemExit too: it would end the I/O thread, and with it every client.
+    logger.error("an on_delivery callback failed", exc_info=raised)
+
+
 def queue_for(
-    topic: TopicQueues,
-    key: bytes | None,
-    partition: int | None,
-    partitioner: Callable[[str, bytes | None, int], int | None] | None = None,
+    topic: TopicQueues, key: bytes | None, partition: int | None
 ) -> PartitionQueue | None:
     """The queue of a record: the partition named, that of its key, or None: the sticky one.
 
@@ -288,8 +270,6 @@ def queue_for(
     is no number.
     """
     queues, count = topic.queues, topic.partitions
-    if partition is None and partitioner is not None:
-        partition = partitioner(topic.name, key, count)
     if partition is None:
         if key is None:
             return None

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
-from typing import Final, Protocol, TypeVar
+from collections.abc import Callable
+from typing import Any, Final, Protocol, TypeVar
 
 from crc32c import crc32c
-from logd_wire import CODEC, BatchBuilder, Compression, Headers, Intake, Receipt
+from logd_wire import CODEC, BatchBuilder, Budget, Calls, Compression, Headers, Intake, Receipt
 from logd_wire.batch import CRC_POSITION, HEADER, BatchHeader
 from logd_wire.errors import LogdError
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
 from logd_client._core.ports import Lock, OwnedLock
-
-#: What one record costs beside its bytes, as far as `buffer_memory` counts it.
-RECORD_OVERHEAD_BYTES: Final = 40
+from logd_client.values import RecordMetadata
 
 #: A compiled builder adds a record, or refuses it once it is closed, without letting go of the
 #: interpreter's lock: that needs no other lock.
@@ -36,12 +34,12 @@ class ProducerBatch:
 
     __slots__ = (
         "address",
-        "append",
         "append_time_ms",
         "attempts",
         "base_offset",
         "builder",
         "callbacks",
+        "calls",
         "charged_bytes",
         "compression",
         "count",
@@ -82,7 +80,9 @@ class ProducerBatch:
         self.order = order
         self.compression = compression
         self.builder: BatchBuilder | None = BatchBuilder(compression, bytes_max)
-        self.append = self.builder.append
+        #: The `on_delivery` of its records.
+        self.calls: Calls = []
+        #: What it holds of the budget; known once it is closed.
         self.charged_bytes = 0
         self.created_ms = created_ms
         self.deadline_ms = deadline_ms
@@ -118,7 +118,7 @@ class ProducerBatch:
                 producer_epoch=self.producer_epoch,
                 base_sequence=self.sequence,
             )
-            self.forget_records()
+            self.builder = None
         assert self.encoded is not None
         return self.encoded
 
@@ -130,21 +130,22 @@ class ProducerBatch:
         if self.encoded is not None:
             self.encoded = with_identity(self.encoded, producer_id, producer_epoch, sequence)
 
-    def forget_records(self) -> None:
-        self.builder = None
-        self.append = _refuse
-
     def add_done_callback(self, callback: DoneCallback, lock: Lock) -> None:
         """Call `callback` once, when the batch is done: now, or later on the I/O thread."""
-        if not self.will_call(callback, lock):
-            callback(self)
-
-    def will_call(self, callback: DoneCallback, lock: Lock) -> bool:
-        """Have `callback` called once on the I/O thread; False: the batch is done already."""
         with lock:
             if not self.done:
                 self.callbacks.append(callback)
-            return not self.done
+                return
+        callback(self)
+
+    def metadata(self, index: int = 0, timestamp_ms: int = -1) -> RecordMetadata:
+        """Where record `index` is, once the batch is done. Raises why it is not there."""
+        if self.error is not None:
+            raise self.error
+        offset = self.base_offset + index if self.base_offset >= 0 else -1
+        return RecordMetadata(
+            self.topic, self.partition, offset, timestamp_ms, self.durable, self.replicas
+        )
 
 
 class PartitionQueue:
@@ -195,28 +196,29 @@ class PartitionQueue:
 class TopicQueues:
     """One topic: a queue for each partition, and the sticky one for records without key.
 
-    `add(value, receipt, time_ns)` is for records that are only a value: see `Intake.add`. What it
-    adds is charged for when the batch is closed: up to a batch of a topic is not counted as used.
+    `intake` mirrors `partitions`, `sticky` and the open batches, and is used under the lock. `add`
+    is its `add` for callers without the lock.
     """
 
     __slots__ = (
-        "_intake",
         "accumulator",
         "add",
         "available",
         "batch_bytes",
+        "intake",
         "name",
         "partitions",
         "queues",
         "sticky",
     )
 
-    add: Callable[[object, type[R], Callable[[], int]], R | None]
-
     def __init__(self, name: str, accumulator: Batching) -> None:
-        self._intake = Intake()
+        interrupted = accumulator.lock._is_owned if ATOMIC_APPENDS else None
+        self.intake = Intake(accumulator.budget, interrupted)
         # Taking the lock would cost a fifth of a `send`.
-        self.add = self._intake.add if ATOMIC_APPENDS else self._add_locked
+        self.add = self.intake.add
+        if not ATOMIC_APPENDS:
+            self.add = self._add_locked
         self.name = name
         self.accumulator = accumulator
         #: How many there are now. There may be more queues: see `Accumulator.set_partitions`.
@@ -227,25 +229,20 @@ class TopicQueues:
         #: New batches are full at this size; a record that is larger makes one by itself.
         self.batch_bytes = 0
 
-    def take_in(self, batch: ProducerBatch | None) -> None:
-        """From now on `add` adds to `batch`, the open one of the sticky partition; None: to none.
-        With the lock held."""
-        self._intake.put(None if batch is None else batch.builder, batch)
-
-    def _add_locked(self, value: object, receipt: type[R], time_ns: Callable[[], int]) -> R | None:
+    def _add_locked(self, value: object, receipt: type[R], /, *rest: Any) -> R | None:
         lock = self.accumulator.lock
         if lock._is_owned():
             # A signal handler has interrupted who holds it.
             return None
         with lock:
-            return self._intake.add(value, receipt, time_ns)
+            return self.intake.add(value, receipt, *rest)
 
 
 class Batching(Protocol):
     """What holders of a batch or topic use of the accumulator that made it."""
 
     lock: OwnedLock
-    used_bytes: int
+    budget: Budget
     process: int
 
     def hurry(self, batch: ProducerBatch) -> None: ...
@@ -258,16 +255,8 @@ class Batching(Protocol):
         key: bytes | None,
         value: bytes | None,
         headers: Headers,
+        callback: object = None,
     ) -> tuple[ProducerBatch, int]: ...
-
-    def append_values(
-        self, topic: TopicQueues, timestamp: int, values: Sequence[object]
-    ) -> list[tuple[ProducerBatch, int, int]]: ...
-
-
-def _refuse(timestamp: int, key: object, value: object, headers: object = ()) -> int:
-    """Stands where a closed batch had its builder: full."""
-    return -1
 
 
 def with_identity(batch: bytes, producer_id: int, producer_epoch: int, sequence: int) -> bytes:

@@ -396,9 +396,7 @@ class ProducerEngine:
 
     def _fail_rest(self) -> None:
         with self.accumulator.lock:
-            self.accumulator.closed = True
-            rest = [batch for batch in self.accumulator.by_age if not batch.done]
-            self.accumulator.by_age.clear()
+            rest = self.accumulator.shut()
             waiters = list(self.accumulator.space_waiters)
             self.accumulator.space_waiters.clear()
         for batch in rest:

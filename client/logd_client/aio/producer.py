@@ -9,14 +9,15 @@ from time import time_ns
 from types import TracebackType
 from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
 
+from logd_wire import Runs
 from logd_wire.errors import TimeoutError
 
 from logd_client import _fork
 from logd_client._config import Acks, CompressionName, ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
-from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, report
+from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery
 from logd_client._engine.producer import ProducerEngine
-from logd_client._producing import Front, Runs, chunks_of
+from logd_client._producing import Front
 from logd_client._runtime import Environment
 from logd_client.aio._turns import TakesTurns
 from logd_client.values import (
@@ -156,21 +157,21 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         """
         front = self._front
         queues = front.topics.get(topic)
-        if self._life.generation != _fork.current.number:
-            queues = None
-        delivery = None
-        plain = key is partition is timestamp is None and headers is None and front.plain_values
-        if plain and queues is not None and not self._giving_way:
-            # The most frequent case. Loaded first: a slot called at once takes longer.
-            add = queues.add
-            delivery = add(value, AsyncDelivery, time_ns)
-        if delivery is None:
+        its_turn = False
+        if queues is None or self._giving_way or self._life.generation != _fork.current.number:
+            queues, its_turn = await self._next_turn(topic), True
+        if front.converts:
+            value, key, partition = front.converted(queues, value, key, partition)
+        # Loaded first: a slot called at once takes longer.
+        add = queues.add
+        made = add(value, AsyncDelivery, time_ns, key, headers, partition, timestamp, on_delivery)
+        if made is not None:
+            return made
+        if not its_turn:
             queues = await self._next_turn(topic)
-            batch, index, stamp = front.append(queues, value, key, headers, partition, timestamp)
-            delivery = AsyncDelivery(batch, index, stamp)
-        if on_delivery is not None:
-            report(on_delivery, delivery)
-        return delivery
+        return front.append(
+            queues, AsyncDelivery, value, key, headers, partition, timestamp, on_delivery
+        )
 
     async def send_and_wait(
         self,
@@ -210,14 +211,10 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         """
         queues = await self._next_turn(topic)
         runs: Runs = []
-        stamps: list[int] = []
-        for chunk in chunks_of(values):
+        for _ in self._front.append_many(queues, values, runs):
             if runs:
-                queues = await self._next_turn(topic)
-            found, times = self._front.append_chunk(queues, chunk)
-            runs += found
-            stamps += times
-        return AsyncBulkDelivery(runs, stamps)
+                await self._next_turn(topic)
+        return AsyncBulkDelivery(runs)
 
     async def _topic(self, topic: str) -> TopicQueues:
         engine = self._front.use()

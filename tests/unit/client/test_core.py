@@ -21,7 +21,7 @@ from logd_client._core.metadata import (
 )
 from logd_client._core.partitioner import next_sticky
 from logd_client._core.ports import FreeLock
-from logd_client.values import NodeInfo
+from logd_client.values import NodeInfo, ProducerRecord
 from logd_wire import (
     BatchBuilder,
     Compression,
@@ -73,7 +73,8 @@ def test_who_found_a_batch_open_just_before_it_was_closed_comes_too_late() -> No
     made, _ = accumulator()
     topic = made.topics["t"]
     batch, _ = made.append(topic, None, 0, None, b"first", ())
-    append = batch.append
+    assert batch.builder is not None
+    append = batch.builder.append
     made.close(topic.queues[0])
     assert append(0, None, b"second", ()) == -1
     assert batch.count == 1
@@ -131,9 +132,15 @@ def test_records_without_key_fill_a_batch_and_then_move_on() -> None:
 def test_values_in_bulk_are_appended_as_one_by_one(values: list[bytes], batch_bytes: int) -> None:
     bulk, _ = accumulator(batch_bytes=batch_bytes)
     single, _ = accumulator(batch_bytes=batch_bytes)
-    runs = bulk.append_values(bulk.topics["t"], 7, values)
+    topic = bulk.topics["t"]
+    runs: list[Any] = []
+    at = 0
+    while (at := topic.intake.extend(values, at, 7, ProducerRecord, runs)) < len(values):
+        runs += (*bulk.append(topic, None, 7, None, values[at], ()), 1, 7)
+        at += 1
     places = [single.append(single.topics["t"], None, 7, None, value, ()) for value in values]
-    flat = [(batch.order, first + index) for batch, first, count in runs for index in range(count)]
+    found = zip(runs[::4], runs[1::4], runs[2::4], strict=True)
+    flat = [(batch.order, first + index) for batch, first, count in found for index in range(count)]
     assert flat == [(batch.order, index) for batch, index in places]
     assert bulk.used_bytes == single.used_bytes
     for mine, theirs in zip(bulk.by_age, single.by_age, strict=True):
@@ -149,8 +156,6 @@ def test_a_key_decides_unless_a_partition_is_named() -> None:
     assert queue_for(topic, b"", None) is topic.queues[partition_for_key(b"", 5)]
     assert queue_for(topic, None, None) is None
     assert queue_for(topic, b"k", 3) is topic.queues[3]
-    assert queue_for(topic, b"k", None, lambda *_: 4) is topic.queues[4]
-    assert queue_for(topic, b"k", None, lambda *_: None) is topic.queues[partition_for_key(b"k", 5)]
     with pytest.raises(UnknownTopicError, match="0 to 4"):
         queue_for(topic, None, 5)
 

@@ -11,7 +11,6 @@ from functools import partial
 
 import pytest
 from logd_client._core.partition_reader import Reset
-from logd_client._delivery import report
 from logd_client._runtime import Environment
 from logd_client.values import TopicPartition
 from logd_proto.v1 import group_pb2
@@ -312,19 +311,12 @@ def test_a_callback_that_waits_is_refused(logd: Facades) -> None:
 def test_on_delivery_is_never_called_by_whoever_sends(logd: Facades) -> None:
     """Who may hold a lock that it wants."""
     logd.cluster.create("t")
-    lock, called = threading.Lock(), threading.Event()
-
-    def count(_: object, __: object) -> None:
-        with lock:
-            called.set()
-
-    with logd.Producer(SERVERS) as producer:
-        delivery = producer.send("t", b"v")
-        delivery.result(5)
-        with lock:
-            # As where the answer comes in the middle of `send`.
-            report(count, delivery)
-        assert called.wait(5)
+    callers: list[int] = []
+    with logd.Producer(SERVERS, linger_ms=0, batch_size=100) as producer:
+        for _ in range(300):
+            producer.send("t", b"v", on_delivery=lambda *_: callers.append(threading.get_ident()))
+    assert len(callers) == 300
+    assert threading.get_ident() not in callers
 
 
 def test_after_the_end_nothing_is_sent_to_dead_letters() -> None:

@@ -16,6 +16,7 @@ from logd_wire import (
     _pure_intake,
     _pure_keymap,
     _pure_outlet,
+    _pure_receipts,
     partitioner,
 )
 from logd_wire.errors import LogdError
@@ -32,6 +33,10 @@ NAMES = (
     "uptime_ms",
     "encode_batch",
     "Intake",
+    "Budget",
+    "RecordFields",
+    "call_back",
+    "locate",
     "KeyMap",
     "Receipt",
     "filter_batch",
@@ -50,7 +55,14 @@ def _codec(*modules: Any) -> SimpleNamespace:
 
 
 PURE = _codec(
-    _pure_decode, _pure_encode, _pure_filter, _pure_intake, _pure_keymap, _pure_outlet, partitioner
+    _pure_outlet,
+    _pure_decode,
+    _pure_encode,
+    _pure_filter,
+    _pure_intake,
+    _pure_keymap,
+    _pure_receipts,
+    partitioner,
 )
 
 try:

@@ -166,6 +166,25 @@ def _take_in(codec: Any, values: list[bytes | None]) -> None:
     intake.put(codec.BatchBuilder(), SHARED)
     made.append(intake.add(b"v", codec.Receipt, lambda: NOW * 1_000_000))
     intake.put(None, made)
+    _take_in_records(codec)
+
+
+def _take_in_records(codec: Any) -> None:
+    intake, kind = codec.Intake(codec.Budget(2**20), bool), codec.RecordFields
+    calls: list[Any] = []
+    runs: list[Any] = []
+    intake.route(3, 2)
+    intake.put(codec.BatchBuilder(), "batch", 2, calls)
+    for callback in (slice, None, int, slice):
+        intake.add("ü", codec.Receipt, time.time_ns, "k", {"h": "v"}, 2, None, callback)
+    records = [b"v", kind("v", headers=[("h", None)], timestamp=NOW + 1), kind(SHARED, key=5)]
+    assert intake.extend(records, 0, NOW + 2, kind, runs) == 2
+    first = Row(("t", SHARED, NOW, -1))
+    codec.call_back(calls, 6, first, repr)
+    outcome(codec.call_back, calls, 6, ValueError(), int)
+    codec.locate(runs, {"batch": first})
+    outcome(codec.locate, runs, {"batch": SHARED})
+    outcome(kind, SHARED, value=SHARED)
 
 
 def _everything(codec: Any, batches: list[bytes]) -> None:
@@ -208,6 +227,8 @@ def test_the_objects_that_are_shared_keep_their_counts() -> None:
         speed.BatchBuilder,
         speed.Receipt,
         speed.Intake,
+        speed.Budget,
+        speed.RecordFields,
         Compression.NONE,
         lambda: 0,
     ]

@@ -87,7 +87,7 @@ def test_what_cannot_be_taken_is_left_to_others(codec: SimpleNamespace) -> None:
     assert intake.add(b"nowhere", handle, time.time_ns) is None
     builder = codec.BatchBuilder()
     intake.put(builder, "batch")
-    for value in (None, "text", 5, bytearray(b"b"), bytes(RECORD_BYTES_MAX + 1)):
+    for value in ("\ud800", 5, bytearray(b"b"), bytes(RECORD_BYTES_MAX + 1)):
         assert intake.add(value, handle, time.time_ns) is None
     assert builder.count == 0
     assert intake.add(b"fits", handle, time.time_ns) is not None
