@@ -11,6 +11,7 @@ from logd_wire import Receipt, Runs
 from logd_wire.errors import ConfigError
 
 from logd_client import _fork
+from logd_client._compressing import compress_ahead
 from logd_client._config import cluster_config, producer_config
 from logd_client._core.accumulator import queue_for
 from logd_client._core.batch import TopicQueues
@@ -69,6 +70,7 @@ class Front:
                 config,
                 lock=lock,
                 call_on_loop=io.call_soon,
+                encode_ahead=compress_ahead if config.batching.compression else None,
             )
             engine.accumulator.process = _fork.current.number
             return engine

@@ -175,7 +175,7 @@ def finish(area: bytes, header: BatchHeader, level: int | None) -> bytes:
         fixed = HEADER.pack(*header)
     except struct.error as error:
         raise InvalidRecordError(f"a field of the batch is out of range: {error}") from error
-    crc = crc32c(area, crc32c(fixed[CRC_POSITION:]))
+    crc = crc32c(area, crc32c(fixed[CRC_POSITION:]), gil_release_mode=0)
     return b"".join((fixed[:CRC_FIELD_POSITION], CRC.pack(crc), fixed[CRC_POSITION:], area))
 
 

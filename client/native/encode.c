@@ -232,7 +232,9 @@ int speed_crc(speed_state *state, const uint8_t *bytes, size_t size, uint32_t *c
     PyObject *view = PyMemoryView_FromMemory((char *)bytes, (Py_ssize_t)size, PyBUF_READ);
     if (view == NULL)
         return -1;
-    PyObject *found = PyObject_CallOneArg(state->crc32c, view);
+    /* The last argument keeps the interpreter's lock. A batch is summed in microseconds, and a busy
+     * thread of the application would hold on to the lock for 5 ms. */
+    PyObject *found = PyObject_CallFunction(state->crc32c, "Oii", view, 0, 0);
     Py_DECREF(view);
     if (found == NULL)
         return -1;
@@ -285,7 +287,6 @@ static PyObject *finish_plain(speed_state *state, const batch_fields *fields, co
     if (size > 0)
         memcpy(to + FIXED_BYTES, area, size);
     uint32_t crc;
-    /* Nobody else has the batch yet, so it cannot change while the lock is let go of. */
     if (speed_crc(state, to + CRC_POSITION, FIXED_BYTES - CRC_POSITION + size, &crc) < 0) {
         Py_DECREF(batch);
         return NULL;

@@ -1,5 +1,6 @@
 /* Where the records of a producer are, and who is told: see logd_wire/_pure_receipts.py. */
 
+#include "decode.h"
 #include "produce.h"
 
 #include <structmember.h>
@@ -143,11 +144,8 @@ static PyObject *row_of(PyObject *first, int64_t base, int64_t index, PyObject *
     if (offset == NULL)
         return NULL;
     Py_ssize_t size = PyTuple_GET_SIZE(first);
-    PyTupleObject *row = PyObject_GC_NewVar(PyTupleObject, Py_TYPE(first), size);
+    PyTupleObject *row = untracked_tuple(Py_TYPE(first), size);
     if (row != NULL) {
-#if PY_VERSION_HEX >= 0x030E0000
-        row->ob_hash = -1;
-#endif
         int cyclic = 0;
         PyObject **to = row->ob_item;
         for (Py_ssize_t i = 0; i < size; i++) {

@@ -192,8 +192,7 @@ void speed_release(byte_area *area);
 /* The batch of an area; `attributes` hold the codec that is wanted. */
 PyObject *speed_finish(speed_state *state, const batch_fields *fields, const uint8_t *area,
                        size_t size, PyObject *level);
-/* CRC-32C of memory that stays as it is meanwhile: the library lets go of the interpreter's lock
- * when there is much of it. -1: an exception is set. */
+/* CRC-32C of memory. -1: an exception is set. */
 int speed_crc(speed_state *state, const uint8_t *bytes, size_t size, uint32_t *crc);
 /* Sorts positional and named arguments into `slots` (borrowed; what is not given stays). The names
  * from `keyword_only` on cannot be positional, those before `required` must be given. -1:

@@ -111,16 +111,18 @@ class ProducerBatch:
 
     def encode(self) -> bytes:
         """The batch with the identity it has now; the records' own objects are let go."""
-        builder = self.builder
-        if builder is not None:
-            self.encoded = builder.build(
-                producer_id=self.producer_id,
-                producer_epoch=self.producer_epoch,
-                base_sequence=self.sequence,
-            )
-            self.builder = None
+        if self.builder is not None:
+            self.encoded, self.builder = self.build(self.builder), None
         assert self.encoded is not None
         return self.encoded
+
+    def build(self, builder: BatchBuilder) -> bytes:
+        """The bytes of its closed `builder`. Changes nothing, so any thread may call it."""
+        return builder.build(
+            producer_id=self.producer_id,
+            producer_epoch=self.producer_epoch,
+            base_sequence=self.sequence,
+        )
 
     def identify(self, producer_id: int, producer_epoch: int, sequence: int) -> None:
         """Give the batch its place in a producer's sequence; bytes made before are corrected."""

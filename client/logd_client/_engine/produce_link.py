@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
+from itertools import accumulate, islice
 from typing import Final
 
 from logd_proto.v1 import log_pb2
@@ -24,6 +25,8 @@ logger = logging.getLogger("logd.client.producer")
 #: Batches are put together in one message up to this size; a single batch may be larger.
 REQUEST_BYTES: Final = 1024 * 1024
 REQUEST_BATCHES_MAX: Final = 1_000
+#: Uncompressed bytes that are encoded ahead: about a request once they are compressed.
+AHEAD_BYTES: Final = 4 * REQUEST_BYTES
 #: A node that owes answers and gives none for so long may be frozen or cut off: others are asked
 #: who leads, and again after `SILENCE_AGAIN_MS`, until it is heard.
 SILENCE_MS: Final = 1_000.0
@@ -33,6 +36,8 @@ SILENCE_LONG_MS: Final = 5_000.0
 
 #: (batch, the answer, whether a failed batch may have reached the node)
 OnResult = Callable[[ProducerBatch, Ack | LogdError, bool], None]
+#: May encode some of the batches that are sent next, faster than one after the other.
+EncodeAhead = Callable[[list[ProducerBatch]], None]
 
 
 class ProduceLink:
@@ -49,7 +54,10 @@ class ProduceLink:
         clock: Clock,
         on_result: OnResult,
         on_turn: Callable[[], None],
+        *,
+        encode_ahead: EncodeAhead | None = None,
     ) -> None:
+        self._encode_ahead = encode_ahead
         self.connection = connection
         self.suspect_at_ms: float | None = None
         self.silent = False
@@ -149,7 +157,12 @@ class ProduceLink:
         )
         count = size = 0
         queue = self._queue
-        while queue and count < REQUEST_BATCHES_MAX:
+        most = REQUEST_BATCHES_MAX
+        if self._encode_ahead is not None:
+            sizes = accumulate(send.batch.charged_bytes for send in islice(queue, most))
+            most = max(1, sum(total <= AHEAD_BYTES for total in sizes))
+            self._encode_ahead([send.batch for send in islice(queue, most)])
+        while queue and count < most:
             leader, batch = queue[0]
             records = self._encode(batch)
             if records is None:

@@ -26,7 +26,7 @@ from logd_client._core.ports import FreeLock, OwnedLock
 from logd_client._core.sender import Ack, Send, Sender
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.ports import Clock, Rng
-from logd_client._engine.produce_link import ProduceLink
+from logd_client._engine.produce_link import EncodeAhead, ProduceLink
 from logd_client._transport.api import Transport
 from logd_client._transport.methods import INIT_PRODUCER_ID
 
@@ -65,7 +65,9 @@ class ProducerEngine:
         *,
         lock: OwnedLock | None = None,
         call_on_loop: Callable[[Callable[[], None]], object] | None = None,
+        encode_ahead: EncodeAhead | None = None,
     ) -> None:
+        self._encode_ahead = encode_ahead
         self.config = config
         self.clock = clock
         self._rng = rng
@@ -129,6 +131,7 @@ class ProducerEngine:
                     self.clock,
                     self._on_result,
                     self._pump_soon,
+                    encode_ahead=self._encode_ahead,
                 )
                 self._links[address] = link
             link.send(group)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 import pickle
+import random
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -14,7 +15,11 @@ from typing import Any
 
 import pytest
 from logd_client import ProducerRecord
-from logd_wire import errors, partition_for_key
+from logd_client._compressing import compress_ahead
+from logd_client._core.accumulator import Accumulator, BatchingConfig
+from logd_client._core.batch import ProducerBatch
+from logd_client._core.ports import FreeLock
+from logd_wire import Compression, errors, partition_for_key
 
 from tests.unit.client.facades import Facades
 
@@ -132,3 +137,30 @@ def test_a_producer_record_is_a_frozen_dataclass() -> None:
     assert {copy.deepcopy(record), *copies} == {record}
     with pytest.raises(dataclasses.FrozenInstanceError):
         record.key = "l"  # type: ignore[misc]
+
+
+def closed_batches(count: int) -> list[ProducerBatch]:
+    config = BatchingConfig(compression=Compression.ZSTD)
+    accumulator = Accumulator(config, FreeLock(), random.Random(1), lambda: 0.0, lambda: None)
+    topic = accumulator.set_partitions("t", 1, [0])
+    for number in range(count):
+        batch, _ = accumulator.append(topic, None, 0, None, b"%d" % number * 40_000, ())
+        batch.identify(7, 0, number)
+    return accumulator.shut()
+
+
+def test_batches_that_are_compressed_ahead_have_their_own_bytes_and_errors() -> None:
+    *batches, bad = closed_batches(5)
+    bad.identify(7, 2**20, 4)
+    compress_ahead([*batches, bad])
+    assert [each.encoded for each in batches] == [each.encode() for each in closed_batches(4)]
+    with pytest.raises(errors.InvalidRecordError, match="out of range"):
+        bad.encode()
+
+
+def test_compressed_batches_of_several_requests_keep_their_order(logd: Facades) -> None:
+    (log,) = logd.cluster.create("t")
+    values = [b"%05d" % number * 2_000 for number in range(1_200)]
+    with logd.Producer(N1, compression_type="zstd", batch_size=2**18) as producer:
+        producer.send_many("t", values)
+    assert log.values() == values
