@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import sys
 import time
 from collections.abc import Iterator
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from logd.cli.producing import Recipe, Sent
 
 _LAST_WAIT_SECONDS = 5.0
+_YOUNG_OBJECTS_MAX = 50_000
 
 HELP = """Append records read from standard input, one a line.
 
@@ -215,6 +217,9 @@ def _send(
     from logd.cli.producing import Sender, read_pieces
     from logd.cli.waiting import WaitNotice
 
+    # A chunk's records die young. At Python's default the collector visits each of them first,
+    # which doubles the cost of parsing.
+    gc.set_threshold(_YOUNG_OBJECTS_MAX)
     progress = Progress(invocation, f"to {topic}")
     started = time.monotonic()
     producer = open_producer(invocation, **options)

@@ -4,23 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, BinaryIO
+from operator import attrgetter
+from typing import Any, BinaryIO
 
+from logd_client import Producer, ProducerRecord, RecordMetadata
 from logd_wire.errors import InvalidRecordError, LogdError, RecordTooLargeError
 from logd_wire.limits import RECORD_BYTES_MAX
 
 from logd.cli.records import read_envelope
 from logd.cli.template import InputTemplate
 
-if TYPE_CHECKING:
-    from logd_client import Producer, ProducerRecord
-
-_READ_BYTES = 1 << 20
-#: Chunks sent and not yet answered; the producer's own buffer bounds the bytes.
-_CHUNKS_IN_FLIGHT = 32
+_READ_BYTES = 128 * 1024
+#: Records sent and not yet counted; the producer's own buffer bounds the bytes.
+_RECORDS_IN_FLIGHT = 100_000
 _RATE_SLICES_PER_SECOND = 20
 
 
@@ -72,37 +71,40 @@ def records_of(
     pieces: Iterable[bytes], recipe: Recipe, topic: str, first_number: int
 ) -> list[ProducerRecord[bytes, bytes]]:
     """Records for pieces of input; raises InvalidRecordError with the piece's number (from 1)."""
-    from logd_client import ProducerRecord
-
-    records = []
-    for number, piece in enumerate(pieces, first_number):
-        try:
-            fields = _fields(piece, recipe)
-        except ValueError as error:
-            raise InvalidRecordError(f"input record {number}: {error}") from None
-        records.append(ProducerRecord(**fields))
+    records: list[ProducerRecord[bytes, bytes]] = []
+    try:
+        records.extend(_parsed(pieces, recipe))
+    except ValueError as error:
+        raise InvalidRecordError(f"input record {first_number + len(records)}: {error}") from None
     return records
 
 
-def _fields(piece: bytes, recipe: Recipe) -> dict[str, Any]:
-    key, value, headers = recipe.key, piece, recipe.headers
-    fields: dict[str, Any] = {"partition": recipe.partition}
+def _parsed(pieces: Iterable[bytes], recipe: Recipe) -> Iterator[ProducerRecord[bytes, bytes]]:
+    key, headers, partition = recipe.key, recipe.headers, recipe.partition
+    empty = None if recipe.empty_is_null else b""
     if recipe.envelopes:
-        found = read_envelope(piece)
-        found["headers"] += headers
-        return fields | found | ({"key": key} if found["key"] is None else {})
-    if recipe.template is not None:
-        found = recipe.template.read(piece)
-        key, value = found.get("k", key), found.get("v", b"")
-        headers += _parse_headers(found.get("h", b""))
-        if "p" in found:
-            fields["partition"] = _number("partition", found["p"])
-        if "T" in found:
-            fields["timestamp"] = _number("time in ms", found["T"])
-    elif recipe.key_delimiter is not None and recipe.key_delimiter in piece:
-        key, _, value = piece.partition(recipe.key_delimiter)
-    null = recipe.empty_is_null and not value
-    return fields | {"key": key, "value": None if null else value, "headers": headers}
+        for value, own_key, own_headers, timestamp in map(read_envelope, pieces):
+            chosen = key if own_key is None else own_key
+            yield ProducerRecord(value, chosen, own_headers + headers, partition, timestamp)
+    elif recipe.template is not None:
+        for found in map(recipe.template.read, pieces):
+            yield ProducerRecord(
+                found.get("v") or empty,
+                found.get("k", key),
+                headers + _parse_headers(found["h"]) if "h" in found else headers,
+                _number("partition", found["p"]) if "p" in found else partition,
+                _number("time in ms", found["T"]) if "T" in found else None,
+            )
+    elif (delimiter := recipe.key_delimiter) is not None:
+        for piece in pieces:
+            before, split, after = piece.partition(delimiter)
+            if split:
+                yield ProducerRecord(after or empty, before, headers, partition)
+            else:
+                yield ProducerRecord(piece or empty, key, headers, partition)
+    else:
+        for piece in pieces:
+            yield ProducerRecord(piece or empty, key, headers, partition)
 
 
 def _number(what: str, text: bytes) -> int:
@@ -134,17 +136,21 @@ class Sent:
     durable: bool = True
     located: bool = True
 
-    def add(self, metadata: Iterable[Any], size_bytes: int) -> None:
+    def add(self, metadata: list[RecordMetadata], size_bytes: int) -> None:
+        """Count the records of one `send_many`."""
         self.size_bytes += size_bytes
+        self.records += len(metadata)
+        if metadata and metadata[0].offset < 0:
+            self.located = False
+            return
+        self.durable = self.durable and all(map(attrgetter("durable"), metadata))
+        by_partition: defaultdict[int, list[int]] = defaultdict(list)
         for item in metadata:
-            self.records += 1
-            if item.offset is None or item.offset < 0:
-                self.located = False
-                continue
-            self.durable = self.durable and bool(item.durable)
-            place = (item.topic, item.partition)
-            first, last, count = self.ranges.get(place, (item.offset, item.offset, 0))
-            self.ranges[place] = (min(first, item.offset), max(last, item.offset), count + 1)
+            by_partition[item.partition].append(item.offset)
+        for partition, offsets in by_partition.items():
+            place, low, high = (metadata[0].topic, partition), min(offsets), max(offsets)
+            first, last, count = self.ranges.get(place, (low, high, 0))
+            self.ranges[place] = (min(first, low), max(last, high), count + len(offsets))
 
 
 class Sender:
@@ -174,7 +180,7 @@ class Sender:
         for pieces in chunks:
             for part in self._paced(pieces):
                 self._send(part)
-                self._collect(_CHUNKS_IN_FLIGHT)
+                self._collect(_RECORDS_IN_FLIGHT)
         self._producer.flush()
         self._collect(0)
 
@@ -210,7 +216,7 @@ class Sender:
         self._flying.append((delivery, sum(map(len, pieces))))
 
     def _collect(self, leave: int) -> None:
-        while self._flying and (len(self._flying) > leave or self._flying[0][0].done()):
+        while self._flying and (self.pending()[0] > leave or self._flying[0][0].done()):
             delivery, size_bytes = self._flying[0]
             metadata = delivery.result()
             self._flying.popleft()

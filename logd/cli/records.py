@@ -5,10 +5,13 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
 from logd.cli.template import compile_output
+
+if TYPE_CHECKING:
+    from logd_wire import Headers
 
 Render = Callable[[Any], bytes]
 
@@ -81,9 +84,8 @@ def _base64_of(value: bytes | None) -> str | None:
     return None if value is None else base64.b64encode(value).decode()
 
 
-def read_envelope(line: bytes) -> dict[str, Any]:
-    """Key, value, headers and timestamp of a line that `as_json` made, as `ProducerRecord` takes
-    them. Raises ValueError."""
+def read_envelope(line: bytes) -> tuple[bytes | None, bytes | None, Headers, Any]:
+    """Value, key, headers and timestamp of a line that `as_json` made. Raises ValueError."""
     try:
         document = json.loads(line)
     except (ValueError, RecursionError) as error:
@@ -94,15 +96,12 @@ def read_envelope(line: bytes) -> dict[str, Any]:
     items = document.get("headers", []) if exact is None else exact
     if not isinstance(items, list) or len(items) % 2:
         raise ValueError("headers are no list of names and values")
-    fields: dict[str, Any] = {
-        "key": _bytes_in(document, "key"),
-        "value": _bytes_in(document, "payload"),
-        "headers": tuple(
-            (str(name), _bytes_of(value, is_base64=exact is not None))
-            for name, value in zip(items[::2], items[1::2], strict=True)
-        ),
-    }
-    return fields | ({"timestamp": document["ts"]} if "ts" in document else {})
+    key, value = _bytes_in(document, "key"), _bytes_in(document, "payload")
+    headers = [
+        (str(items[at]), _bytes_of(items[at + 1], is_base64=exact is not None))
+        for at in range(0, len(items), 2)
+    ]
+    return value, key, tuple(headers), document.get("ts")
 
 
 def _bytes_in(document: dict[str, Any], name: str) -> bytes | None:
