@@ -57,8 +57,8 @@ class Disk(Protocol):
     calls. `sync` calls run in parallel with each other, `read` calls likewise on their own pool,
     so that no reader waits behind a sync. Work starts with the call, not with the await.
 
-    `recent`: what is read is little and was written a moment ago, so that it is in memory. It may
-    be done at once, in the caller's thread: a change of threads and back takes longer.
+    `recent`: what is read is one frame at most and was written a moment ago, so it is in memory.
+    It may be done at once, in the caller's thread: a change of threads and back takes longer.
     """
 
     def write(self, work: Callable[[], T]) -> Awaitable[T]: ...

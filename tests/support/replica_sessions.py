@@ -26,9 +26,12 @@ class HeldDisk:
 
     def __init__(self) -> None:
         self.held: list[Callable[[], None]] | None = None
+        #: What each read was declared as.
+        self.recent: list[bool] = []
 
     def read(self, work: Callable[[], T], *, recent: bool = False) -> Awaitable[T]:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        self.recent.append(recent)
         if self.held is None:
             future.set_result(work())
         else:

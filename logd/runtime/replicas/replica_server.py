@@ -18,12 +18,12 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
-from logd_wire.limits import MIB
+from logd_wire.limits import KIB, MIB
 
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.replication import Diverges, TooLow, check_position
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.records.fetch_session import RECENT_BYTES_MAX, RECENT_MS
+from logd.runtime.records.fetch_session import RECENT_MS
 from logd.runtime.records.partition import Partition
 from logd.runtime.replica_frames import (
     EpochEnd,
@@ -34,9 +34,13 @@ from logd.runtime.replica_frames import (
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.storage import LogView
 
-#: Records of one partition in one frame, and of one frame; a batch may exceed them.
+#: Records of one partition in one frame; a batch may exceed them.
 CHUNK_BYTES: Final = MIB
-FRAME_BYTES: Final = 4 * MIB
+#: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
+#: mapping and its page faults.
+FRAME_BYTES: Final = 2 * MIB - 128 * KIB
+#: Partitions read for one frame.
+FRAME_READS_MAX: Final = 64
 #: How long news without records waits for records.
 NEWS_DELAY_MS: Final = 50
 
@@ -64,15 +68,13 @@ class _Asked:
     partition: Partition
     #: What the follower was told last.
     told: _News
-    #: `Partition.appended_bytes` when the follower had everything; None: it lacked something.
-    seen_bytes: int | None
+    #: Whether the follower had the whole log when it asked.
+    had_all: bool
 
 
-@dataclass(frozen=True, slots=True)
-class _Read:
+class _Read(NamedTuple):
     asked: _Asked
     view: LogView
-    end_offset: int
 
 
 class ReplicaService:
@@ -187,8 +189,7 @@ class ReplicaSession:
             return
         self._listen(key, found)
         has_all = position.end_offset >= found.view.written_end_offset
-        seen_bytes = found.appended_bytes if has_all else None
-        self._asked[key] = _Asked(position, found, self._told.get(key, _NOTHING_TOLD), seen_bytes)
+        self._asked[key] = _Asked(position, found, self._told.get(key, _NOTHING_TOLD), has_all)
         self._touch(key)
         self._acknowledge(found, position)
 
@@ -246,14 +247,7 @@ class ReplicaSession:
             chunks, self._ready = self._ready, []
             reads = self._look()
             if reads:
-                recent = self._are_recent(reads)
-                most = RECENT_BYTES_MAX if recent else CHUNK_BYTES
-                results = await self._disk.read(partial(_read_all, reads, most), recent=recent)
-                chunks += [
-                    chunk
-                    for read, result in zip(reads, results, strict=True)
-                    if (chunk := self._chunk(read, result)) is not None
-                ]
+                chunks += await self._read_frame(reads)
             chunks += self._due_news()
             if chunks and not self._closed:
                 return chunks
@@ -261,14 +255,21 @@ class ReplicaSession:
                 await self._wait()
         return []
 
+    async def _read_frame(self, reads: list[_Read]) -> list[ReplicaChunk]:
+        """Read as much as a frame holds; the partitions left over are the first of the next."""
+        recent = self._are_recent(reads)
+        results = await self._disk.read(partial(_read_until_full, reads), recent=recent)
+        left_over = [read.asked.position.partition for read in reads[len(results) :]]
+        self._touched = dict.fromkeys(left_over) | self._touched
+        return [chunk for chunk in map(self._chunk, reads, results) if chunk is not None]
+
     async def _wait(self) -> None:
         await take_wake(self._wake, self._news_due_ms if self._news else None, self._clock)
 
     def _look(self) -> list[_Read]:
-        """Go through what was touched: what is to be read now, as much as a frame holds."""
+        """Go through what was touched: the partitions that have records for the next frame."""
         reads: list[_Read] = []
-        room = FRAME_BYTES
-        while self._touched and room > 0:
+        while self._touched and len(reads) < FRAME_READS_MAX:
             key = next(iter(self._touched))
             del self._touched[key]
             early = self._early.get(key)
@@ -283,8 +284,7 @@ class ReplicaSession:
                 continue
             view = asked.partition.view
             if asked.position.end_offset < view.written_end_offset:
-                reads.append(_Read(asked, view, view.written_end_offset))
-                room -= CHUNK_BYTES
+                reads.append(_Read(asked, view))
             elif asked.told != _news_of(asked):
                 if not self._news:
                     self._news_due_ms = self._clock.monotonic_ms() + NEWS_DELAY_MS
@@ -294,15 +294,10 @@ class ReplicaSession:
         return reads
 
     def _are_recent(self, reads: list[_Read]) -> bool:
-        """Whether all that is to be read is little, and came since the last look."""
+        """Whether all that is to be read was written a moment ago, and so is in the page cache."""
         now_ms = self._clock.monotonic_ms()
         looked_ms, self._looked_ms = self._looked_ms, now_ms
-        size = 0
-        for asked in (read.asked for read in reads):
-            if asked.seen_bytes is None:
-                return False
-            size += asked.partition.appended_bytes - asked.seen_bytes
-        return size <= RECENT_BYTES_MAX and now_ms - looked_ms <= RECENT_MS
+        return now_ms - looked_ms <= RECENT_MS and all(read.asked.had_all for read in reads)
 
     def _due_news(self) -> list[ReplicaChunk]:
         if not self._news or self._clock.monotonic_ms() < self._news_due_ms:
@@ -387,15 +382,20 @@ def _check(position: ReplicaPosition, found: Partition) -> ReplicaChunk | None:
             return None
 
 
-def _read_all(reads: list[_Read], bytes_max: int) -> list[tuple[bytes, int] | LogdError]:
-    """Read one chunk of each, of at most `bytes_max` or one batch."""
+def _read_until_full(reads: list[_Read]) -> list[tuple[bytes, int] | LogdError]:
+    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill a frame."""
     results: list[tuple[bytes, int] | LogdError] = []
-    for read in reads:
-        offset = read.asked.position.end_offset
+    room = FRAME_BYTES
+    for asked, view in reads:
+        offset, bytes_max = asked.position.end_offset, min(CHUNK_BYTES, room)
         try:
-            found = read.view.read(offset, bytes_max=bytes_max, limit_offset=read.end_offset)
+            found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
             # Of the last batch: a copy must not take what it has for older than it is.
-            results.append((found.records, read.view.append_time_at(found.next_offset - 1)))
+            results.append((found.records, view.append_time_at(found.next_offset - 1)))
+            room -= len(found.records)
         except LogdError as error:
             results.append(error)
+        if room < CHUNK_BYTES // 2:
+            # A chunk that is cut short costs the follower a sync more.
+            break
     return results
