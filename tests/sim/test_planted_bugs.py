@@ -36,10 +36,11 @@ BUGS = (
     Bug(
         "acknowledged before the sync",
         "logd/runtime/records/disk_driver.py",
-        "            try:\n                await self._disk.sync(point.run)\n",
-        "            for operation in operations:\n"
+        "        if dirty:\n",
+        "        for target, _ in points:\n"
+        "            for operation in by_target.get(id(target), ()):\n"
         "                self._answer(operation)\n"
-        "            try:\n                await self._disk.sync(point.run)\n",
+        "        if dirty:\n",
         "power_loss",
         "ack-before-sync",
         "1:13",

@@ -5,9 +5,9 @@ A round is everything that queued up while the last one ran:
     gather -> write all batches -> one fdatasync per dirty log, in parallel -> answer
            +-> work apart, beside the rounds: what touches one log and waits for the disk
 
-A batch is answered after its own log's sync. The ledger gets, at the head of each round, the
-durable ends of the round before, and a last line shortly after traffic stops; so it never claims
-more than is durable, and lags at most one round behind.
+The dirty logs are synced in a few parallel groups, and a batch is answered after its log's group.
+The ledger gets, at the head of each round, the durable ends of the round before, and a last line
+shortly after traffic stops; so it never claims more than is durable, and lags at most one round.
 
 The first error of a write or sync that is not "no space" is fatal: nothing is acknowledged
 after it, nothing is tried again, the node stops (`on_fatal`).
@@ -57,6 +57,10 @@ T = TypeVar("T")
 ROUND_BYTES_MAX = 64 * 1024 * 1024
 #: How long after the last round its ends reach the ledger when no other round follows.
 LEDGER_IDLE_MS = 50
+#: Syncs of a round that run in parallel. Further logs share a hand-over to a thread with others.
+SYNC_GROUPS_MAX = 16
+
+_Points = list[tuple[WrittenLog, SyncPoint | None]]
 
 
 class ClockNow(Protocol):
@@ -70,7 +74,7 @@ class _Written:
     """What the writing half of a round left to do."""
 
     refused: list[tuple[Operation, BaseException]]
-    points: list[tuple[WrittenLog, SyncPoint | None]]
+    points: _Points
     ledger_dirty: bool
     fatal: OSError | None
 
@@ -302,6 +306,13 @@ class DiskDriver:
         for target, _ in written.points:
             # Before the sync: followers write and sync theirs at the same time.
             target.written()
+        unsynced = {
+            id(each.target): each.target
+            for each in operations
+            if isinstance(each, QueuedAppend) and not each.target.sync_before_ack
+        }
+        for target in unsynced.values():
+            target.published()
         by_target: dict[int, list[Operation]] = {}
         together: list[Operation] = []
         for operation in operations:
@@ -320,10 +331,10 @@ class DiskDriver:
         by_target: dict[int, list[Operation]],
         together: list[Operation],
     ) -> None:
-        """Sync what was written; answer `by_target` after its own log, `together` after all."""
+        """Sync what was written; answer `by_target` after its group, `together` after all."""
         syncs: list[Awaitable[None]] = [
-            self._sync(target, point, by_target.get(id(target), []))
-            for target, point in written.points
+            self._sync(written.points[first::SYNC_GROUPS_MAX], by_target)
+            for first in range(min(len(written.points), SYNC_GROUPS_MAX))
         ]
         ledger = [_started(self._disk.sync(self._ledger.sync))] if written.ledger_dirty else []
         if len(syncs) > 1:
@@ -343,9 +354,10 @@ class DiskDriver:
         try:
             written.ledger_dirty = self._write_ledger(due)
             room = self._free_bytes() - self._free_bytes_min
+            now_ms = self._clock.wall_ms()
             touched: dict[int, WrittenLog] = {}
             for operation in operations:
-                room = self._perform(operation, room, written)
+                room = self._perform(operation, room, now_ms, written)
                 target = operation.target
                 if target is not None and waits_for_sync(operation):
                     touched[id(target)] = target
@@ -366,22 +378,23 @@ class DiskDriver:
             return False
         return True
 
-    def _perform(self, operation: Operation, room: int, written: _Written) -> int:
+    def _perform(self, operation: Operation, room: int, now_ms: int, written: _Written) -> int:
         """Do one operation; returns the room that is left above the free-space floor."""
+        size = operation.size
         try:
-            if operation.size and operation.size > room:
+            if size and size > room:
                 raise _full_error(room + self._free_bytes_min, self._free_bytes_min)
             if isinstance(operation, QueuedCall):
                 operation.result = operation.work()
-                return room - operation.size
+                return room - size
             operation.target.check_records(operation.batch)
             operation.result = operation.target.log.append(
                 operation.batch,
                 operation.header,
                 leader_epoch=operation.leader_epoch,
-                now_ms=self._clock.wall_ms(),
+                now_ms=now_ms,
             )
-            return room - operation.size
+            return room - size
         except LogdError as error:
             written.refused.append((operation, error))
         except OSError as error:
@@ -390,31 +403,30 @@ class DiskDriver:
             written.refused.append((operation, _full_error(0, self._free_bytes_min)))
         return room
 
-    async def _sync(
-        self, target: WrittenLog, point: SyncPoint | None, operations: list[Operation]
-    ) -> None:
-        if point is not None:
+    async def _sync(self, points: _Points, by_target: dict[int, list[Operation]]) -> None:
+        dirty = [point for _, point in points if point is not None]
+        if dirty:
             try:
-                await self._disk.sync(point.run)
+                await self._disk.sync(partial(_run_all, dirty))
             except OSError as error:
                 self._failed = self._failed or error
                 raise
             if self._failed is not None:
                 # Another log of this round could not be synced: no answer after that.
                 return
-            target.log.complete_sync(point)
-            self._ledger_due[target.key] = target.log.view.durable_end_offset
-        target.published()
-        for operation in operations:
-            self._answer(operation)
+        for target, point in points:
+            if point is not None:
+                target.log.complete_sync(point)
+                self._ledger_due[target.key] = target.log.view.durable_end_offset
+            target.published()
+            for operation in by_target.get(id(target), ()):
+                self._answer(operation)
 
     def _answer(self, operation: Operation) -> None:
         if operation.future.done():
             return
         if isinstance(operation, QueuedAppend):
             assert operation.result is not None, "an append is answered once it has a result"
-            if not operation.target.sync_before_ack:
-                operation.target.published()
             operation.target.settle(operation, operation.result)
         else:
             operation.future.set_result(operation.result)
@@ -436,6 +448,11 @@ class DiskDriver:
             f"the node has stopped writing after a storage error: {self._failed}",
             hint="see the node's log; check the disk, then start the node again",
         )
+
+
+def _run_all(points: list[SyncPoint]) -> None:
+    for point in points:
+        point.run()
 
 
 async def _first_error(syncs: Sequence[Awaitable[None]]) -> OSError | None:

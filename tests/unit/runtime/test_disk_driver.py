@@ -13,6 +13,7 @@ from logd_wire.errors import (
     StorageFullError,
 )
 
+from logd.runtime.records.disk_driver import SYNC_GROUPS_MAX
 from logd.runtime.records.work_apart import CALLS_MAX
 from tests.support.driver_bench import Bench, Target
 from tests.support.loops import settle
@@ -93,6 +94,27 @@ async def test_each_partition_is_answered_by_its_own_sync(bench: Bench) -> None:
     assert not waiting[0].done()
     bench.disk.finish_sync()
     await waiting[0]
+
+
+async def test_many_logs_are_synced_in_groups_and_answered_when_durable(bench: Bench) -> None:
+    targets = [Target(bytes([number])) for number in range(2 * SYNC_GROUPS_MAX + 1)]
+    answers = [bench.append(target) for target in targets]
+    await settle()
+    assert len(bench.disk.syncs) == SYNC_GROUPS_MAX
+    while bench.disk.syncs:
+        bench.disk.finish_sync()
+        await settle()
+        assert [each.done() for each in answers] == [each.log.synced == [1] for each in targets]
+    assert all(target.durable_when_answered == [1] for target in targets)
+
+
+async def test_a_failed_sync_acknowledges_nothing_of_its_group(bench: Bench) -> None:
+    targets = [Target(bytes([number])) for number in range(2 * SYNC_GROUPS_MAX + 1)]
+    targets[SYNC_GROUPS_MAX].log.fail_sync = OSError(errno.EIO, "input/output error")
+    answers = [bench.append(target) for target in targets]
+    await bench.finish(*answers)
+    assert {type(answer.exception()) for answer in answers} == {OutcomeUnknownError}
+    assert bench.driver.failed
 
 
 async def test_a_failed_sync_ends_everything_and_is_not_tried_again(bench: Bench) -> None:
