@@ -43,6 +43,9 @@ CRC: Final = struct.Struct(">I")
 _LENGTH: Final = struct.Struct(">i")
 _LENGTH_MIN: Final = BATCH_HEADER_BYTES - LENGTH_PREFIX_BYTES
 _LENGTH_MAX: Final = BATCH_BYTES_MAX - LENGTH_PREFIX_BYTES
+_CODEC_MAX: Final = int(Compression.ZSTD)
+#: `gil_release_mode` of crc32c: getting the GIL back takes longer than the checksum of a batch.
+_KEEP_GIL: Final = 0
 
 assert HEADER.size == BATCH_HEADER_BYTES
 
@@ -123,18 +126,20 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
             f"no batch at position {position}: {max(len(buffer) - position, 0)} bytes are fewer"
             f" than the {BATCH_HEADER_BYTES} of its fixed part"
         )
-    header = BatchHeader._make(HEADER.unpack_from(buffer, position))
+    fields = HEADER.unpack_from(buffer, position)
+    base, length, epoch, magic, _, attributes, delta, _, _, pid, pid_epoch, sequence, count = fields
+    header = tuple.__new__(BatchHeader, fields)
     if (
-        header.magic == MAGIC
-        and _LENGTH_MIN <= header.batch_length <= _LENGTH_MAX
-        and 0 <= header.base_offset < INT64_MAX - header.last_offset_delta
-        and 0 <= header.last_offset_delta < BATCH_RECORDS_MAX
-        and 0 <= header.records_count <= header.last_offset_delta + 1
-        and header.attributes & CODEC_MASK <= Compression.ZSTD
-        and min(
-            header.leader_epoch, header.producer_id, header.producer_epoch, header.base_sequence
-        )
-        >= -1
+        magic == MAGIC
+        and _LENGTH_MIN <= length <= _LENGTH_MAX
+        and 0 <= base < INT64_MAX - delta
+        and 0 <= delta < BATCH_RECORDS_MAX
+        and 0 <= count <= delta + 1
+        and attributes & CODEC_MASK <= _CODEC_MAX
+        and epoch >= -1
+        and pid >= -1
+        and pid_epoch >= -1
+        and sequence >= -1
     ):
         return header
     raise _fault(header, position)
@@ -191,7 +196,7 @@ def verify_batch(buffer: Buffer, position: int = 0, *, exact: bool = False) -> B
     """
     header = whole_header(buffer, position, exact=exact)
     end = position + header.batch_length + LENGTH_PREFIX_BYTES
-    computed = crc32c(memoryview(buffer)[position + CRC_POSITION : end])
+    computed = crc32c(memoryview(buffer)[position + CRC_POSITION : end], 0, _KEEP_GIL)
     if computed != header.crc:
         raise CorruptBatchError(
             f"batch at position {position} (offset {header.base_offset}) is damaged: CRC-32C is"

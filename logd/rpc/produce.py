@@ -10,11 +10,12 @@ that is still in memory, and keeps nothing that is not.
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 from logd_proto.v1 import log_pb2
-from logd_wire.errors import ErrorCode, LogdError, OutcomeUnknownError
+from logd_wire.errors import LogdError, OutcomeUnknownError
 
 from logd.rpc.api import ServerStream
 from logd.rpc.checks import (
@@ -26,7 +27,7 @@ from logd.rpc.checks import (
     check_topic_id,
 )
 from logd.rpc.edge import Edge, Operation
-from logd.rpc.errors import code_of, presentable, to_proto
+from logd.rpc.errors import presentable, to_proto
 from logd.runtime.records.outcomes import ProduceOutcome
 
 METHOD: Final = "/logd.v1.Log/Produce"
@@ -40,23 +41,20 @@ RESULTS_PER_RESPONSE_MAX: Final = 2_000
 #: Topics whose authorization a stream remembers.
 TOPICS_REMEMBERED_MAX: Final = 10_000
 
-_Outcome = asyncio.Future[ProduceOutcome]
+_Result = ProduceOutcome | LogdError
 
 
-class _Batch(NamedTuple):
+@dataclass(slots=True)
+class _Batch:
     """One batch, free of the message that it came in."""
 
     id: int
     topic_id: bytes
     partition: int
     leader_epoch: int
+    #: 0: the client is not told what became of it.
     acks: int
     records: bytes
-
-    @property
-    def answered(self) -> bool:
-        """Whether the client is told what became of it."""
-        return self.acks != 0
 
 
 class ProduceStream:
@@ -69,7 +67,7 @@ class ProduceStream:
         self._meter = edge.requests.of("Produce")
         self._now_ns = edge.clock.monotonic_ns
         self._authorized: set[bytes] = set()
-        self._ready: list[tuple[int, _Outcome | LogdError]] = []
+        self._ready: list[tuple[int, _Result]] = []
         #: Batches that get an answer and whose answer is not written.
         self._unanswered = 0
         self._reading = True
@@ -110,8 +108,9 @@ class ProduceStream:
             accepted = [batch for batch in batches if batch is not None]
             del batches
             await self._budget.acquire(sum(len(batch.records) for batch in accepted))
-            while accepted:
-                self._produce(accepted.pop(0))
+            begun_ns = self._now_ns()
+            for batch in accepted:
+                self._produce(batch, begun_ns)
 
     async def _wait_for_room(self, writer: asyncio.Future[None]) -> None:
         """Read no further while too many results are owed, or while the budget is used up.
@@ -130,7 +129,7 @@ class ProduceStream:
         taken = _Batch(
             batch.id, batch.topic_id, batch.partition, batch.leader_epoch, batch.acks, batch.records
         )
-        self._unanswered += taken.answered
+        self._unanswered += taken.acks != 0
         try:
             self._check(taken)
         except Exception as error:
@@ -153,14 +152,16 @@ class ProduceStream:
                 self._authorized.clear()
             self._authorized.add(topic_id)
 
-    def _produce(self, batch: _Batch) -> None:
+    def _produce(self, batch: _Batch, begun_ns: int) -> None:
         """Hand a batch over to the broker; its bytes are on the account."""
-        size, begun_ns = len(batch.records), self._now_ns()
+        # The batch must not keep its bytes: the broker decides how long they stay.
+        records, batch.records = batch.records, b""
+        size = len(records)
         try:
             outcome = self._edge.broker.produce(
                 batch.topic_id,
                 batch.partition,
-                batch.records,
+                records,
                 leader_epoch=batch.leader_epoch,
                 acks=batch.acks,
             )
@@ -170,23 +171,24 @@ class ProduceStream:
             self._meter.failed(refusal.code.name)
             self._answer(batch, refusal)
             return
-        # The callback must not keep the bytes: the broker decides how long they stay.
-        answered = batch._replace(records=b"")
-        outcome.add_done_callback(partial(self._done, answered, size, begun_ns))
+        outcome.add_done_callback(partial(self._done, batch, size, begun_ns))
 
-    def _done(self, batch: _Batch, size: int, begun_ns: int, outcome: _Outcome) -> None:
+    def _done(
+        self, batch: _Batch, size: int, begun_ns: int, outcome: asyncio.Future[ProduceOutcome]
+    ) -> None:
         self._budget.release(size)
         # Looked at in any case, so that asyncio does not complain of one that nobody is told.
-        code = _code_of(outcome)
-        if code is None:
+        failure = _failure(outcome)
+        if failure is None:
             self._meter.succeeded(self._now_ns() - begun_ns)
+            self._answer(batch, outcome.result())
         else:
-            self._meter.failed(code.name, self._now_ns() - begun_ns)
-        self._answer(batch, outcome)
+            self._meter.failed(failure.code.name, self._now_ns() - begun_ns)
+            self._answer(batch, failure)
 
-    def _answer(self, batch: _Batch, outcome: _Outcome | LogdError) -> None:
-        if batch.answered:
-            self._ready.append((batch.id, outcome))
+    def _answer(self, batch: _Batch, result: _Result) -> None:
+        if batch.acks != 0:
+            self._ready.append((batch.id, result))
             self._news.set()
 
     async def _write_results(self) -> None:
@@ -201,26 +203,18 @@ class ProduceStream:
                 self._written.set()
 
 
-def _response(ready: list[tuple[int, _Outcome | LogdError]]) -> log_pb2.ProduceResponse:
+def _response(ready: list[tuple[int, _Result]]) -> log_pb2.ProduceResponse:
     response = log_pb2.ProduceResponse()
-    for batch_id, outcome in ready:
-        result = response.results.add(id=batch_id)
-        failure = outcome if isinstance(outcome, LogdError) else _failure(outcome)
-        if failure is not None:
-            result.error.CopyFrom(to_proto(failure))
-        elif not isinstance(outcome, LogdError):
-            _fill(result, outcome.result())
+    add = response.results.add
+    for batch_id, result in ready:
+        if isinstance(result, LogdError):
+            add(id=batch_id, error=to_proto(result))
+        else:
+            _fill(add(id=batch_id), result)
     return response
 
 
-def _code_of(outcome: _Outcome) -> ErrorCode | None:
-    if outcome.cancelled():
-        return ErrorCode.OUTCOME_UNKNOWN
-    error = outcome.exception()
-    return None if error is None else code_of(error)
-
-
-def _failure(outcome: _Outcome) -> LogdError | None:
+def _failure(outcome: asyncio.Future[ProduceOutcome]) -> LogdError | None:
     if outcome.cancelled():
         return OutcomeUnknownError(
             "the node gave the batch up before it knew its fate",

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from logd_wire.errors import LogdError
 
@@ -27,8 +27,7 @@ class EpochEnd:
     end_offset: int
 
 
-@dataclass(frozen=True, slots=True)
-class ReplicaPosition:
+class ReplicaPosition(NamedTuple):
     """How far a replica is. `stop`: it is not followed any more, and the rest means nothing."""
 
     partition: TopicPartitionId
@@ -46,8 +45,7 @@ class ReplicaPosition:
     stop: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ReplicaChunk:
+class ReplicaChunk(NamedTuple):
     """What comes next in a partition: `records`, or why there are none."""
 
     partition: TopicPartitionId

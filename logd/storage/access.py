@@ -40,6 +40,19 @@ class LogContext:
     opened_ms: int
     damage: DamageMap = field(default_factory=DamageMap)
 
+    def copy(self) -> LogContext:
+        """A shallow copy. Every view takes one, and `dataclasses.replace` is much slower."""
+        return LogContext(
+            self.files,
+            self.directory,
+            self.identity,
+            self.handles,
+            self.index_interval,
+            self.epochs,
+            self.opened_ms,
+            self.damage,
+        )
+
 
 def index_of(context: LogContext, handle: Handle) -> SegmentIndex:
     """Return the index of an open segment; the first call after a start checks the segment."""

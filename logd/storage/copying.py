@@ -23,11 +23,11 @@ def append_copied(log: PartitionLog, batches: bytes, *, append_ms: int) -> int:
         header = _verified(batches, position, end)
         behind = position + header.size
         if header.next_offset > end:
-            batch = batches[position:behind]
+            batch = memoryview(batches)[position:behind]
             if header.base_offset == end:
                 log.append_stored(batch, header, append_ms=append_ms)
             elif header.base_offset < end and log.is_empty:
-                log.begin_inside(batch, header, append_ms=append_ms)
+                log.begin_inside(bytes(batch), header, append_ms=append_ms)
             elif header.base_offset < end and not header.records_count and header.producer_id < 0:
                 rest = empty_batch(end, header.next_offset, header.leader_epoch)
                 log.append_stored(rest, read_header(rest), append_ms=append_ms)

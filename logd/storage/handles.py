@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict
+from itertools import islice
 
 from logd.storage.files import File, Files
 from logd.storage.segment import Segment
@@ -92,11 +93,9 @@ class HandleCache:
         return self._files.open(segment.path, read_only=segment.sealed)
 
     def _close_idle(self) -> None:
-        for segment, handle in list(self._handles.items()):
-            if len(self._handles) <= self._open_max:
-                return
-            if not handle.pins:
-                del self._handles[segment]
-                handle.file.close()
-                if segment.sealed:
-                    segment.index = None
+        idle = (handle for handle in self._handles.values() if not handle.pins)
+        for handle in list(islice(idle, len(self._handles) - self._open_max)):
+            del self._handles[handle.segment]
+            handle.file.close()
+            if handle.segment.sealed:
+                handle.segment.index = None

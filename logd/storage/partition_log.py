@@ -15,10 +15,9 @@ The states that a crash can leave are described in `recovery`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
-from logd_wire import BatchHeader, stamped_parts
+from logd_wire import BatchHeader, Buffer, stamped_parts
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 
 from logd.storage.access import LogContext
@@ -124,7 +123,7 @@ class PartitionLog:
         written_end, durable_end = self._end, self._durable_end
         view = LogView(
             # A copy: when the log is cut, older views keep the epochs and the damage they knew.
-            replace(self._context),
+            self._context.copy(),
             self._segments,
             start_offset=self.start_offset,
             durable_end_offset=durable_end,
@@ -213,7 +212,7 @@ class PartitionLog:
                 return Appended(known.base_offset, next_offset, known.append_time_ms, True)
         return self._store(batch, header, leader_epoch, now_ms)
 
-    def append_stored(self, batch: bytes, header: BatchHeader, *, append_ms: int) -> None:
+    def append_stored(self, batch: Buffer, header: BatchHeader, *, append_ms: int) -> None:
         """Append one verified batch as another replica has stored it, at the end of this log.
 
         Its producer is recorded, not judged. Epochs without a batch are forgotten first: nobody
@@ -250,7 +249,9 @@ class PartitionLog:
         if header.producer_id >= 0 and header.base_sequence >= 0:
             self._producers.record(header, header.base_offset, append_ms)
 
-    def _store(self, batch: bytes, header: BatchHeader, leader_epoch: int, now_ms: int) -> Appended:
+    def _store(
+        self, batch: Buffer, header: BatchHeader, leader_epoch: int, now_ms: int
+    ) -> Appended:
         base_offset = self._end
         if self._active.next_offset < base_offset:
             self._begin_at_start()

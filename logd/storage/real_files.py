@@ -62,8 +62,11 @@ class RealFile:
 
     def sync(self) -> None:
         begun_ns = time.monotonic_ns()
-        with _named(self._path):
+        try:
             os.fdatasync(self._fd)
+        except OSError as error:
+            error.filename = self._path
+            raise
         if self._synced is not None:
             self._synced(self._path, time.monotonic_ns() - begun_ns)
 

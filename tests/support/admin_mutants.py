@@ -296,8 +296,8 @@ MUTANTS = (
     Mutant(
         "failed-batches-count-as-done",
         "rpc/produce",
-        "        if code is None:\n",
-        "        if code is not self:\n",
+        "        if failure is None:\n",
+        "        if failure is not self:\n",
         _NODE,
     ),
     Mutant(

@@ -85,7 +85,7 @@ COPYING_MUTANTS = (
     Mutant(
         "readers-of-a-cut-log-mark-what-comes-after",
         "partition_log",
-        "            replace(self._context),\n",
+        "            self._context.copy(),\n",
         "            self._context,\n",
     ),
     Mutant(

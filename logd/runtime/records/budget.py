@@ -50,7 +50,8 @@ class ByteBudget:
         """Give `count` bytes back."""
         self.held -= count
         assert self.held >= 0, "more bytes released than acquired"
-        self._serve()
+        if self._waiters:
+            self._serve()
 
     def _serve(self) -> None:
         while self._waiters:

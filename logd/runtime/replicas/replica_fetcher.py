@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final
 
 from logd_wire.errors import LogdError, NetworkError
@@ -176,7 +176,7 @@ class _LeaderLink:
         """Send a position, the newest of its partition, some time."""
         unsent = self._positions.get(position.partition)
         if position.again and unsent is not None:
-            position = replace(position, again=unsent.again)
+            position = position._replace(again=unsent.again)
         self._positions[position.partition] = position
         self._wake.set()
 
@@ -364,10 +364,12 @@ class _Copying:
                 now_ms=self._clock.monotonic_ms(),
             )
         )
+        # Its records are with the writer, or not wanted.
+        self._chunk = None
 
     def handle(self, event: FollowerEvent) -> None:
         """Have the machine decide, and do what it says."""
-        if isinstance(event, Connected | Disconnected):
+        if isinstance(event, (Connected, Disconnected)):
             self._connected = isinstance(event, Connected)
         if self._machine is None or self._stopped:
             return

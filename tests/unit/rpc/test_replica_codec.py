@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -60,6 +59,7 @@ chunks = st.builds(
     offsets,
     st.none() | st.builds(EpochEnd, epochs_or_none, st.integers(-1, INT64_MAX)),
     st.booleans(),
+    st.none(),
 )
 
 
@@ -101,12 +101,12 @@ def test_chunks_come_out_as_they_went_in(given_: list[ReplicaChunk]) -> None:
 def test_an_error_keeps_its_type_and_names_where_it_came_from(
     chunk: ReplicaChunk, error: LogdError
 ) -> None:
-    frame = codec.encode_chunks([replace(chunk, error=error)])
+    frame = codec.encode_chunks([chunk._replace(error=error)])
     [arrived] = codec.decode_chunks(response_over_the_wire(frame), broker="node2:1")
     assert arrived.error is not None
     assert type(arrived.error) is type(error)
     assert (arrived.error.message, arrived.error.broker) == (error.message, "node2:1")
-    assert replace(arrived, error=None) == chunk
+    assert arrived._replace(error=None) == chunk
 
 
 # --- what is refused ------------------------------------------------------------------------------
