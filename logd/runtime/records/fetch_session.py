@@ -8,8 +8,8 @@ after they got data. (That the transport took the bytes shows nothing: it buffer
 stalls keeps what it holds until its frames are written, so stalled readers can exhaust the shared
 part, but never the reserve of the others.
 
-Only subscriptions are looked at where something happened since, or that have more to read: what a
-record costs does not grow with the partitions that a stream reads.
+Only subscriptions are looked at where something happened since, or whose turn it is to be read:
+what a record costs does not grow with the partitions that a stream reads.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from typing import NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError
@@ -40,6 +41,13 @@ SLOW_WRITE_MS = 1_000
 #: So little that was written so short a time ago is in memory, and is read without another thread.
 RECENT_BYTES_MAX = 32 * KIB
 RECENT_MS = 1_000
+#: Each frame has a fixed cost on both sides, so a backlog is pushed in few large ones:
+#: so many for each push, or more where a partition would wait over `TURN_PUSHES` for its turn.
+FRAMES_PER_PUSH = 4
+TURN_PUSHES = 64
+SHARE_BYTES_MIN = 4 * KIB
+#: Partitions that one push reads at most.
+READS_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +124,11 @@ class FetchSession:
         self._budget = budget
         self._meter = meter
         self._subscriptions: dict[int, _Subscription] = {}
-        #: Those to look at; who was served last is last.
+        #: Those that have more to read; who was served last is last.
+        self._behind: dict[int, _Subscription] = {}
+        #: How many of them the next push tries: few after one that had room for few.
+        self._reads_max = READS_MAX
+        #: Those to look at.
         self._touched: dict[int, _Subscription] = {}
         self._failed: list[FetchFrame] = []
         self._credit = 0
@@ -182,6 +194,7 @@ class FetchSession:
         subscription = self._subscriptions.pop(subscription_id, None)
         if subscription is not None:
             self._touched.pop(subscription_id, None)
+            self._behind.pop(subscription_id, None)
             subscription.partition.unlisten(subscription.listener)
 
     def grant(self, credit_bytes: int) -> None:
@@ -198,6 +211,7 @@ class FetchSession:
             subscription.partition.unlisten(subscription.listener)
         self._subscriptions.clear()
         self._touched.clear()
+        self._behind.clear()
         self._give_back()
         self._wake.set()
 
@@ -209,8 +223,8 @@ class FetchSession:
         while not self._closed:
             self._wake.clear()
             frames, self._failed = self._failed, []
-            frames += self._moved()
-            frames += await self._read_ready()
+            # Those that move up in the place of ended ones are checked before they are read.
+            frames += self._moved() or await self._read_ready()
             frames += self._news()
             if frames and not self._closed:
                 self._count_failures(frames)
@@ -238,6 +252,7 @@ class FetchSession:
     def _moved(self) -> list[FetchFrame]:
         """End subscriptions of partitions that may not be read here any more."""
         frames = []
+        self._touched.update(islice(self._behind.items(), self._reads_max))
         for subscription in list(self._touched.values()):
             try:
                 self._check(subscription.partition)
@@ -274,6 +289,8 @@ class FetchSession:
             now = min(room, RECENT_BYTES_MAX) if recent else room
             reads, share = self._plan(ready, now)
             results = await self._disk.read(partial(_read_some, reads, share, now), recent=recent)
+            is_full = len(results) < len(reads)
+            self._reads_max = min(2 * len(results), READS_MAX) if is_full else READS_MAX
             sizes = [len(result[0]) for result in results if isinstance(result, tuple)]
             size = sum(sizes)
             if size <= room or self._budget.try_acquire(size - room):
@@ -303,10 +320,12 @@ class FetchSession:
 
     def _plan(self, ready: list[_Subscription], room: int) -> tuple[list[_Read], int]:
         """Share `room` bytes among the partitions that have data; the rest waits its turn."""
-        share = max(room // len(ready), min(room, 4 * KIB))
+        behind = max(len(self._behind), 1)
+        large = min(room // FRAMES_PER_PUSH, room * TURN_PUSHES // behind)
+        share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
         reads = [
             _Read(item, item.partition.view, item.offset, item.partition.high_watermark)
-            for item in ready[: max(room // share, 1)]
+            for item in ready
         ]
         return reads, share
 
@@ -322,14 +341,20 @@ class FetchSession:
         return frames
 
     def _ready(self) -> list[_Subscription]:
-        return [subscription for subscription in self._touched.values() if subscription.has_more]
+        """Queue those that have got something to read; return those whose turn it is."""
+        for subscription in list(self._touched.values()):
+            if subscription.has_more:
+                self._behind[subscription.id] = self._touched.pop(subscription.id)
+                if len(self._behind) > self._reads_max:
+                    subscription.caught_up = False
+        return [each for each in islice(self._behind.values(), self._reads_max) if each.has_more]
 
     async def _wait_for_min_bytes(self) -> None:
         deadline_ms = self._clock.monotonic_ms() + self._max_wait_ms
         while not self._closed:
             waiting = sum(
                 subscription.partition.appended_bytes - subscription.seen_bytes
-                for subscription in self._touched.values()
+                for subscription in (self._behind | self._touched).values()
             )
             left_ms = deadline_ms - self._clock.monotonic_ms()
             if waiting >= self._min_bytes or left_ms <= 0:
@@ -361,8 +386,9 @@ class FetchSession:
         self._credit -= len(records)
         subscription.partition.traffic.fetched(next_offset - offset, len(records))
         subscription.offset = next_offset
-        self._touched.pop(subscription.id, None)
-        self._touched[subscription.id] = subscription
+        self._behind.pop(subscription.id, None)
+        if subscription.has_more:
+            self._behind[subscription.id] = subscription
         return self._told(subscription, records)
 
     def _told(self, subscription: _Subscription, records: bytes) -> FetchFrame:
@@ -389,6 +415,9 @@ class FetchSession:
             if subscription.has_more:
                 continue
             del self._touched[subscription.id]
+            if self._behind.pop(subscription.id, None) is not None:
+                # It is the turn of another one.
+                self._wake.set()
             partition = subscription.partition
             known = (subscription.offset, partition.view.start_offset)
             if subscription.offset == partition.high_watermark and subscription.told != known:
@@ -403,18 +432,19 @@ def _error_frame(subscription_id: int, error: LogdError, offset: int) -> FetchFr
 def _read_some(
     reads: list[_Read], bytes_max: int, room: int
 ) -> list[tuple[bytes, int] | LogdError]:
-    """Read one frame of each until `room` is used up; on a reader thread. A batch comes whole,
-    however large: the last frame alone may go beyond the room."""
+    """Read one frame of each while another like the last fits into `room`; on a reader thread. A
+    batch comes whole, however large: the last frame alone may go beyond the room."""
     results: list[tuple[bytes, int] | LogdError] = []
     for read in reads:
         try:
             result = read.view.read(
-                read.offset, bytes_max=bytes_max, limit_offset=read.limit_offset
+                read.offset, bytes_max=min(bytes_max, room), limit_offset=read.limit_offset
             )
-            results.append((result.records, result.next_offset))
-            room -= len(result.records)
         except LogdError as error:
             results.append(error)
-        if room <= 0:
+            continue
+        results.append(result)
+        room -= len(result.records)
+        if room < len(result.records):
             break
     return results
