@@ -25,6 +25,7 @@ SPEED = Extension(
         "native/module.c",
         "native/outlet.c",
         "native/receipts.c",
+        "native/span.c",
     ],
     depends=["native/decode.h", "native/produce.h", "native/speed.h"],
     extra_compile_args=["-O3", "-fvisibility=hidden"],

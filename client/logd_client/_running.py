@@ -171,7 +171,7 @@ class Run:
         reader, raw, error = found
         if error is not None:
             raise error
-        records, problem = deserialized(raw, self._fetcher.deserialize)
+        records, problem = deserialized(raw.copy(), self._fetcher.deserialize)
         return Work(reader, raw, records, None if records else problem)
 
     def begin_wait(self, idle_s: float | None) -> None:

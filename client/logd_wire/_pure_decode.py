@@ -5,7 +5,7 @@ The form of a record is told in `_pure_encode`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, TypeVar
 
 from logd_wire.batch import INT64_MAX, INT64_MIN, BatchHeader, verify_batch, whole_header
@@ -66,7 +66,7 @@ def decode_span(
     before: tuple[Any, ...],
     enough: tuple[int, int],
     /,
-) -> tuple[list[Row], int, int]:
+) -> tuple[Sequence[Row], int, int]:
     """Decode consecutive batches; return their rows, and the position and the offset behind them.
 
     `start` is a position in `buffer` and the lowest offset that is wanted. Rows are those of
@@ -77,6 +77,9 @@ def decode_span(
     The span ends before a batch that needs a decision, so it may be empty: one that cannot be
     decoded, is a control batch, or begins below the offset. It ends behind a compacted batch, whose
     last row does not tell where reading goes on.
+
+    Every record is checked before this returns. The compiled codec makes a row each time it is
+    asked for and hides it from the garbage collector: nothing in `before` may lead back to a row.
     """
     position, offset = start
     records_max, bytes_left = enough

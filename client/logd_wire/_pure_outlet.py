@@ -6,7 +6,7 @@ A *row* is a record as `decode_span` makes it: a tuple of topic, partition, offs
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Final, Protocol, Self
 
@@ -58,7 +58,7 @@ class Place:
     __slots__ = ("cursor", "decoded", "decoded_next_offset", "finished", "position")
 
     #: Rows, of which those from `cursor` on are not handed out yet.
-    decoded: list[Any]
+    decoded: Sequence[Any]
     cursor: int
     #: The position behind the last of them.
     decoded_next_offset: int
@@ -112,15 +112,15 @@ class Outlet:
         with self._converting:
             with self._lock:
                 place = self._come_back()
-                row = place.decoded[place.cursor]
+                rows, cursor = place.decoded, place.cursor
             try:
-                converted = self._convert(row)
+                converted = self._convert(rows[cursor])
             except BaseException:
                 self.place = None
                 raise
             with self._lock:
                 place = self._come_back()
-                if place.decoded[place.cursor] is not row:
+                if place.decoded is not rows or place.cursor != cursor:
                     raise StopIteration
                 _advance(place)
             return converted
@@ -144,6 +144,6 @@ def _advance(place: Place) -> Any:
         place.cursor += 1
     else:
         place.position = place.decoded_next_offset
-        place.decoded = []
+        place.decoded = ()
         place.cursor = 0
     return row

@@ -201,13 +201,8 @@ static int open_records(speed_state *state, PyObject *bytes, int64_t position, b
         return 1;
     }
     /* The limit on what comes out is that of `decompress`. */
-    PyObject *number = PyObject_CallFunction((PyObject *)Py_TYPE(state->no_compression), "i",
-                                             codec);
-    if (number == NULL)
-        return -1;
-    PyObject *area = PyObject_CallFunction(state->decompress, "y#O",
-                                           (const char *)at + FIXED_BYTES, size, number);
-    Py_DECREF(number);
+    PyObject *area = PyObject_CallFunction(state->decompress, "y#O", (const char *)at + FIXED_BYTES,
+                                           size, PyTuple_GET_ITEM(state->compressions, codec));
     if (area == NULL)
         return -1;
     if (!PyBytes_CheckExact(area)) {
@@ -221,16 +216,21 @@ static int open_records(speed_state *state, PyObject *bytes, int64_t position, b
     return 1;
 }
 
+int speed_find_batch(const speed_state *state, PyObject *bytes, int64_t position, batch *found)
+{
+    int64_t size = PyBytes_GET_SIZE(bytes);
+    return position >= 0 && position <= size
+           && read_fixed(state, (const uint8_t *)PyBytes_AS_STRING(bytes) + position,
+                         size - position, found);
+}
+
 /* The bytes from `position` on: `buffer` itself, or a copy of one batch of a buffer that may change
  * (`position` is 0 then). 0: let Python say what is wrong with them. */
 static int batch_bytes(const speed_state *state, PyObject *buffer, int64_t *position,
                        PyObject **bytes, batch *found)
 {
     if (PyBytes_CheckExact(buffer)) {
-        int64_t size = PyBytes_GET_SIZE(buffer);
-        if (*position < 0 || *position > size
-            || !read_fixed(state, (const uint8_t *)PyBytes_AS_STRING(buffer) + *position,
-                           size - *position, found))
+        if (!speed_find_batch(state, buffer, *position, found))
             return 0;
         *bytes = Py_NewRef(buffer);
         return 1;
@@ -277,6 +277,13 @@ static int check_crc(speed_state *state, PyObject *bytes, int64_t position, cons
     return crc == (uint32_t)get_be(at + CRC_FIELD_POSITION, 4);
 }
 
+int speed_open_found(speed_state *state, PyObject *bytes, int64_t position, int verify,
+                     batch *found)
+{
+    int done = verify ? check_crc(state, bytes, position, found) : 1;
+    return done == 1 ? open_records(state, bytes, position, found) : done;
+}
+
 int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, PyObject *verify,
                      batch *found, PyObject **bytes, int64_t *offset)
 {
@@ -289,10 +296,8 @@ int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, P
     if (checks < 0)
         return -1;
     int done = overflow ? 0 : batch_bytes(state, buffer, offset, bytes, found);
-    if (done == 1 && checks)
-        done = check_crc(state, *bytes, *offset, found);
     if (done == 1)
-        done = open_records(state, *bytes, *offset, found);
+        done = speed_open_found(state, *bytes, *offset, checks, found);
     if (done != 1)
         Py_CLEAR(*bytes);
     return done;
@@ -307,15 +312,7 @@ PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size)
     return PyBytes_FromStringAndSize((const char *)bytes, (Py_ssize_t)size);
 }
 
-/* Objects of the record before (owned, or NULL). Records that follow each other mostly have the
- * same header names, and often the same header values and timestamp: they share the objects. */
-typedef struct {
-    int64_t timestamp;
-    PyObject *time;
-    PyObject *headers;
-} previous;
-
-static void forget_previous(previous *last)
+void speed_forget_previous(previous *last)
 {
     Py_XDECREF(last->time);
     Py_XDECREF(last->headers);
@@ -382,7 +379,18 @@ static PyObject *headers_tuple(const speed_state *state, const record *found, Py
     return headers;
 }
 
-static PyObject *time_object(previous *last, int64_t timestamp)
+PyObject *speed_shared_headers(const speed_state *state, const record *found, previous *last)
+{
+    /* Making a tuple may start the collector, and with it code that replaces `last->headers`. */
+    PyObject *like = Py_XNewRef(last->headers);
+    PyObject *headers = headers_tuple(state, found, like);
+    if (found->headers_count != 0)
+        Py_XSETREF(last->headers, Py_XNewRef(headers));
+    Py_XDECREF(like);
+    return headers;
+}
+
+PyObject *speed_shared_time(previous *last, int64_t timestamp)
 {
     if (last->time == NULL || last->timestamp != timestamp) {
         Py_XSETREF(last->time, PyLong_FromLongLong(timestamp));
@@ -398,12 +406,10 @@ static int record_parts(const speed_state *state, const batch *from, const recor
     int64_t timestamp = from->fields.attributes & APPEND_TIME_BIT ? from->fields.max_timestamp
                                                                   : found->timestamp;
     parts[0] = PyLong_FromLongLong(from->fields.base_offset + found->offset_delta);
-    parts[1] = time_object(last, timestamp);
+    parts[1] = speed_shared_time(last, timestamp);
     parts[2] = speed_nullable_bytes(found->key, found->key_size);
     parts[3] = speed_nullable_bytes(found->value, found->value_size);
-    parts[4] = headers_tuple(state, found, last->headers);
-    if (found->headers_count != 0)
-        Py_XSETREF(last->headers, Py_XNewRef(parts[4]));
+    parts[4] = speed_shared_headers(state, found, last);
     if (parts[0] && parts[1] && parts[2] && parts[3] && parts[4])
         return 0;
     for (int i = 0; i < 5; i++)
@@ -491,7 +497,7 @@ static PyObject *made_object(const maker *how, PyObject **parts)
 
 /* The list of what `how` makes; 0 in `*sound`: the batch is damaged, no exception is set. */
 static PyObject *decode_all(const speed_state *state, const batch *from, const maker *how,
-                            previous *last, int *sound)
+                            int *sound)
 {
     int64_t count = from->fields.records_count, expected = 0;
     *sound = count * RECORD_BYTES_MIN <= from->limit - from->area;
@@ -500,13 +506,14 @@ static PyObject *decode_all(const speed_state *state, const batch *from, const m
         return NULL;
     /* Code that runs meanwhile must not find the list: it has holes. */
     PyObject_GC_UnTrack(list);
+    previous last = {0};
     const uint8_t *at = from->area;
     record found;
     PyObject *parts[5];
     for (Py_ssize_t i = 0; i < count; i++) {
         *sound = speed_read_record(state, from, at, expected, &found);
         PyObject *made = NULL;
-        if (*sound && record_parts(state, from, &found, last, parts) == 0)
+        if (*sound && record_parts(state, from, &found, &last, parts) == 0)
             made = made_object(how, parts);
         if (made == NULL) {
             Py_CLEAR(list);
@@ -516,6 +523,7 @@ static PyObject *decode_all(const speed_state *state, const batch *from, const m
         at = found.end;
         expected = found.offset_delta + 1;
     }
+    speed_forget_previous(&last);
     if (list != NULL) {
         *sound = at == from->limit;
         if (*sound)
@@ -542,9 +550,7 @@ static PyObject *decode_with(speed_state *state, PyObject *buffer, PyObject *pos
     *left = opened == 0 ? UNREADABLE : NOT_LEFT;
     if (opened != 1)
         return NULL;
-    previous last = {0};
-    PyObject *list = decode_all(state, &found, how, &last, &sound);
-    forget_previous(&last);
+    PyObject *list = decode_all(state, &found, how, &sound);
     Py_DECREF(found.owner);
     Py_DECREF(bytes);
     if (!sound)
@@ -647,109 +653,6 @@ PyObject *speed_decode_batch(PyObject *module, PyObject *const *args, Py_ssize_t
     }
     Py_DECREF(zero);
     return list;
-}
-
-/* ---- decode_span ----------------------------------------------------------------------------- */
-
-enum { CONTROL_BIT = 0x20 };
-
-typedef struct {
-    PyObject *rows;
-    int64_t position;
-    int64_t offset;
-    int64_t records_max;
-    int64_t bytes_left;
-    maker how;            /* its `after` is owned, and NULL before the first batch */
-    int32_t leader_epoch; /* the one in `how.after` */
-    previous last;
-} span;
-
-/* The rows of the batch `found` at the span's end; NULL without an exception: it is damaged. */
-static PyObject *span_rows(speed_state *state, PyObject *bytes, span *to, batch *found)
-{
-    if (to->how.after == NULL || to->leader_epoch != found->fields.leader_epoch) {
-        to->leader_epoch = found->fields.leader_epoch;
-        Py_XSETREF(to->how.after, Py_BuildValue("(iO)", (int)to->leader_epoch, Py_None));
-        if (to->how.after == NULL)
-            return NULL;
-    }
-    if (check_crc(state, bytes, to->position, found) != 1
-        || open_records(state, bytes, to->position, found) != 1) {
-        if (PyErr_Occurred() && PyErr_ExceptionMatches(state->logd_error))
-            PyErr_Clear();
-        return NULL;
-    }
-    int sound;
-    PyObject *rows = decode_all(state, found, &to->how, &to->last, &sound);
-    to->bytes_left -= found->limit - found->area;
-    Py_DECREF(found->owner);
-    return rows;
-}
-
-/* Adds the next batch if it belongs to the span. 1: another may follow; -1: an exception is set. */
-static int extend_span(speed_state *state, PyObject *bytes, span *to)
-{
-    batch found;
-    Py_ssize_t count = PyList_GET_SIZE(to->rows);
-    if (count >= to->records_max || to->position > PyBytes_GET_SIZE(bytes)
-        || !read_fixed(state, (const uint8_t *)PyBytes_AS_STRING(bytes) + to->position,
-                       PyBytes_GET_SIZE(bytes) - to->position, &found)
-        || found.fields.attributes & CONTROL_BIT || found.fields.base_offset < to->offset
-        || (count > 0 && found.size > to->bytes_left))
-        return 0;
-    PyObject *rows = span_rows(state, bytes, to, &found);
-    if (rows == NULL)
-        return PyErr_Occurred() ? -1 : 0;
-    if (count == 0) {
-        Py_SETREF(to->rows, rows);
-    } else {
-        int status = PyList_SetSlice(to->rows, count, count, rows);
-        Py_DECREF(rows);
-        if (status < 0)
-            return -1;
-    }
-    to->position += found.size;
-    to->offset = found.fields.base_offset + found.fields.last_offset_delta + 1;
-    return found.fields.records_count > found.fields.last_offset_delta;
-}
-
-/* Whether `object` is an int from 0 to INT64_MAX. */
-static int is_count(PyObject *object, int64_t *value)
-{
-    int overflow;
-    return PyLong_CheckExact(object)
-           && (*value = PyLong_AsLongLongAndOverflow(object, &overflow)) >= 0;
-}
-
-static int are_counts(PyObject *pair, int64_t *first, int64_t *second)
-{
-    return PyTuple_CheckExact(pair) && PyTuple_GET_SIZE(pair) == 2
-           && is_count(PyTuple_GET_ITEM(pair, 0), first)
-           && is_count(PyTuple_GET_ITEM(pair, 1), second);
-}
-
-PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
-{
-    speed_state *state = PyModule_GetState(module);
-    span made = {.how.order = {OFFSET, KEY, VALUE, HEADERS, TIMESTAMP}};
-    if (nargs != 5 || !PyBytes_CheckExact(args[0])
-        || !are_counts(args[1], &made.position, &made.offset) || !speed_is_plain_tuple(args[2])
-        || !PyTuple_Check(args[3]) || !are_counts(args[4], &made.records_max, &made.bytes_left))
-        return PyObject_Vectorcall(state->pure_decode_span, args, (size_t)nargs, NULL);
-    made.how.type = (PyTypeObject *)args[2];
-    made.how.before = args[3];
-    made.how.cyclic = may_be_cyclic(args[3]);
-    made.rows = PyList_New(0);
-    int more = made.rows == NULL ? -1 : 1;
-    while (more == 1)
-        more = extend_span(state, args[0], &made);
-    forget_previous(&made.last);
-    Py_XDECREF(made.how.after);
-    if (more < 0) {
-        Py_XDECREF(made.rows);
-        return NULL;
-    }
-    return Py_BuildValue("(NLL)", made.rows, (long long)made.position, (long long)made.offset);
 }
 
 /* ---- lazy iteration -------------------------------------------------------------------------- */

@@ -42,6 +42,24 @@ int speed_is_sound(const speed_state *state, const batch *checked);
 int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, PyObject *verify,
                      batch *found, PyObject **bytes, int64_t *offset);
 
+/* The same in two steps, for plain bytes: whether a whole batch with a right header is there, and
+ * then its records, with results as above. */
+int speed_find_batch(const speed_state *state, PyObject *bytes, int64_t position, batch *found);
+int speed_open_found(speed_state *state, PyObject *bytes, int64_t position, int verify,
+                     batch *found);
+
+/* Objects of the record before (owned, or NULL). Records that follow each other mostly have the
+ * same header names, and often the same header values and timestamp: they share the objects. */
+typedef struct {
+    int64_t timestamp;
+    PyObject *time;
+    PyObject *headers;
+} previous;
+
+PyObject *speed_shared_headers(const speed_state *state, const record *found, previous *last);
+PyObject *speed_shared_time(previous *last, int64_t timestamp);
+void speed_forget_previous(previous *last);
+
 /* From Python 3.14 on a tuple caches its hash: one that is filled by hand has none yet. */
 static inline void forget_hash(PyTupleObject *tuple)
 {

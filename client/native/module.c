@@ -126,7 +126,10 @@ static int find_objects(PyObject *module, speed_state *state)
     if (compression == NULL)
         return -1;
     state->no_compression = PyObject_GetAttrString(compression, "NONE");
+    state->compressions = state->no_compression == NULL ? NULL : PySequence_Tuple(compression);
     Py_DECREF(compression);
+    if (state->compressions == NULL || PyTuple_GetItem(state->compressions, CODEC_LAST) == NULL)
+        return -1;
     state->empty_tuple = PyTuple_New(0);
     state->ignore = PyObject_GetAttrString(module, "_ignore");
     if (!state->no_compression || !state->empty_tuple || !state->ignore)
@@ -151,7 +154,8 @@ static int speed_exec(PyObject *module)
         || limit("RECORD_OVERHEAD_BYTES", &state->record_overhead_bytes) < 0
         || limit("RECORD_BYTES_MAX", &state->record_bytes_max) < 0)
         return -1;
-    if (speed_add_outlet(module, state) < 0)
+    state->span_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_span_spec, NULL);
+    if (state->span_type == NULL || speed_add_outlet(module, state) < 0)
         return -1;
     state->budget_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_budget_spec, NULL);
     state->fields_type = speed_fields_type(module);

@@ -165,7 +165,6 @@ typedef struct {
     PyObject *convert;
     PyObject *place;
     PyObject *lease;
-    PyObject *spare; /* an empty list for the place that runs out next */
     PyObject *now_name;
     PyObject *until_name;
 } outlet;
@@ -247,33 +246,38 @@ static int wait_for_turn(const outlet *self)
 
 static int is_offset(PyObject *object)
 {
-    return object != NULL && (object == Py_None || PyLong_CheckExact(object));
+    return object != NULL && (object == Py_None || PyLong_Check(object));
 }
 
-/* The place (borrowed), finished up to its position. NULL unless a row may be handed out, with or
- * without an exception. */
-static place *come_back(outlet *self)
+/* Whether it is a sequence that runs no Python code to tell its length. */
+static int is_rows(const outlet *self, PyObject *object)
 {
-    /* Making a list may start the collector, and with it any code: not in the middle of a step. */
-    if (self->spare == NULL) {
-        PyObject *empty = PyList_New(0);
-        if (empty == NULL)
-            return NULL;
-        Py_XSETREF(self->spare, empty);
-    }
-    if (wait_for_turn(self) != 1 || self->place == NULL || self->place == Py_None
-        || self->spare == NULL)
+    return object != NULL
+           && (Py_IS_TYPE(object, self->state->span_type) || PyList_CheckExact(object)
+               || PyTuple_CheckExact(object));
+}
+
+/* The place (borrowed). NULL unless it has a row, with or without an exception. */
+static place *place_with_rows(const outlet *self)
+{
+    if (self->place == NULL || self->place == Py_None)
         return NULL;
     place *at = (place *)self->place;
-    if (!PyObject_TypeCheck(self->place, self->state->place_type) || at->decoded == NULL
-        || !PyList_CheckExact(at->decoded) || !is_offset(at->decoded_next_offset)
-        || !is_offset(at->position) || !is_offset(at->finished)) {
-        PyErr_SetString(PyExc_TypeError, "place is not a Place with a list of rows and offsets");
+    if (!PyObject_TypeCheck(self->place, self->state->place_type) || !is_rows(self, at->decoded)
+        || !is_offset(at->decoded_next_offset) || !is_offset(at->position)
+        || !is_offset(at->finished)) {
+        PyErr_SetString(PyExc_TypeError, "place is not a Place with rows and offsets");
         return NULL;
     }
-    if (at->cursor < 0 || at->cursor >= PyList_GET_SIZE(at->decoded))
-        return NULL;
-    Py_SETREF(at->finished, Py_NewRef(at->position));
+    return at->cursor >= 0 && at->cursor < PySequence_Size(at->decoded) ? at : NULL;
+}
+
+/* The same if a row may be handed out now; it is then finished up to its position. */
+static place *come_back(const outlet *self)
+{
+    place *at = wait_for_turn(self) == 1 ? place_with_rows(self) : NULL;
+    if (at != NULL)
+        Py_SETREF(at->finished, Py_NewRef(at->position));
     return at;
 }
 
@@ -290,38 +294,39 @@ static PyObject *offset_behind(PyObject *row)
     return NULL;
 }
 
-/* The next row of what `come_back` has just returned. */
-static PyObject *advance(outlet *self, place *at)
+/* Moves what `come_back` has just returned behind its next row, which is `row`. */
+static int advance(const outlet *self, place *at, PyObject *row)
 {
-    PyObject *row = PyList_GET_ITEM(at->decoded, at->cursor);
-    int last = at->cursor + 1 == PyList_GET_SIZE(at->decoded);
+    int last = at->cursor + 1 == PySequence_Size(at->decoded);
     PyObject *position = last ? Py_NewRef(at->decoded_next_offset) : offset_behind(row);
     if (position == NULL)
-        return NULL;
-    Py_INCREF(row);
+        return -1;
     Py_SETREF(at->position, position);
     at->cursor = last ? 0 : at->cursor + 1;
-    if (last) {
-        PyObject *empty = self->spare;
-        self->spare = NULL;
-        Py_SETREF(at->decoded, empty);
-    }
-    return row;
+    if (last)
+        Py_SETREF(at->decoded, Py_NewRef(self->state->empty_tuple));
+    return 0;
 }
 
-static PyObject *next_converted(outlet *self)
+/* Making a row and converting it may run any code, so it is handed out only if it is the next one
+ * afterwards too. */
+static PyObject *next_of(outlet *self, place *at)
 {
-    place *at = come_back(self);
     if (at == NULL)
         return NULL;
-    PyObject *row = Py_NewRef(PyList_GET_ITEM(at->decoded, at->cursor));
-    PyObject *made = PyObject_CallOneArg(self->convert, row);
+    PyObject *rows = Py_NewRef(at->decoded);
+    Py_ssize_t cursor = at->cursor;
+    PyObject *row = PySequence_GetItem(rows, cursor);
+    PyObject *made = row == NULL || self->convert == Py_None
+                         ? Py_XNewRef(row)
+                         : PyObject_CallOneArg(self->convert, row);
     if (made == NULL)
         Py_CLEAR(self->place);
-    else if ((at = come_back(self)) == NULL || PyList_GET_ITEM(at->decoded, at->cursor) != row
-             || status_of(advance(self, at)) < 0)
+    else if ((at = come_back(self)) == NULL || at->decoded != rows || at->cursor != cursor
+             || advance(self, at, row) < 0)
         Py_CLEAR(made);
-    Py_DECREF(row);
+    Py_XDECREF(row);
+    Py_DECREF(rows);
     return made;
 }
 
@@ -329,13 +334,11 @@ static PyObject *outlet_next(outlet *self)
 {
     if (self->place == NULL || self->place == Py_None)
         return NULL;
-    if (self->convert == Py_None) {
-        place *at = come_back(self);
-        return at == NULL ? NULL : advance(self, at);
-    }
+    if (self->convert == Py_None)
+        return next_of(self, place_with_rows(self));
     if (enter(&self->converting) < 0)
         return NULL;
-    PyObject *made = next_converted(self);
+    PyObject *made = next_of(self, come_back(self));
     if (leave(&self->converting) < 0)
         Py_CLEAR(made);
     return made;
@@ -373,7 +376,6 @@ static int outlet_traverse(outlet *self, visitproc visit, void *arg)
     Py_VISIT(self->convert);
     Py_VISIT(self->place);
     Py_VISIT(self->lease);
-    Py_VISIT(self->spare);
     return 0;
 }
 
@@ -382,7 +384,6 @@ static int outlet_clear(outlet *self)
 {
     Py_CLEAR(self->place);
     Py_CLEAR(self->lease);
-    Py_CLEAR(self->spare);
     return 0;
 }
 

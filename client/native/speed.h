@@ -47,6 +47,7 @@ typedef struct {
     PyObject *pure_decode_span;
     PyObject *pure_convert_row;
     PyObject *logd_error;
+    PyObject *compressions; /* a tuple of the members of Compression, by their numbers */
     PyObject *pure_iter_records;
     PyObject *pure_iter_keys;
     PyObject *pure_filter_batch;
@@ -68,6 +69,7 @@ typedef struct {
     PyTypeObject *iterator_type;
     PyTypeObject *view_type;
     PyTypeObject *place_type;
+    PyTypeObject *span_type;
     PyTypeObject *key_map_type;
     int64_t batch_bytes_max;
     int64_t records_max;
@@ -152,6 +154,9 @@ PyObject *speed_iter_records(PyObject *module, PyObject *const *args, Py_ssize_t
                              PyObject *kwnames);
 PyObject *speed_iter_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                           PyObject *kwnames);
+
+/* span.c */
+extern PyType_Spec speed_span_spec;
 PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* outlet.c */

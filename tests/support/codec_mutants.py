@@ -18,6 +18,8 @@ from tests.support.planting import Mutant, Table, first_failed, plant_in, report
 
 #: Those of memory last: they take longest.
 TESTS = (
+    "tests/unit/wire/test_outlet.py",
+    "tests/unit/wire/test_span.py",
     "tests/unit/wire/test_compiled.py",
     "tests/unit/wire/test_filter.py",
     "tests/unit/wire/test_intake.py",
@@ -62,8 +64,8 @@ MUTANTS = (
     Mutant(
         "position-may-be-negative",
         "decode",
-        "if (*position < 0 || *position > size\n",
-        "if (*position > size\n",
+        "return position >= 0 && position <= size\n",
+        "return position <= size\n",
     ),
     Mutant(
         "utf8-continues-beyond-the-name",
@@ -170,6 +172,23 @@ MUTANTS = (
         "*to++ = Py_NewRef(PyTuple_GET_ITEM(how->before, i));",
         "*to++ = PyTuple_GET_ITEM(how->before, i);",
     ),
+    # spans and the outlet
+    Mutant("header-name-shared-by-its-latin-1-bytes", "decode", "PyUnicode_IS_ASCII(text) && ", ""),
+    Mutant(
+        "null-header-shared-with-any",
+        "decode",
+        "return data == Py_None && value == NULL;",
+        "return 1;",
+    ),
+    Mutant(
+        "span-does-not-keep-its-bytes", "span", "PyList_Append(self->owners, from->owner) < 0", "0"
+    ),
+    Mutant("span-takes-control-batches", "span", "found.fields.attributes & CONTROL_BIT || ", ""),
+    Mutant("span-ignores-bytes-behind-the-last-record", "span", "at != from->limit", "0"),
+    Mutant("outlet-ignores-the-lock", "outlet", "late ? 0 : may_be_held(self)", "0"),
+    Mutant("lease-lasts-at-its-deadline", "outlet", "Py_GE", "Py_GT"),
+    Mutant("row-survives-a-seek", "outlet", " || at->decoded != rows", ""),
+    Mutant("converted-row-is-not-collected", "outlet", " || PyObject_IS_GC(value)", ""),
     # filtering
     Mutant(
         "filter-forgets-the-largest-timestamp",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -25,11 +25,11 @@ def deserializer(
 
 
 def deserialized(
-    raw: list[Record[Any, Any]], deserialize: Deserialize | None
+    raw: Sequence[Record[Any, Any]], deserialize: Deserialize | None
 ) -> tuple[list[Record[Any, Any]], ReadError | None]:
     """The records before the first one that is refused, and the error of that one."""
     if deserialize is None:
-        return raw.copy(), None
+        return raw if isinstance(raw, list) else list(raw), None
     records: list[Record[Any, Any]] = []
     try:
         # `extend` keeps what it got before an exception.

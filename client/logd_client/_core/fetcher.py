@@ -290,33 +290,33 @@ class Fetcher:
     ) -> tuple[list[Record[Any, Any]], LogdError | None]:
         taken: list[Record[Any, Any]] = []
         state = self.state
-        # Deserialized in this generation, not handed out yet, and the failure behind them.
+        # Made in this generation, not handed out yet, and the failure behind them.
         made: list[Record[Any, Any]] = []
         generation, error = -1, None
         while True:
             with self.lock:
                 if reader.hold or (state.lease is not None and state.lease.over()):
                     return taken, None
-                if reader.decoded and (deserialize is None or generation == reader.generation):
+                if generation == reader.generation:
                     state.in_hand[reader] = handled or state.in_hand.get(reader, False)
-                    if deserialize is None:
-                        made = reader.hand_out(count - len(taken))
+                    reader.hand_out(made)
+                    if taken:
+                        taken += made
                     else:
-                        reader.hand_out(len(made))
-                    taken += made
+                        taken = made
                     if error is not None:
                         return taken, error
                     if len(taken) >= count:
                         self._served(reader)
                         return taken, None
-                raw = reader.decoded[reader.cursor : reader.cursor + count - len(taken)]
+                raw, begin = reader.decoded, reader.cursor
                 if not raw and not reader.frames:
                     if reader.error is None:
                         state.ready.pop(reader, None)
                     return taken, reader.error
                 generation = reader.generation if raw else -1
             if raw:
-                made, error = deserialized(raw, deserialize)
+                made, error = deserialized(raw[begin : begin + count - len(taken)], deserialize)
             else:
                 self._decode(reader, max(count - len(taken), ahead))
 

@@ -10,6 +10,7 @@ when it gets there, as many at a time as it has use for.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from enum import Enum, IntFlag
 from typing import Any, Final, NamedTuple
 
@@ -96,7 +97,7 @@ class PartitionReader(Place):
         self.fetch_offset = -1
         self.frames: deque[Frame] = deque()
         self.frame_position = 0
-        self.decoded: list[Record[Any, Any]] = []
+        self.decoded: Sequence[Record[Any, Any]] = ()
         self.cursor = 0
         self.decoded_next_offset = -1
         #: Changes whenever what is under way becomes meaningless (seek, pause, unassign).
@@ -150,7 +151,7 @@ class PartitionReader(Place):
         """Forget what is buffered."""
         self.frames.clear()
         self.frame_position = 0
-        self.decoded = []
+        self.decoded = ()
         self.cursor = 0
         self.generation += 1
 
@@ -163,18 +164,15 @@ class PartitionReader(Place):
         self.blocked_until_ms = 0.0
         self.attempts = 0
 
-    def hand_out(self, count: int) -> list[Record[Any, Any]]:
-        """Up to `count` decoded records; the position moves behind them."""
-        begin = self.cursor
-        records = self.decoded[begin : begin + count]
-        self.cursor = begin + len(records)
+    def hand_out(self, records: Sequence[Record[Any, Any]]) -> None:
+        """Move the position behind `records`, which are the next decoded ones."""
+        self.cursor += len(records)
         if self.cursor == len(self.decoded):
             self.position = self.decoded_next_offset
-            self.decoded = []
+            self.decoded = ()
             self.cursor = 0
         elif records:
             self.position = records[-1].offset + 1
-        return records
 
     def next_batch_bytes(self) -> int:
         """Size of the batch that is decoded next, as it says itself; 0: there is none."""
@@ -193,7 +191,7 @@ class Decoded(NamedTuple):
     `size` bytes of the frame are used up; `next_offset` is where reading goes on.
     """
 
-    records: list[Record[Any, Any]]
+    records: Sequence[Record[Any, Any]]
     size: int
     next_offset: int
     error: LogdError | None = None

@@ -15,7 +15,12 @@ from tests.support.planting import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
 #: The tests that read and write everything there is; those of memory count what a sanitizer adds.
-TESTS = ("tests/unit/wire/test_compiled.py", "tests/unit/wire/test_compiled_memory.py")
+TESTS = (
+    "tests/unit/wire/test_outlet.py",
+    "tests/unit/wire/test_span.py",
+    "tests/unit/wire/test_compiled.py",
+    "tests/unit/wire/test_compiled_memory.py",
+)
 FLOOD = "from tests.unit.wire.test_compiled_memory import flood; print(flood({inputs}, {seed}))"
 
 

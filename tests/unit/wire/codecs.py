@@ -107,6 +107,14 @@ class Row(tuple[Any, ...]):
     __slots__ = ()
 
 
+def span_of(
+    codec: Any, data: Any, start: Any = (0, 0), enough: Any = (500, 2**20)
+) -> tuple[list[Any], int, int]:
+    """What `decode_span` returns, with the rows in a list."""
+    rows, position, offset = codec.decode_span(data, start, Row, ("t", 1), enough)
+    return list(rows), position, offset
+
+
 def fields(view: Any) -> tuple[object, ...]:
     """All five fields of a record or view."""
     return (view.offset, view.timestamp, view.key, view.value, view.headers)
@@ -122,7 +130,7 @@ READERS: tuple[Callable[[Any, Any], object], ...] = (
     lambda codec, data: codec.decode_batch(data, verify=False),
     lambda codec, data: codec.decode_records(data, 0, lambda *parts: parts, verify=False),
     lambda codec, data: codec.decode_rows(data, 0, Row, ("t", 1), (), verify=False),
-    lambda codec, data: codec.decode_span(data, (0, 0), Row, ("t", 1), (500, 2**20)),
+    span_of,
     lambda codec, data: [fields(view) for view in codec.iter_records(data, verify=False)],
     lambda codec, data: list(codec.iter_keys(data, verify=False)),
     lambda codec, data: codec.filter_batch(data, 0, keep_some, verify=False),
