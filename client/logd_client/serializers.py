@@ -11,6 +11,8 @@ from logd_wire.errors import InvalidRecordError, SerializationError
 
 from logd_client.values import HeadersLike
 
+_parse_json = json.JSONDecoder().raw_decode
+
 
 def json_serializer(value: Any) -> bytes:
     """Compact JSON in UTF-8. Raises TypeError or ValueError for what JSON cannot hold."""
@@ -19,6 +21,14 @@ def json_serializer(value: Any) -> bytes:
 
 def json_deserializer(data: bytes) -> Any:
     """What the JSON text in `data` says. Raises ValueError when it is not JSON."""
+    try:
+        text = data.decode()
+        value, end = _parse_json(text)
+        if end == len(text):
+            return value
+    except (ValueError, AttributeError):
+        pass
+    # Looking for other encodings and for white space costs as much as parsing a short text.
     return json.loads(data)
 
 

@@ -93,15 +93,15 @@ def decompress(data: Buffer, compression: Compression) -> bytes:
     `DECOMPRESSED_BYTES_MAX` bytes, CorruptBatchError when `data` is not what the codec makes, and
     UnsupportedCompressionError for a codec this process lacks.
     """
-    check_supported(compression)
     try:
+        if compression == Compression.ZSTD:
+            return _decompress_zstd(data)
+        check_supported(compression)
         match compression:
             case Compression.GZIP:
                 return _gather(lambda: _GzipReader(data))
             case Compression.LZ4:
                 return _gather(lambda: _Lz4Reader(data))
-            case Compression.ZSTD:
-                return _decompress_zstd(data)
             case _:
                 return bytes(data)
     except (zlib.error, zstandard.ZstdError, EOFError, RuntimeError) as error:

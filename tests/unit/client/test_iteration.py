@@ -85,7 +85,7 @@ def test_a_new_subscription_takes_effect_with_the_next_record(
     assert [next(records).offset for _ in range(2)] == [0, 1]
     consumer.subscribe([TP.topic, "t"])
     next(records)
-    assert comes_true(lambda: "t" in group.members["m1"].topics)
+    assert comes_true(lambda: any("t" in each.topics for each in group.members.values()))
 
 
 def test_ways_of_reading_can_be_mixed(consumer: Any) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,6 +15,8 @@ from logd_client import (
     string_deserializer,
 )
 from logd_client.serializers import plain_bytes, serialized, wire_headers
+
+from tests.unit.wire.codecs import outcome
 
 _JSON = st.recursive(
     st.none()
@@ -28,6 +32,18 @@ _JSON = st.recursive(
 @given(_JSON)
 def test_json_round_trip(value: object) -> None:
     assert json_deserializer(json_serializer(value)) == value
+
+
+@given(
+    _JSON,
+    st.sampled_from(["%s", " %s", "%s\n", "%s x", "[%s"]),
+    st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32-be"]),
+)
+def test_json_is_read_as_the_standard_library_reads_it(
+    value: object, form: str, encoding: str
+) -> None:
+    data = (form % json.dumps(value, ensure_ascii=False)).encode(encoding)
+    assert outcome(json_deserializer, data) == outcome(json.loads, data)
 
 
 def test_json_refuses_what_is_no_json() -> None:
