@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import operator
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
 from typing import Any, Final
 
 from logd_wire import Outlet
@@ -219,15 +220,17 @@ class Fetcher:
     def _in_turn(self, only: frozenset[TopicPartition] | None) -> Iterator[PartitionReader]:
         """Ready readers, each once. A read pays for those that it gets to, not for all."""
         seen: set[PartitionReader] = set()
-        while True:
+        ready = self.state.ready
+        while ready:
+            # More each time: whoever gets to all of them walks the queue only a few times.
+            most = 2 + 3 * len(seen)
             with self.lock:
-                for reader in self.state.ready:
-                    if reader not in seen and _wanted(reader, only):
-                        break
-                else:
-                    return
-            seen.add(reader)
-            yield reader
+                wanted = (each for each in ready if each not in seen and _wanted(each, only))
+                some = list(islice(wanted, most))
+            yield from some
+            if len(some) < most:
+                return
+            seen.update(some)
 
     def _open_outlet(self, reader: PartitionReader) -> None:
         """The next reads may go the short way, unless something has come up meanwhile."""

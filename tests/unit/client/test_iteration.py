@@ -78,6 +78,21 @@ def test_another_thread_stops_the_next_record(consumer: Any, way: str, stop: str
     assert seen == [0, 1, 2, 3, 4]
 
 
+def test_close_ends_an_iteration_without_a_group(logd: Facades) -> None:
+    with logd.Consumer(TP.topic, **{**DEFAULTS, "group_id": None}) as consumer:
+        records = iter(consumer)
+        assert [next(records).offset for _ in range(2)] == [0, 1]
+    assert list(records) == []
+
+
+def test_one_read_gets_to_every_ready_partition(logd: Facades) -> None:
+    for log in logd.cluster.create("wide", 40):
+        log.append(encode_batch([WireRecord(0, 0, None, b"v")]))
+    with logd.Consumer("wide", **DEFAULTS) as consumer:
+        assert comes_true(lambda: len(consumer._reader().state.ready) == 40)
+        assert len(consumer.getmany()) == 40
+
+
 def test_a_new_subscription_takes_effect_with_the_next_record(
     consumer: Any, group: MemoryGroup
 ) -> None:
