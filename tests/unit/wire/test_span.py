@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from crc32c import crc32c
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from logd_wire import Compression, WireRecord, empty_batch, encode_batch, stamp
 from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT
@@ -59,6 +59,9 @@ def ends(data: bytes, start: Any = (0, 0), enough: Any = PLENTY) -> tuple[list[i
 
 
 @given(BATCHES, st.slices(20), st.integers(-25, 25))
+@example(
+    [([(0, None, None, [(name, b"")]) for name in ("Ã©", "é")], Compression.NONE)], slice(2), 0
+)
 def test_rows_are_what_was_written(batches: Any, some: slice, index: int) -> None:
     parts, expected = encoded(batches)
     data = b"".join(parts)
