@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import csv
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -31,6 +32,7 @@ protobuf ("raw"). With -b the cluster named is measured, without the comparison.
 \b
 Examples:
   logd bench produce
+  logd bench produce --everyday
   logd bench produce --size 1024 --batch-size 256KiB --json
   logd bench produce --api send_many --records 3_000_000
   logd bench consume --partitions 10
@@ -99,6 +101,14 @@ NoProgress = Annotated[bool, typer.Option("--no-progress", help="No progress lin
 NoBare = Annotated[
     bool, typer.Option("--no-bare", help="Leave out the comparison with a bare gRPC stream.")
 ]
+Everyday = Annotated[
+    bool,
+    typer.Option(
+        "--everyday",
+        help="What applications do: JSON of 100 to 500 bytes with a text key and two headers, "
+        "12 partitions, a delivery callback, a consumer group. No bare stream is compared.",
+    ),
+]
 DataDir = Annotated[
     str | None,
     typer.Option("--data-dir", metavar="DIR", help="Where the own node's folder is made."),
@@ -108,6 +118,7 @@ DataDir = Annotated[
 @app.command("produce", cls=Command)
 def produce(
     ctx: typer.Context,
+    everyday: Everyday = False,
     records: Records = "1000000",
     size: Size = "100",
     batch_size: BatchSize = "64KiB",
@@ -144,13 +155,16 @@ def produce(
         compression=compression,
         rate_per_second=rate,
     )
-    bare = not (no_bare or rate)
+    if everyday:
+        workload = _everyday(ctx, workload)
+    bare = not (no_bare or rate or everyday)
     _measure(invocation_of(ctx), workload, as_json, csv_file, no_progress, bare, data_dir)
 
 
 @app.command("consume", cls=Command)
 def consume(
     ctx: typer.Context,
+    everyday: Everyday = False,
     records: Records = "1000000",
     size: Size = "100",
     batch_size: BatchSize = "64KiB",
@@ -169,7 +183,7 @@ def consume(
     \b
     Examples:
       logd bench consume --partitions 10
-      logd bench consume --api iterate --json
+      logd bench consume --everyday --api iterate --json
     """
     if api not in (Api.GETMANY, Api.ITERATE):
         raise UsageProblem(f"--api {api.value}: consuming has getmany and iterate")
@@ -184,7 +198,10 @@ def consume(
         api=api,
         compression=compression,
     )
-    _measure(invocation_of(ctx), workload, as_json, csv_file, no_progress, not no_bare, data_dir)
+    if everyday:
+        workload = _everyday(ctx, workload)
+    bare = not (no_bare or everyday)
+    _measure(invocation_of(ctx), workload, as_json, csv_file, no_progress, bare, data_dir)
 
 
 @app.command("e2e", cls=Command)
@@ -226,6 +243,24 @@ def e2e(
     _measure(invocation_of(ctx), workload, as_json, csv_file, no_progress, False, data_dir)
 
 
+def _everyday(ctx: typer.Context, workload: Workload) -> Workload:
+    from logd.cli.benchmark import events
+
+    def given(name: str) -> bool:
+        source = ctx.get_parameter_source(name)
+        return source is not None and source.name != "DEFAULT"
+
+    if given("size") or given("key_bytes"):
+        raise UsageProblem("--everyday has its own records: leave out --size and --key-bytes")
+    return replace(
+        workload,
+        kind=f"everyday-{workload.kind}",
+        size_bytes=events.VALUE_BYTES_MEAN,
+        key_bytes=events.KEY_BYTES,
+        partitions=workload.partitions if given("partitions") else events.PARTITIONS,
+    )
+
+
 def _measure(
     invocation: Invocation,
     workload: Workload,
@@ -235,7 +270,7 @@ def _measure(
     bare: bool,
     data_dir: str | None,
 ) -> None:
-    from logd.cli.benchmark import processes, runs
+    from logd.cli.benchmark import everyday, processes, runs
     from logd.cli.connect import start_time_limit
     from logd.cli.output import Progress
     from logd.cli.settings import client_settings
@@ -250,17 +285,20 @@ def _measure(
         "produce": runs.produce,
         "consume": runs.consume,
         "e2e": runs.end_to_end,
+        "everyday-produce": everyday.produce,
+        "everyday-consume": everyday.consume,
     }[workload.kind]
-    with contextlib.ExitStack() as stack:
+    with processes.unwinding_on_signals(), contextlib.ExitStack() as stack:
+        stack.callback(progress.clear)
         if own:
             address = stack.enter_context(processes.own_node(data_dir))
         else:
             address = settings.bootstrap
             invocation.say(f"measuring {address} ({settings.bootstrap_source})")
         result = run(address, workload, _ignore if no_progress else progress.update)
-        progress.clear()
-    if own and bare:
-        _measure_bare(invocation, result)
+        stack.close()
+        if own and bare:
+            _measure_bare(invocation, result)
     _print(invocation, result, as_json=as_json, csv_file=csv_file, own=own)
 
 

@@ -9,13 +9,50 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
+from typing import Any
 
 from logd_wire.errors import BootstrapError, LogdError, NetworkError
 
 _START_SECONDS = 30.0
 _STOP_SECONDS = 15.0
+_ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+@contextlib.contextmanager
+def unwinding_on_signals() -> Iterator[None]:
+    """SIGTERM and SIGHUP unwind the stack as Ctrl-C does, so that children are ended."""
+
+    def end(number: int, _frame: object) -> None:
+        raise SystemExit(128 + number)
+
+    with contextlib.ExitStack() as stack:
+        if threading.current_thread() is threading.main_thread():
+            for number in _ENDING:
+                if signal.getsignal(number) == signal.SIG_DFL:
+                    stack.callback(signal.signal, number, signal.signal(number, end))
+        yield
+
+
+@contextlib.contextmanager
+def _child(module: str, *arguments: str, **streams: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """A Python process that is killed afterwards and imports nothing from the current folder.
+
+    It inherits blocked signals: Ctrl-C goes to the whole process group, and clients would wait
+    for a node that ended before them.
+    """
+    with contextlib.ExitStack() as stack:
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING)
+        try:
+            command = [sys.executable, "-P", "-m", module, *arguments]
+            process = stack.enter_context(subprocess.Popen(command, **streams))
+            stack.callback(process.wait)
+            stack.callback(process.kill)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        yield process
 
 
 def free_port() -> int:
@@ -37,19 +74,13 @@ def own_node(data_dir: str | None) -> Iterator[str]:
     ) as folder:
         port = free_port()
         log_path = os.path.join(folder, "node.log")
-        command = [sys.executable, "-m", "logd", "serve", "--port", str(port)]
-        with open(log_path, "wb") as log:
-            process = subprocess.Popen(
-                [*command, "--data-dir", os.path.join(folder, "data")],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
-        try:
+        serve = ["serve", "--port", str(port), "--data-dir", os.path.join(folder, "data")]
+        with (
+            open(log_path, "wb") as log,
+            _child("logd", *serve, stdin=subprocess.DEVNULL, stdout=log, stderr=log) as process,
+        ):
             wait_until_it_answers(f"127.0.0.1:{port}", process, log_path)
             yield f"127.0.0.1:{port}"
-        finally:
-            stop(process)
 
 
 def wait_until_it_answers(address: str, process: subprocess.Popen[bytes], log_path: str) -> None:
@@ -104,18 +135,13 @@ def stop(process: subprocess.Popen[bytes]) -> None:
 def bare_messages_per_second(way: str, form: str, message_bytes: int, messages: int) -> float:
     """Throughput of the bare stream: `way` is `push` (client to server) or `pull`, `form` is
     `messages` or `bytes`."""
-    module = [sys.executable, "-m", "logd.cli.benchmark.bare"]
-    server = subprocess.Popen([*module, "serve"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    try:
+    module = "logd.cli.benchmark.bare"
+    with _child(module, "serve", stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdout is not None
         port = server.stdout.readline().decode().strip()
-        done = subprocess.run(
-            [*module, way, form, port, str(message_bytes), str(messages)],
-            stdout=subprocess.PIPE,
-            check=False,
-        )
-        if done.returncode:
-            raise LogdError(f"the bare stream's client ended with code {done.returncode}")
-        return messages / float(done.stdout)
-    finally:
-        server.communicate()
+        arguments = (way, form, port, str(message_bytes), str(messages))
+        with _child(module, *arguments, stdout=subprocess.PIPE) as client:
+            seconds, _ = client.communicate()
+    if client.returncode:
+        raise LogdError(f"the bare stream's client ended with code {client.returncode}")
+    return messages / float(seconds)

@@ -6,11 +6,9 @@ import itertools
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
 from typing import Any
 
 from logd_client import (
-    Admin,
     BulkDelivery,
     Consumer,
     Delivery,
@@ -20,49 +18,26 @@ from logd_client import (
 )
 from logd_wire.errors import LogdError, TimeoutError
 
+from logd.cli.benchmark.clients import own_producer, own_topic
 from logd.cli.benchmark.workload import Api, Result, Workload, percentiles
 
 OnProgress = Callable[[int, int], None]
 
 _WARMUP_RECORDS = 2_000
-_SLICE = 1_000
-_STALLED_SECONDS = 30.0
+SLICE = 1_000
+STALLED_SECONDS = 30.0
 _TIME_BYTES = 8
 
 _Handle = Delivery | BulkDelivery
-
-
-@contextmanager
-def _topic(address: str, workload: Workload) -> Iterator[str]:
-    """A topic for this run, deleted afterwards."""
-    name = f"bench-{workload.kind}-{time.time_ns():x}"
-    with Admin(address) as admin:
-        admin.create_topic(name, partitions=workload.partitions)
-        try:
-            yield name
-        finally:
-            with suppress(LogdError):
-                admin.delete_topic(name)
 
 
 def _partitions_of(topic: str, workload: Workload) -> list[TopicPartition]:
     return [TopicPartition(topic, number) for number in range(workload.partitions)]
 
 
-def _producer(address: str, workload: Workload) -> Producer[bytes, bytes]:
-    options: dict[str, Any] = {
-        "acks": workload.acks.value_for_client,
-        "batch_size": workload.batch_bytes,
-        "compression_type": workload.compression,
-    }
-    if workload.acks.value != "all":
-        options["enable_idempotence"] = False
-    return Producer(address, **options)
-
-
 def produce(address: str, workload: Workload, on_progress: OnProgress) -> Result:
     """Send everything and wait for the last acknowledgement."""
-    with _topic(address, workload) as topic, _producer(address, workload) as producer:
+    with own_topic(address, workload) as topic, own_producer(address, workload) as producer:
         producer.send_many(topic, [workload.value()] * _WARMUP_RECORDS)
         producer.flush()
         samples_ms: list[float] = []
@@ -121,8 +96,8 @@ def _fill_each(
     keys = itertools.cycle(workload.keys())
     spread = workload.partitions > 1 and not workload.key_bytes
     numbers = itertools.cycle(range(workload.partitions))
-    for done in _slices(workload):
-        count = min(_SLICE, workload.records - done)
+    for done in slice_starts(workload):
+        count = min(SLICE, workload.records - done)
         callback = _sampler(samples_ms) if workload.acks.value != "0" else None
         handles.append(send(topic, value, key=next(keys), on_delivery=callback))
         if spread:
@@ -149,20 +124,20 @@ def _fill_many(
     handles: list[_Handle] = []
     value = workload.value()
     keys = workload.keys()
-    values: list[Any] = [value] * _SLICE
+    values: list[Any] = [value] * SLICE
     if workload.key_bytes:
         values = [ProducerRecord(value, key) for key in keys]
-    for done in _slices(workload):
-        count = min(_SLICE, workload.records - done)
-        handles.append(producer.send_many(topic, values if count == _SLICE else values[:count]))
+    for done in slice_starts(workload):
+        count = min(SLICE, workload.records - done)
+        handles.append(producer.send_many(topic, values if count == SLICE else values[:count]))
         on_progress(done + count, (done + count) * workload.record_bytes)
     return handles
 
 
-def _slices(workload: Workload) -> Iterator[int]:
+def slice_starts(workload: Workload) -> Iterator[int]:
     """Numbers of records done before each slice, paced by the workload's rate."""
     started = time.perf_counter()
-    for done in range(0, workload.records, _SLICE):
+    for done in range(0, workload.records, SLICE):
         if workload.rate_per_second:
             due = started + done / workload.rate_per_second
             time.sleep(max(0.0, due - time.perf_counter()))
@@ -171,8 +146,8 @@ def _slices(workload: Workload) -> Iterator[int]:
 
 def consume(address: str, workload: Workload, on_progress: OnProgress) -> Result:
     """Fill a topic, then read it from the beginning."""
-    with _topic(address, workload) as topic:
-        with _producer(address, workload) as producer:
+    with own_topic(address, workload) as topic:
+        with own_producer(address, workload) as producer:
             handles = _fill_each_partition(producer, topic, workload)
         _check_written(address, topic, workload, handles, workload.records)
         partitions = _partitions_of(topic, workload)
@@ -194,9 +169,9 @@ def _fill_each_partition(
     handles: list[_Handle] = []
     value = workload.value()
     keys = itertools.cycle(workload.keys())
-    for done in range(0, workload.records, _SLICE):
-        count = min(_SLICE, workload.records - done)
-        number = (done // _SLICE) % workload.partitions
+    for done in range(0, workload.records, SLICE):
+        count = min(SLICE, workload.records - done)
+        number = (done // SLICE) % workload.partitions
         records = [ProducerRecord(value, next(keys), partition=number) for _ in range(count)]
         handles.append(producer.send_many(topic, records))
     producer.flush()
@@ -207,16 +182,16 @@ def _read_many(
     consumer: Consumer[bytes, bytes], records: int, record_bytes: int, on_progress: OnProgress
 ) -> None:
     done = 0
-    deadline = time.monotonic() + _STALLED_SECONDS
+    deadline = time.monotonic() + STALLED_SECONDS
     while done < records:
         batches = consumer.getmany(timeout=1.0, max_records=10_000)
         got = sum(map(len, batches.values()))
         done += got
         if got:
-            deadline = time.monotonic() + _STALLED_SECONDS
+            deadline = time.monotonic() + STALLED_SECONDS
             on_progress(done, done * record_bytes)
         elif time.monotonic() > deadline:
-            raise TimeoutError(f"nothing arrived for {_STALLED_SECONDS:g} s after {done} records")
+            raise TimeoutError(f"nothing arrived for {STALLED_SECONDS:g} s after {done} records")
 
 
 def _read_each(
@@ -234,8 +209,8 @@ def end_to_end(address: str, workload: Workload, on_progress: OnProgress) -> Res
     samples_ms: list[float] = []
     failures: list[BaseException] = []
     with (
-        _topic(address, workload) as topic,
-        _producer(address, workload) as producer,
+        own_topic(address, workload) as topic,
+        own_producer(address, workload) as producer,
         Consumer(bootstrap_servers=address) as consumer,
     ):
         partitions = _partitions_of(topic, workload)
@@ -252,15 +227,15 @@ def end_to_end(address: str, workload: Workload, on_progress: OnProgress) -> Res
         cpu = time.process_time()
         started = time.perf_counter()
         reader.start()
-        handles = _send_stamped(producer, topic, workload)
-        producer.flush()
         try:
+            handles = _send_stamped(producer, topic, workload)
+            producer.flush()
             _raise_failure(handles)
-        except LogdError:
+            reader.join()
+        except BaseException:
             consumer.close()  # The reader waits for what does not come.
             reader.join()
             raise
-        reader.join()
         elapsed = time.perf_counter() - started
         cpu = time.process_time() - cpu
     if failures:
@@ -285,7 +260,7 @@ def _send_stamped(
         stamp = round((due or time.perf_counter()) * 1e9)
         value = stamp.to_bytes(_TIME_BYTES, "big") + filler
         handle = producer.send(topic, value, key=next(keys))
-        if number % _SLICE == 0:
+        if number % SLICE == 0:
             handles.append(handle)
     return handles
 
@@ -296,7 +271,7 @@ def _read_stamped(
     samples_ms: list[float],
     on_progress: OnProgress,
 ) -> None:
-    deadline = time.monotonic() + _STALLED_SECONDS
+    deadline = time.monotonic() + STALLED_SECONDS
     while len(samples_ms) < workload.records:
         batches = consumer.getmany(timeout=1.0, max_records=1_000)
         now = time.perf_counter()
@@ -304,7 +279,7 @@ def _read_stamped(
             stamp = int.from_bytes((record.value or b"")[:_TIME_BYTES], "big")
             samples_ms.append((now - stamp / 1e9) * 1000)
         if batches:
-            deadline = time.monotonic() + _STALLED_SECONDS
+            deadline = time.monotonic() + STALLED_SECONDS
             on_progress(len(samples_ms), len(samples_ms) * workload.record_bytes)
         elif time.monotonic() > deadline:
             raise TimeoutError(f"only {len(samples_ms)} of {workload.records} records came back")

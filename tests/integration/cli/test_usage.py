@@ -154,6 +154,7 @@ def _cpu_seconds(run: Callable[[], subprocess.CompletedProcess[Any]]) -> float:
         ("bench produce --api getmany", "producing has send and send_many"),
         ("bench consume --api send", "consuming has getmany and iterate"),
         ("bench produce --records many", "not a whole number"),
+        ("bench produce --everyday --size 100", "--everyday has its own records"),
         ("bench e2e --size 4", "--size must be 8 or more"),
     ],
 )

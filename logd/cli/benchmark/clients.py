@@ -1,0 +1,50 @@
+"""The topic and the producer of a run. Neither delays the end of a run that is interrupted."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from logd_client import Admin, Producer
+from logd_wire.errors import LogdError, TimeoutError
+
+from logd.cli.benchmark.workload import Workload
+
+_CLEAN_UP_MS = 3_000
+
+
+@contextmanager
+def own_topic(address: str, workload: Workload) -> Iterator[str]:
+    """A topic for this run, deleted afterwards."""
+    name = f"bench-{workload.kind}-{time.time_ns():x}"
+    with Admin(address) as admin:
+        admin.create_topic(name, partitions=workload.partitions)
+    try:
+        yield name
+    finally:
+        with suppress(LogdError), hasty_admin(address) as admin:
+            admin.delete_topic(name)
+
+
+def hasty_admin(address: str) -> Admin:
+    """For cleaning up: gives up soon when the cluster is gone."""
+    return Admin(address, request_timeout_ms=_CLEAN_UP_MS)
+
+
+@contextmanager
+def own_producer(address: str, workload: Workload) -> Iterator[Producer[Any, Any]]:
+    """A producer that drops what the run has not flushed."""
+    options: dict[str, Any] = {
+        "acks": workload.acks.value_for_client,
+        "batch_size": workload.batch_bytes,
+        "compression_type": workload.compression,
+        "enable_idempotence": workload.acks.value == "all",
+    }
+    producer = Producer(address, **options)
+    try:
+        yield producer
+    finally:
+        with suppress(TimeoutError):
+            producer.close(timeout=0)
