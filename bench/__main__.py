@@ -2,7 +2,7 @@
 
     python -m bench [--full] [--only GROUP[:ROUNDS] ...] [--lane LANE ...] [--baseline CHECKOUT]
 
-One JSON file a run, and report.html, in bench/results.
+One JSON file a run, report.html and summary.md, in bench/results.
 """
 
 from __future__ import annotations
@@ -19,18 +19,20 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from bench.figures import load
 from bench.fleet import Fleet
 from bench.grid import FULL, LANES, QUICK, Group
 from bench.install import KAFKA_VERSION
 from bench.interpreters import checkout_argument
 from bench.interrupts import run_interruptibly
 from bench.limits import limits
+from bench.markdown import summary
 from bench.report import page
 from bench.session import Session
 from logd.cli.machine import machine, versions
 
 RESULTS = Path(__file__).resolve().parent / "results"
-_SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records")
+_SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records", "warm_up_limit")
 
 
 def _setting(text: str) -> tuple[str, int]:
@@ -100,14 +102,17 @@ def _groups(arguments: argparse.Namespace) -> list[Group]:
     groups = chosen(every, arguments.only, arguments.lane or usable, arguments.rounds)
     if not groups:
         raise ValueError("none of these groups has one of these lanes")
-    changes = "".join(f", {name}={value}" for name, value in arguments.set)
+    changes = "".join(
+        f", {name}={value}" for name, value in arguments.set if name != "warm_up_limit"
+    )
     return [replace(group, title=group.title + changes, **dict(arguments.set)) for group in groups]
 
 
 def _write_reports(out: Path) -> None:
-    documents = [json.loads(path.read_text()) for path in sorted(out.glob("*.*.json"))]
+    documents = load(out)
     session = json.loads((out / "session.json").read_text())
     (out / "report.html").write_text(page(documents, session))
+    (out / "summary.md").write_text(summary(documents))
 
 
 def main() -> None:
@@ -149,7 +154,7 @@ def main() -> None:
         about = {**facts, "limits": bare, "skipped": session.skipped, "minutes": minutes}
         (out / "session.json").write_text(json.dumps(about, indent=1) + "\n")
         _write_reports(out)
-        say(f"see {out / 'report.html'}")
+        say(f"see {out / 'report.html'} and summary.md beside it")
 
 
 if __name__ == "__main__":

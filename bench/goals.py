@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from statistics import median
-from typing import Any
 
-Document = Mapping[str, Any]
+from bench.figures import Document, figures_of
+
+GOAL_HEADS = ("Goal", "asked", "measured", "our CPU, µs", "their CPU, µs", "")
 
 
 @dataclass(frozen=True)
@@ -37,17 +37,21 @@ class Goal:
     def met(self, ratio: float) -> bool:
         return ratio >= self.limit if self.at_least else ratio <= self.limit
 
+    def row(self, documents: Sequence[Document]) -> list[str]:
+        """The cells below GOAL_HEADS."""
+        asked = f"{'at least' if self.at_least else 'at most'} {self.limit:g}"
+        ratio = self.measure(documents)
+        if ratio is None:
+            return [self.text, asked, "not measured", "", "", ""]
+        lanes = figures_of(documents, self.group, self.phase)
+        costs = (lanes[name].cpu if name else "" for name in (self.lane, self.other))
+        return [self.text, asked, f"{ratio:.2f}", *costs, "met" if self.met(ratio) else "not met"]
+
     def _median(self, documents: Sequence[Document], lane: str) -> float | None:
-        found = [
-            phase[self.figure]
-            if self.figure == "records_per_second"
-            else phase["latency_ms"][self.figure]
-            for document in documents
-            if document["group"]["name"] == self.group and document["lane"]["name"] == lane
-            for phase in (document[self.phase],)
-            if self.figure == "records_per_second" or phase["latency_ms"]
-        ]
-        return median(found) if found else None
+        found = figures_of(documents, self.group, self.phase).get(lane)
+        if found is None:
+            return None
+        return found.rate if self.figure == "records_per_second" else found.latency_ms(self.figure)
 
 
 def _rate(text: str, lanes: tuple[str, str, str], limit: float, *, group: str = "unsynced") -> Goal:
@@ -56,7 +60,50 @@ def _rate(text: str, lanes: tuple[str, str, str], limit: float, *, group: str = 
     return Goal(text, group, phase, lane, other, limit)
 
 
+#: Our call and confluent-kafka's of the same kind, and the ratio asked on everyday records.
+_LIKE_WITH_LIKE = (
+    ("send / produce", ("send", "logd-each", "confluent"), 1.5),
+    ("asyncio send / produce", ("send", "logd-aio", "confluent"), 1.5),
+    ("send_many / produce", ("send", "logd-bulk", "confluent"), 2.5),
+    ("iteration / poll", ("read", "logd-each", "confluent-each"), 1.5),
+    ("getmany / consume", ("read", "logd-bulk", "confluent"), 2),
+)
+_WITH_BASELINE = (
+    ("send", ("send", "logd-each", "baseline-each")),
+    ("send_many", ("send", "logd-bulk", "baseline-bulk")),
+    ("iteration", ("read", "logd-each", "baseline-each")),
+    ("getmany", ("read", "logd-bulk", "baseline-bulk")),
+)
+
 GOALS = (
+    *(
+        _rate(f"{group}: {text}", lanes, limit, group=group)
+        for group in ("everyday", "everyday-3-nodes")
+        for text, lanes, limit in _LIKE_WITH_LIKE
+    ),
+    *(
+        _rate(f"keys-100: {text}", lanes, 1.2, group="keys-100")
+        for text, lanes, _ in _LIKE_WITH_LIKE
+        if "logd-aio" not in lanes
+    ),
+    *(
+        _rate(f"{group}: {text} / baseline", lanes, 1, group=group)
+        for group in ("unsynced", "1-KiB", "synced-3-nodes")
+        for text, lanes in _WITH_BASELINE
+    ),
+    *(
+        Goal(
+            f"end to end, {name} / baseline",
+            "end-to-end",
+            "read",
+            "logd-each",
+            "baseline-each",
+            1,
+            at_least=False,
+            figure=name,
+        )
+        for name in ("p50", "p99")
+    ),
     _rate("send_many / RabbitMQ streams", ("send", "logd-bulk", "rabbit-stream"), 6),
     _rate("send_many / confluent-kafka", ("send", "logd-bulk", "confluent"), 2),
     _rate("send / RabbitMQ streams", ("send", "logd-each", "rabbit-stream"), 3),

@@ -83,6 +83,8 @@ class Group:
     batch_bytes: int = 256 * 1024
     read_records: int = 500
     everyday: bool = False
+    #: No warm-up round of Kafka starts after this time.
+    warm_up_limit: float = 240.0
 
 
 UNSYNCED = "like for like: nobody syncs before an acknowledgement"

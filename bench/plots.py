@@ -72,7 +72,8 @@ def curves(title: str, lines: Sequence[tuple[str, Sequence[tuple[float, float]]]
 def _begin(title: str, height: int) -> str:
     return (
         f"<svg viewBox='0 0 {_WIDTH} {height}' width='{_WIDTH}' role='img' "
+        "style='background:#fff' "
         "font-family='system-ui, sans-serif' font-size='12' xmlns='http://www.w3.org/2000/svg'>"
         f"<title>{escape(title)}</title>"
-        f"<text x='0' y='14' font-weight='bold'>{escape(title)}</text>"
+        f"<text x='8' y='16' font-weight='bold'>{escape(title)}</text>"
     )

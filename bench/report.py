@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from html import escape
-from statistics import median
-from typing import Any
 
-from bench.goals import GOALS, Goal
+from bench.figures import NOTES, Document, by_name, distinct, figures_of
+from bench.goals import GOAL_HEADS, GOALS
 from bench.grid import Lane
 from bench.histogram import Histogram
 from bench.plots import bars, curves
-
-Document = Mapping[str, Any]
 
 _STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem;
@@ -34,6 +31,7 @@ _SETTINGS = (
     "workers",
     "acks",
     "compression",
+    "read_records",
     "rounds",
     "seconds",
 )
@@ -41,9 +39,7 @@ _SETTINGS = (
 
 def page(documents: Sequence[Document], session: Document) -> str:
     """The whole page."""
-    groups: dict[str, list[Document]] = {}
-    for document in documents:
-        groups.setdefault(document["group"]["name"], []).append(document)
+    groups = by_name(documents, "group")
     parts = [_head(session)]
     if groups:
         parts.append(_goals(documents))
@@ -63,9 +59,10 @@ def _head(session: Document) -> str:
         f"{escape(machine['processor'])}, {machine['memory_bytes'] / 2**30:.0f} GiB, kernel "
         f"{escape(machine['kernel'])}, load {machine['load_1m']} at the start; {escape(versions)}."
         "</p><p>Servers and clients share the cores. The lanes of a group take turns, round by "
-        "round, after one round that is not counted; figures are medians, with the least and the "
+        "round, after Kafka has been warmed up; figures are medians, with the least and the "
         "most in brackets. CPU is microseconds a record, of all client or all server processes. "
-        "Latency counts from when a record was due, so a stall is not left out.</p>"
+        "Latency counts from when a record was due, so a stall is not left out. "
+        f"{' '.join(NOTES.values())}</p>"
     )
 
 
@@ -79,19 +76,9 @@ def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 def _goals(documents: Sequence[Document]) -> str:
     rows = []
     for goal in GOALS:
-        ratio = goal.measure(documents)
-        if ratio is None:
-            rows.append([escape(goal.text), _limit(goal), "not measured", ""])
-            continue
-        kind, word = ("met", "met") if goal.met(ratio) else ("missed", "not met")
-        rows.append(
-            [escape(goal.text), _limit(goal), f"{ratio:.2f}", f"<span class='{kind}'>{word}</span>"]
-        )
-    return "<h2>What is asked</h2>" + _table(["", "asked", "measured", ""], rows)
-
-
-def _limit(goal: Goal) -> str:
-    return f"{'at least' if goal.at_least else 'at most'} {goal.limit:g}"
+        *cells, word = map(escape, goal.row(documents))
+        rows.append([*cells, f"<span class='{'met' if word == 'met' else 'missed'}'>{word}</span>"])
+    return "<h2>What is asked</h2>" + _table(GOAL_HEADS, rows)
 
 
 def _by_lane(found: Sequence[Document]) -> dict[str, list[Document]]:
@@ -105,42 +92,42 @@ def _group(found: Sequence[Document]) -> str:
     group, lanes = found[0]["group"], _by_lane(found)
     settings = ", ".join(f"{name} {group[name]}" for name in _SETTINGS)
     clients = sorted({f"{n} {v}" for d in found for n, v in d["send"]["client"].items()})
-    tuning = (
-        f"batches {group['batch_bytes']} B, linger {group['linger_ms']:g} ms"
-        if group["tuned"]
-        else "nothing is set at the clients"
-    )
     text = (
         f"<h2 id='{escape(group['name'])}'>{escape(group['title'])}</h2><p class='label'>"
-        f"{escape(group['comparison'])}. {escape(settings)}; {escape(tuning)}; "
+        f"{escape(group['comparison'])}. {escape(settings)}; "
         f"{escape(', '.join(clients))}.</p>"
     )
     if found[0]["task"]["rate"]:
-        return text + _latencies(lanes)
-    return text + _rates(lanes, "send") + _rates(lanes, "read")
+        return text + _latencies(lanes) + _settings(lanes)
+    return text + _rates(found, "send") + _rates(found, "read") + _settings(lanes)
 
 
-def _rates(lanes: Mapping[str, Sequence[Document]], phase: str) -> str:
-    rows, drawn = [], []
-    for label, found in lanes.items():
-        rates = [document[phase]["records_per_second"] for document in found]
-        costs = [
-            median(1e6 * d[phase][f"{side}_cpu_seconds"] / d[phase]["records"] for d in found)
-            for side in ("client", "server")
+def _settings(lanes: Mapping[str, Sequence[Document]]) -> str:
+    rows = []
+    for label, (first, *_) in lanes.items():
+        sides = (first["send"]["settings"], first["read"]["settings"], first["server_settings"])
+        cells = [", ".join(f"{name}={value}" for name, value in side.items()) for side in sides]
+        warm_up = "; ".join(f"{sent:,} / {read:,}" for sent, read in first["warm_up"])
+        rows.append([escape(label), *(escape(cell or "defaults") for cell in cells), warm_up])
+    return _table(["Settings", "producer", "consumer", "server", "warm-up rounds"], rows)
+
+
+def _rates(found: Sequence[Document], phase: str) -> str:
+    lanes = distinct(figures_of(found, found[0]["group"]["name"], phase))
+    rows = [
+        [
+            escape(each.label),
+            "{:,.0f} ({:,} to {:,})".format(each.rate, *each.spread),
+            f"{each.middle(lambda done: done['megabytes_per_second']):,.1f}",
+            each.cpu,
+            f"{each.added_mib:.0f}",
+            f"{len(each.rounds)} of {each.middle(lambda done: done['seconds']):.1f} s",
         ]
-        middle = median(rates)
-        drawn.append((label, middle, min(rates), max(rates)))
-        rows.append(
-            [
-                escape(label),
-                f"{middle:,.0f} ({min(rates):,} to {max(rates):,})",
-                f"{median(d[phase]['megabytes_per_second'] for d in found):,.1f}",
-                *(f"{cost:.2f}" for cost in costs),
-                str(len(found)),
-            ]
-        )
+        for each in lanes
+    ]
     word = {"send": "Sent", "read": "Read"}[phase]
-    heads = [word, "records/s", "MB/s", "client CPU", "server CPU", "rounds"]
+    heads = [word, "records/s", "MB/s", "client + server CPU", "client's peak MiB", "rounds"]
+    drawn = [(each.label, each.rate, *each.spread) for each in lanes]
     return bars(f"{word}, records/s", drawn) + _table(heads, rows)
 
 
@@ -166,7 +153,7 @@ def _latencies(lanes: Mapping[str, Sequence[Document]]) -> str:
 
 def _limits(session: Document) -> str:
     rows = [[escape(name), f"{value:,}"] for name, value in session["limits"].items()]
-    return "<h2>Bare limits of the machine</h2>" + _table(["", ""], rows)
+    return "<h2>Bare limits of the machine</h2>" + _table(["", ""], rows) if rows else ""
 
 
 def _skipped(session: Document) -> str:

@@ -125,24 +125,33 @@ def _run_paced(running: Running, lane: Lane, task: Task) -> Document:
 
 def _run_together(
     running: Running, lane: Lane, tasks: Sequence[Task]
-) -> tuple[list[Outcome], float]:
+) -> tuple[list[Outcome], Document]:
     """The outcomes, and the server's CPU seconds between the start signal and the last of them."""
     with ExitStack() as stack:
         workers = []
         for task in tasks:
             workers.append(stack.enter_context(closing(Worker(running.python, lane, task))))
             workers[-1].line()
-        before = running.processes.cpu_seconds()
+        before = _server_cpu(running)
         for worker in reversed(workers):
             worker.go()
         outcomes = [Outcome.from_json(worker.line()) for worker in workers]
-        used = running.processes.cpu_seconds() - before
+        used = {
+            name: round(value - before[name], 4) for name, value in _server_cpu(running).items()
+        }
         for worker in reversed(workers):
             worker.finish()
     return outcomes, used
 
 
-def _phase(outcomes: Sequence[Outcome], server_cpu_seconds: float) -> Document:
+def _server_cpu(running: Running) -> dict[str, float]:
+    return {
+        "server_cpu_seconds": running.processes.cpu_seconds(),
+        "compiler_cpu_seconds": running.processes.compiler_seconds(),
+    }
+
+
+def _phase(outcomes: Sequence[Outcome], server_cpu: Document) -> Document:
     """Workers together: from the first start to the last end."""
     seconds = (max(o.end_ns for o in outcomes) - min(o.start_ns for o in outcomes)) / 1e9
     records = sum(o.records for o in outcomes)
@@ -155,7 +164,7 @@ def _phase(outcomes: Sequence[Outcome], server_cpu_seconds: float) -> Document:
         "records_per_second": round(records / seconds),
         "megabytes_per_second": round(sum(o.size for o in outcomes) / seconds / 1e6, 3),
         "client_cpu_seconds": round(sum(o.cpu_seconds for o in outcomes), 4),
-        "server_cpu_seconds": round(server_cpu_seconds, 4),
+        **server_cpu,
         "client_start_bytes": max(o.start_bytes for o in outcomes),
         "client_peak_bytes": max(o.peak_bytes for o in outcomes),
         "settings": outcomes[0].settings,

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
-from statistics import median
 
 from bench import install
+from bench.figures import Figures, figures_of
 from bench.fleet import Fleet, setup_of
 from bench.grid import LANES, Group, Lane
 from bench.runs import Document, RunError, Running, run_lanes
@@ -16,16 +17,17 @@ from bench.servers.process import ServerError
 
 Say = Callable[[str], None]
 
-_WARM_ROUNDS_MAX = 10
-_WARM_SECONDS = 2.0
-_RISE = 1.05
+_RISE = 1.1
 
 
 def still_rising(rounds: Sequence[Sequence[float]]) -> bool:
-    """Whether any figure of the last round is clearly above its best in the rounds before."""
-    if len(rounds) < 2:
+    """Whether one of the last two rounds has a figure clearly above its best before them.
+
+    One slow round is no plateau: the compiler itself takes CPU time.
+    """
+    if len(rounds) < 3:
         return True
-    return any(last > _RISE * max(before) for *before, last in zip(*rounds, strict=True))
+    return any(max(each[-2:]) > _RISE * max(each[:-2]) for each in zip(*rounds, strict=True))
 
 
 def turns_of(group: Group) -> list[list[Lane]]:
@@ -66,6 +68,7 @@ class Session:
                     turns.remove(lanes)
                     self._skip(f"  {group.name}, {lanes[0].label}: FAILED, {error}")
                     continue
+                running.processes.settle()
                 server = {"server_settings": running.processes.settings, "warm_up": warm_up}
                 for lane, result in zip(lanes, results, strict=True):
                     self._keep(group, lane, number, result | server)
@@ -83,22 +86,30 @@ class Session:
         return found
 
     def _warm(self, group: Group, lane: Lane, running: Running) -> list[list[float]]:
-        """Uncounted rounds until the JVM gets no faster at this kind of work; their figures.
+        """Uncounted rounds until the JVM has compiled this work and gets no faster; their figures.
 
         A paced run has a fixed rate, so its figure is records for a second of server CPU.
         Other servers need no more than the warm-up with which every run starts.
         """
         if lane.system != "kafka":
             return []
-        kind = (group.compression, group.partitions >= 100, bool(group.rate))
-        rounds = running.warm_ups.setdefault(kind, [])
-        while still_rising(rounds) and len(rounds) < _WARM_ROUNDS_MAX:
-            (result,) = run_lanes(replace(group, seconds=_WARM_SECONDS), [lane], running)
+        kind = (group.compression, bool(group.rate))
+        if kind in running.warm_ups:
+            return running.warm_ups[kind]
+        rounds = running.warm_ups[kind] = []
+        end = time.monotonic() + group.warm_up_limit
+        while time.monotonic() < end:
+            # The JVM compiles what is called often, so the first rounds make many small requests.
+            hurried = len(rounds) < 3 * group.nodes and len(running.warm_ups) == 1
+            linger_ms = min(group.linger_ms, 2) if hurried else group.linger_ms
+            (result,) = run_lanes(replace(group, linger_ms=linger_ms), [lane], running)
+            phases = result["send"], result["read"]
             per = "server_cpu_seconds" if group.rate else "seconds"
-            rounds.append([round(result[p]["records"] / result[p][per]) for p in ("send", "read")])
-            self._say("  warming Kafka: {:,} and {:,}".format(*rounds[-1]))
-            if len(rounds) == _WARM_ROUNDS_MAX and still_rising(rounds):
-                self._skip(f"  {group.name}: Kafka's rate still rose when its warm-up ended")
+            rounds.append([round(phase["records"] / phase[per]) for phase in phases])
+            self._say("  warming Kafka: " + "  ".join(map(_in_words, phases)))
+            if not (hurried or still_rising(rounds) or Figures("", phases[:1]).compiling):
+                return rounds
+        self._skip(f"  {group.name}: Kafka's warm-up reached its limit, {group.warm_up_limit:g} s")
         return rounds
 
     def _skip(self, text: str) -> None:
@@ -131,17 +142,9 @@ class Session:
 
 def _in_words(phase: Document) -> str:
     """The rate, and client + server CPU for each record."""
-    client, server = (
-        1e6 * phase[f"{side}_cpu_seconds"] / phase["records"] for side in ("client", "server")
-    )
-    return f"{phase['records_per_second']:>9,}/s ({client:.2f} + {server:.2f} us)"
+    return f"{phase['records_per_second']:>9,}/s ({Figures('', [phase]).cpu} us)"
 
 
 def medians_of(documents: Sequence[Document], group: str, phase: str) -> dict[str, float]:
     """Lane name -> median of records a second in one phase of a group."""
-    found: dict[str, list[float]] = {}
-    for document in documents:
-        if document["group"]["name"] == group:
-            rate = document[phase]["records_per_second"]
-            found.setdefault(document["lane"]["name"], []).append(rate)
-    return {name: median(rates) for name, rates in found.items()}
+    return {name: each.rate for name, each in figures_of(documents, group, phase).items()}

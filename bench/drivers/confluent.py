@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -130,25 +131,22 @@ def _fill_paced(producer: Producer, task: Task, measure: Measure) -> int:
 
         return answered
 
-    for due_ns in _polling_due_times(producer, task):
-        producer.produce(task.topic, stamped(due_ns, filler), callback=answered_to(due_ns))
-        producer.poll(0)
-        done += 1
-    producer.flush()
+    def serve_callbacks() -> None:
+        """In a thread: `poll` counts whole milliseconds, so pacing with it would spin."""
+        while sending or len(producer):
+            producer.poll(0.02)
+
+    sending = True
+    with ThreadPoolExecutor(1) as pool:
+        served = pool.submit(serve_callbacks)
+        try:
+            for due_ns in due_times(task):
+                producer.produce(task.topic, stamped(due_ns, filler), callback=answered_to(due_ns))
+                done += 1
+        finally:
+            sending = False
+        served.result()
     return done
-
-
-def _polling_due_times(producer: Producer, task: Task) -> Any:
-    """As `due_times`, but waits in `poll`, so that acknowledgements are seen when they come."""
-    if task.rate > 20_000:
-        yield from due_times(task)
-        return
-    started = time.monotonic_ns()
-    for number in range(round(task.rate * task.seconds)):
-        due_ns = started + round(number / task.rate * 1e9)
-        while (wait := (due_ns - time.monotonic_ns()) / 1e9) > 0:
-            producer.poll(wait)
-        yield due_ns
 
 
 def consume(task: Task, measure: Measure) -> None:

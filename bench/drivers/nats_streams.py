@@ -9,7 +9,7 @@ from typing import Any
 import nats
 from nats.js.api import AckPolicy, ConsumerConfig
 
-from bench.drivers.worker import Measure, Stall, task_of_arguments, until, value_of
+from bench.drivers.worker import Measure, Stall, passes, task_of_arguments, until, value_of
 from bench.task import Task
 
 _SLICE = 500
@@ -19,7 +19,7 @@ _READ_MAX = 1_000
 async def produce(task: Task, measure: Measure) -> None:
     """Send for as long as was asked and wait for the last acknowledgement."""
     connection = await nats.connect(task.address)
-    stream = connection.jetstream(publish_async_max_pending=2 * _SLICE)
+    stream = connection.jetstream(**measure.configured({"publish_async_max_pending": 2 * _SLICE}))
     await stream.add_stream(name=task.topic, subjects=[task.topic])
     measure.warm_records = await _fill(stream, task, task.warm_seconds)
     measure.begin()
@@ -40,19 +40,24 @@ async def consume(task: Task, measure: Measure) -> None:
     """Read everything."""
     connection = await nats.connect(task.address)
     stream = connection.jetstream()
-    done, size, stall = 0, 0, Stall()
+    measure.configured({"ack_policy": "none", "batch": _READ_MAX})
     measure.begin()
+    measure.finish(sum([await _read(stream, task) for _ in passes(task)]))
+    await stream.delete_stream(task.topic)
+    await connection.close()
+
+
+async def _read(stream: Any, task: Task) -> int:
+    done, size, stall = 0, 0, Stall()
     config = ConsumerConfig(ack_policy=AckPolicy.NONE)
-    reader = await stream.pull_subscribe(task.topic, durable="reader", config=config)
+    reader = await stream.pull_subscribe(task.topic, config=config)
     while done < task.records:
         found = await reader.fetch(min(_READ_MAX, task.records - done), timeout=5)
         for message in found:
             size += len(message.data)
         done += len(found)
         stall.got(len(found), done, task.records)
-    measure.finish(done)
-    await stream.delete_stream(task.topic)
-    await connection.close()
+    return done
 
 
 def main() -> None:

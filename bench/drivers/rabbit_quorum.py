@@ -60,6 +60,7 @@ async def consume(task: Task, measure: Measure) -> None:
         if done >= task.records:
             finished.set()
 
+    measure.configured({"prefetch_count": _PREFETCH})
     measure.begin()
     await queue.consume(take)
     await asyncio.wait_for(finished.wait(), STALLED_SECONDS + 60)

@@ -14,6 +14,7 @@ from bench.drivers.worker import (
     STALLED_SECONDS,
     STAMP_BYTES,
     Measure,
+    passes,
     record_latency,
     send_when_due,
     stamped,
@@ -54,6 +55,7 @@ async def produce(task: Task, measure: Measure) -> None:
     async with Producer(host, int(port), **_USER) as producer:
         await producer.create_stream(task.topic, exists_ok=True)
         confirms = Confirms()
+        measure.configured({"unconfirmed at most": _UNCONFIRMED_MAX})
         await _fill(producer, task, task.warm_seconds, confirms)
         measure.warm_records = confirms.sent
         measure.begin()
@@ -104,8 +106,7 @@ async def _fill_paced(producer: Producer, task: Task, confirms: Confirms, measur
 async def consume(task: Task, measure: Measure) -> None:
     """Read everything; a paced run reads what comes while it is sent."""
     host, port, _ = task.address.split(":")
-    consumer = Consumer(host, int(port), **_USER)
-    await consumer.start()
+    consumers = []
     done = size = 0
     finished = asyncio.Event()
 
@@ -115,25 +116,32 @@ async def consume(task: Task, measure: Measure) -> None:
         done += 1
         if task.rate:
             record_latency(measure.latency, message, time.monotonic_ns())
-        if done >= task.records:
+        if done % task.records == 0:
             finished.set()
 
     first = OffsetType.NEXT if task.rate else OffsetType.FIRST
     place = ConsumerOffsetSpecification(first, None)
+    options = measure.configured({"initial_credit": 20})
     if not task.rate:
         measure.begin()
-    await consumer.subscribe(
-        task.topic, on_message, decoder=bytes, offset_specification=place, initial_credit=20
-    )
-    if task.rate:
-        await asyncio.sleep(0.2)
-        await asyncio.to_thread(measure.begin)
-    await asyncio.wait_for(finished.wait(), STALLED_SECONDS + 3 * task.seconds + 60)
+    for _ in passes(task):
+        finished.clear()
+        # A new consumer for each pass: unsubscribing pauses.
+        consumer = Consumer(host, int(port), **_USER)
+        consumers.append(consumer)
+        await consumer.start()
+        await consumer.subscribe(
+            task.topic, on_message, decoder=bytes, offset_specification=place, **options
+        )
+        if task.rate:
+            await asyncio.sleep(0.2)
+            await asyncio.to_thread(measure.begin)
+        await asyncio.wait_for(finished.wait(), STALLED_SECONDS + 3 * task.seconds + 60)
     measure.finish(done)
     with contextlib.suppress(Exception):
         await consumer.delete_stream(task.topic)
     with contextlib.suppress(Exception):
-        await consumer.close()
+        await asyncio.gather(*(each.close() for each in consumers))
 
 
 def main() -> None:

@@ -12,6 +12,7 @@ from bench.drivers.worker import (
     Measure,
     Stall,
     due_times,
+    passes,
     record_latency,
     stamped,
     task_of_arguments,
@@ -33,6 +34,7 @@ def client_of(task: Task) -> Any:
 def produce(task: Task, measure: Measure) -> None:
     """Send for as long as was asked; a pipeline is answered before the next one."""
     client = client_of(task)
+    measure.configured({"pipeline": min(task.slice_records, _PIPELINE_MAX)})
     measure.warm_records = _fill(client, task, task.warm_seconds)
     measure.begin()
     if task.rate:
@@ -63,8 +65,14 @@ def consume(task: Task, measure: Measure) -> None:
     last: bytes = b"0"
     if task.rate:
         last = client.xinfo_stream(task.topic)["last-generated-id"]
-    done, size, stall = 0, 0, Stall()
+    measure.configured({"count": _READ_MAX})
     measure.begin()
+    measure.finish(sum(_read(client, task, last, measure) for _ in passes(task)))
+    client.delete(task.topic)
+
+
+def _read(client: Any, task: Task, last: bytes, measure: Measure) -> int:
+    done, size, stall = 0, 0, Stall()
     while done < task.records:
         found = client.xread({task.topic: last}, count=_READ_MAX, block=1000)
         now_ns = time.monotonic_ns()
@@ -78,8 +86,7 @@ def consume(task: Task, measure: Measure) -> None:
             last = entries[-1][0]
         done += len(entries)
         stall.got(len(entries), done, task.records)
-    measure.finish(done)
-    client.delete(task.topic)
+    return done
 
 
 def _entries_of(found: Any) -> Any:

@@ -17,6 +17,7 @@ from logd_wire.limits import BATCH_HEADER_BYTES
 from bench.drivers.worker import (
     STAMP_BYTES,
     Measure,
+    passes,
     record_latency,
     send_when_due,
     stamped,
@@ -113,23 +114,27 @@ async def consume(task: Task, measure: Measure) -> None:
             await call.write(b"%d" % END)
             first = (await call.read()).partitions[0].next_offset
         measure.begin()
-        done, size = 0, 0
-        await call.write(b"%d" % first)
-        while done < task.records:
-            answer = await call.read()
-            part = answer.partitions[0]
-            if part.next_offset < first + task.records:
-                await call.write(b"%d" % part.next_offset)
-            now_ns = time.monotonic_ns()
-            for batch in _split(part.records):
-                records = decode_batch(batch)
-                for record in records:
-                    size += len(record.value or b"")
-                    if task.rate:
-                        record_latency(measure.latency, record.value or b"", now_ns)
-                done += len(records)
-        measure.finish(done)
+        measure.finish(sum([await _read(call, task, first, measure) for _ in passes(task)]))
         await call.done_writing()
+
+
+async def _read(call: Any, task: Task, first: int, measure: Measure) -> int:
+    done, size = 0, 0
+    await call.write(b"%d" % first)
+    while done < task.records:
+        answer = await call.read()
+        part = answer.partitions[0]
+        if part.next_offset < first + task.records:
+            await call.write(b"%d" % part.next_offset)
+        now_ns = time.monotonic_ns()
+        for batch in _split(part.records):
+            records = decode_batch(batch)
+            for record in records:
+                size += len(record.value or b"")
+                if task.rate:
+                    record_latency(measure.latency, record.value or b"", now_ns)
+            done += len(records)
+    return done
 
 
 def _split(data: bytes) -> list[bytes]:

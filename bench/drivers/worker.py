@@ -205,6 +205,11 @@ def until(seconds: float) -> Iterator[None]:
             return
 
 
+def passes(task: Task) -> Iterator[None]:
+    """Whole readings of the topic: as many as fill the round, or one when it is paced."""
+    return until(0 if task.rate else task.seconds)
+
+
 def due_times(
     task: Task,
     now_ns: Callable[[], int] = time.monotonic_ns,

@@ -89,6 +89,26 @@ class Processes:
         groups = {process.pid for process, _ in self._running}
         return sum(_cpu_of_groups(groups)) / _TICKS
 
+    def compiler_seconds(self) -> float:
+        """Processor time so far of the threads in which a JVM compiles."""
+        ticks = 0
+        for process, _ in self._running:
+            for thread in Path(f"/proc/{process.pid}/task").glob("*"):
+                with contextlib.suppress(OSError):
+                    name, _, rest = (thread / "stat").read_text(errors="replace").rpartition(")")
+                    if "CompilerThre" in name:
+                        ticks += sum(map(int, rest.split()[11:13]))
+        return ticks / _TICKS
+
+    def settle(self) -> None:
+        """Wait, 5 s at most, until they use under a quarter of a core: deleting a topic must not
+        take time from the next lane."""
+        for _ in range(40):
+            before = self.cpu_seconds()
+            time.sleep(0.125)
+            if self.cpu_seconds() - before < 0.125 / 4:
+                return
+
     def resident_bytes(self) -> int:
         """Memory of the processes that were started, without their children."""
         pages = 0

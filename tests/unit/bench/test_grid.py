@@ -66,3 +66,17 @@ def test_groups_lanes_and_rounds_can_be_chosen() -> None:
         ("synced", ("logd-bulk",), 2),
     ]
     assert chosen(QUICK, ["end-to-end"], ["nats"], None) == []
+
+
+def test_groups_run_in_the_order_and_with_the_rounds_given() -> None:
+    found = chosen(QUICK, ["everyday-long", "everyday:2"], [], None)
+    assert [(group.name, group.rounds) for group in found] == [
+        ("everyday-long", 1),
+        ("everyday", 2),
+    ]
+    with pytest.raises(ValueError, match="'evryday' is not GROUP"):
+        chosen(QUICK, ["everyday", "evryday"], [], None)
+
+
+def test_rounds_last_three_seconds() -> None:
+    assert min(group.seconds for group in (*QUICK, *FULL)) >= 3

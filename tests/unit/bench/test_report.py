@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 import re
+import shutil
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
+import pytest
+
+from bench import markdown
+from bench.figures import NOTES
 from bench.goals import GOALS, Goal
 from bench.grid import LANES, QUICK
 from bench.histogram import Histogram
+from bench.interpreters import ROOT
 from bench.plots import bars, curves
+from bench.publish import publish
 from bench.report import page
 from bench.session import medians_of
 
@@ -26,7 +34,7 @@ SESSION: dict[str, Any] = {
         "kernel": "6.1",
         "load_1m": 0.1,
     },
-    "versions": {"python": "3.11"},
+    "versions": {"python": "3.11", "kafka": "4.0"},
     "limits": {"page cache, MB/s": 1100},
     "skipped": ["nats: SKIPPED, there is no go here"],
 }
@@ -45,6 +53,10 @@ def result(group: str, lane: str, rate: int, *, latency_ns: int = 0) -> dict[str
         "server_cpu_seconds": 0.25,
         "latency_ms": latency.summary_ms() or None,
         "histogram": latency.document() if latency.total else None,
+        "compiler_cpu_seconds": 0.0,
+        "client_start_bytes": 2**20,
+        "client_peak_bytes": 2**25,
+        "settings": {"linger.ms": 50},
         "client": {"client": "1.0"},
     }
     return {
@@ -52,7 +64,10 @@ def result(group: str, lane: str, rate: int, *, latency_ns: int = 0) -> dict[str
         "lane": asdict(LANES[lane]),
         "task": {"rate": 1_000.0 if latency_ns else 0.0},
         "send": phase,
-        "read": phase,
+        "read": dict(phase),
+        "server_settings": {"flush": "none"},
+        "warm_up": [[1_000, 2_000]],
+        **SESSION,
     }
 
 
@@ -104,11 +119,65 @@ def test_the_page_says_what_was_measured_how_and_what_was_not() -> None:
         "there is no go here",
         ">not met<",
         ">met<",
+        "linger.ms=50",
+        "flush=none",
+        "0.25 + 0.12",
         "not measured",
     ):
         assert expected in text, expected
     assert "<script" not in text
     assert not re.search(r"(src|href)=", text), "the page needs nothing else"
+
+
+@pytest.mark.parametrize(
+    ("client", "server", "idle"), [(0.2, 0.1, True), (0.9, 0.1, False), (0.2, 0.9, False)]
+)
+def test_a_lane_that_waits_is_flagged(client: float, server: float, idle: bool) -> None:
+    document = result("unsynced", "confluent", 155_000)
+    document["read"] |= {"client_cpu_seconds": client, "server_cpu_seconds": server}
+    assert (NOTES["†"] in markdown.results([document])) == idle
+    assert ("†</td>" in page([document], SESSION)) == idle
+
+
+def test_a_cold_jvm_is_flagged() -> None:
+    documents = everyday()
+    assert "‡" not in markdown.results(documents)
+    assert "understates" not in markdown.headline(documents)
+    for kafka in documents[2:]:
+        kafka["send"]["compiler_cpu_seconds"] = 0.22
+    assert NOTES["‡"] in markdown.results(documents)
+    assert "understates Kafka" in markdown.headline(documents)
+
+
+def everyday() -> list[dict[str, Any]]:
+    rates = {"logd-each": 500, "logd-bulk": 900, "confluent-each": 250, "confluent": 250}
+    documents = [result("everyday", lane, 1_000 * rate) for lane, rate in rates.items()]
+    documents[2]["read"]["records_per_second"] = 600_000
+    documents[3]["read"]["records_per_second"] = 800_000
+    return documents
+
+
+def test_like_is_compared_with_like() -> None:
+    assert markdown.faster_peers(everyday()).splitlines()[2:] == [
+        "| Everyday, one node | Kafka, confluent-kafka poll | logd iterate | 1.20 |"
+    ]
+    row = goal("everyday: iteration / poll").row(everyday())
+    assert row[1:] == ["at least 1.5", "0.83", "1.00 + 0.50", "2.00 + 1.00", "not met"]
+
+
+def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
+    (tmp_path / "docs").mkdir()
+    for name in ("README.md", "docs/performance.md"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    with pytest.raises(ValueError, match="no results of 'confluent-each'"):
+        publish(everyday()[:2], tmp_path)
+    publish(everyday(), tmp_path)
+    readme, manual = ((tmp_path / n).read_text() for n in ("README.md", "docs/performance.md"))
+    assert "reaches 250 000 and 600 000" in readme
+    assert readme.count("**Speed:**") == manual.count("| Writing |") == 1
+    assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in manual
+    assert "## Method" in manual
+    assert (tmp_path / "docs/performance.svg").read_text().count("<rect") == 7
 
 
 def test_plots_are_well_formed() -> None:

@@ -1,0 +1,175 @@
+"""A session's results as Markdown tables and one chart."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bench.figures import NOTES, Document, Figures, distinct, figures_of
+from bench.goals import GOAL_HEADS, GOALS
+from bench.grid import LANES
+from bench.plots import bars
+
+#: Phase -> lane -> the head of its column.
+_COLUMNS = {
+    "send": {
+        "logd-each": "`send`",
+        "logd-aio": "asyncio `send`",
+        "logd-bulk": "`send_many`",
+        "confluent": "Kafka `produce`",
+        "aiokafka": "aiokafka",
+    },
+    "read": {
+        "logd-each": "iteration",
+        "logd-aio": "`async for`",
+        "logd-bulk": "`getmany`",
+        "confluent-each": "Kafka `poll`",
+        "confluent": "Kafka `consume`",
+        "aiokafka": "aiokafka",
+    },
+}
+#: A peer's calls that handle many records; they compare with `send_many` and `getmany`.
+_BULK_CALLS = ("consume", "send_batch", "xadd", "xread", "fetch", "java")
+_NO_PEERS = ("logd", "baseline", "sketch")
+
+
+def table(heads: Sequence[str], rows: Sequence[Sequence[str]], labels: int = 1) -> str:
+    """The first `labels` columns are text. Empty without rows."""
+    rule = ["---"] * labels + ["---:"] * (len(heads) - labels)
+    return "\n".join(f"| {' | '.join(row)} |" for row in (heads, rule, *rows)) if rows else ""
+
+
+def _spaced(number: float) -> str:
+    return f"{number:,.0f}".replace(",", " ")
+
+
+def _cell(found: Figures | None) -> str:
+    return f"**{_spaced(found.rate / 1e3)}** ({found.cpu})" if found else ""
+
+
+def _titles(documents: Sequence[Document], *, paced: bool) -> dict[str, str]:
+    return {
+        d["group"]["name"]: d["group"]["title"]
+        for d in documents
+        if bool(d["task"]["rate"]) == paced
+    }
+
+
+def _rates(documents: Sequence[Document], phase: str) -> str:
+    rows = []
+    for group, title in _titles(documents, paced=False).items():
+        lanes = figures_of(documents, group, phase)
+        rounds = min(len(each.rounds) for each in lanes.values())
+        rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
+    word = "Writing" if phase == "send" else "Reading"
+    return table([word, "rounds", *_COLUMNS[phase].values()], rows)
+
+
+def _other_peers(documents: Sequence[Document]) -> str:
+    rows = [
+        [LANES[lane].label, title, _cell(sent), _cell(figures_of(documents, group, "read")[lane])]
+        for group, title in _titles(documents, paced=False).items()
+        for lane, sent in figures_of(documents, group, "send").items()
+        if lane not in _COLUMNS["read"]
+    ]
+    return table(["Others", "workload", "writing", "reading"], rows, labels=2)
+
+
+def _latencies(documents: Sequence[Document]) -> Iterator[str]:
+    for group, title in _titles(documents, paced=True).items():
+        rows = [
+            [
+                LANES[lane].client,
+                str(len(each.rounds)),
+                *(f"{each.latency_ms(p):.1f}" for p in ("p50", "p99")),
+            ]
+            for lane, each in figures_of(documents, group, "read").items()
+        ]
+        yield table([title, "rounds", "p50, ms", "p99, ms"], rows)
+
+
+def _memory(documents: Sequence[Document]) -> str:
+    rows = []
+    for phase, heads in _COLUMNS.items():
+        short, long = (figures_of(documents, name, phase) for name in ("everyday", "everyday-long"))
+        rows += [
+            [heads[lane], f"{short[lane].added_mib:.0f}", f"{long[lane].added_mib:.0f}"]
+            for lane in long
+            if lane in short
+        ]
+    return table(["Peak memory that the client adds, MiB", "everyday", "ten times as long"], rows)
+
+
+def results(documents: Sequence[Document]) -> str:
+    """The machine, and every rate and latency."""
+    machine, versions = documents[0]["machine"], documents[0]["versions"]
+    clients = {name: version for d in documents for name, version in d["send"]["client"].items()}
+    parts = [
+        f"{machine['cores']} cores of {machine['processor']}, shared by clients and servers; "
+        f"{machine['memory_bytes'] / 2**30:.0f} GiB; load {machine['load_1m']} at the start.\n"
+        f"CPython {versions['python']}, Kafka {versions['kafka']}, "
+        + ", ".join(f"{name} {version}" for name, version in sorted(clients.items()))
+        + ".",
+        "Medians in **thousands of records a second** (client + server CPU, µs per record).",
+        _rates(documents, "send"),
+        _rates(documents, "read"),
+        _other_peers(documents),
+    ]
+    parts += [note for mark, note in NOTES.items() if mark in "".join(parts)]
+    return "\n\n".join(filter(None, [*parts, *_latencies(documents), _memory(documents)]))
+
+
+def goals(documents: Sequence[Document]) -> str:
+    """Those that were measured."""
+    return table(GOAL_HEADS, [goal.row(documents) for goal in GOALS if goal.measure(documents)])
+
+
+def faster_peers(documents: Sequence[Document]) -> str:
+    """Every call of a peer with a higher rate than our call of the same kind."""
+    rows = {}
+    for group, title in _titles(documents, paced=False).items():
+        for phase in _COLUMNS:
+            lanes = figures_of(documents, group, phase)
+            for name, theirs in lanes.items():
+                like = "logd-bulk" if getattr(LANES[name], phase) in _BULK_CALLS else "logd-each"
+                ours = lanes.get("logd-aio" if name == "aiokafka" else like)
+                if LANES[name].system not in _NO_PEERS and ours and theirs.rate > ours.rate:
+                    rows[title, theirs.label, ours.label] = f"{theirs.rate / ours.rate:.2f}"
+    found = [[*names, ratio] for names, ratio in rows.items()]
+    text = table(["Workload", "peer", "is faster than", "times"], found, labels=3)
+    return text or "In the runs above, no peer has a higher rate than logd's call of the same kind."
+
+
+def headline(documents: Sequence[Document]) -> str:
+    """The README's sentence. Raises KeyError when a lane of it was not measured."""
+    sent, read = (figures_of(documents, "everyday", phase) for phase in _COLUMNS)
+    send, produce, iterate, poll = (
+        _spaced(round(lanes[name].rate, -3))
+        for lanes in (sent, read)
+        for name in ("logd-each", "confluent-each")
+    )
+    theirs = sent["confluent-each"], read["confluent-each"]
+    hampered = any(each.idle or each.compiling for each in theirs)
+    caveat = "\nThis run understates Kafka, which was waiting or not fully warm." * hampered
+    return (
+        f"**Speed:** on {documents[0]['machine']['cores']} shared cores, one node takes {send} "
+        "records a second from Python's `send` (JSON of\n100 to 500 bytes, with key, headers and "
+        f"delivery callback), and a consumer group iterates over {iterate}.\nKafka with a tuned "
+        f"confluent-kafka reaches {produce} and {poll}. Both servers run as shipped: logd syncs\n"
+        f"to disk before every acknowledgement, Kafka does not.{caveat}"
+    )
+
+
+def chart(documents: Sequence[Document]) -> str:
+    """The everyday workload on one node, as SVG."""
+    rows = [
+        (f"{each.label} ({word})", each.rate, *each.spread)
+        for phase, word in (("send", "write"), ("read", "read"))
+        for each in distinct(figures_of(documents, "everyday", phase))
+    ]
+    return bars("Everyday workload, one node: records a second (median and range)", rows) + "\n"
+
+
+def summary(documents: Sequence[Document]) -> str:
+    """The text of summary.md."""
+    parts = [results(documents), goals(documents), faster_peers(documents)] if documents else []
+    return "\n\n".join(parts) + "\n"

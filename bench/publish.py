@@ -1,0 +1,65 @@
+"""Writes a session's results into docs/performance.md, its chart, and the README.
+
+    python -m bench.publish [FOLDER ...]
+
+A group in a later folder replaces the same group of an earlier one as a whole, so every ratio
+comes from one session.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from pathlib import Path
+
+from bench import markdown
+from bench.figures import Document, by_name, load
+from bench.interpreters import ROOT
+
+
+def filled(page: str, name: str, text: str) -> str:
+    """`page` with `text` between the comments of this name. Raises ValueError without them."""
+    before, begin, rest = page.partition(f"<!-- bench: {name} -->\n")
+    _, end, after = rest.partition("<!-- /bench -->")
+    if not end:
+        raise ValueError(f"the comments <!-- bench: {name} --> and <!-- /bench --> are missing")
+    return f"{before}{begin}{text}\n\n{end}{after}"
+
+
+def publish(documents: Sequence[Document], root: Path) -> None:
+    """Raises ValueError, and then has written nothing."""
+    try:
+        headline = markdown.headline(documents)
+    except KeyError as lane:
+        raise ValueError(f"no results of {lane}: run python -m bench --only everyday") from None
+    readme, manual = root / "README.md", root / "docs" / "performance.md"
+    current = [each for each in documents if each["lane"]["system"] != "baseline"]
+    page = filled(manual.read_text(), "results", markdown.results(current))
+    page = filled(page, "faster peers", markdown.faster_peers(current))
+    readme.write_text(filled(readme.read_text(), "headline", headline))
+    manual.write_text(page)
+    manual.with_suffix(".svg").write_text(markdown.chart(current))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.publish",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("folders", nargs="*", type=Path, default=[ROOT / "bench" / "results"])
+    groups: dict[str, list[Document]] = {}
+    for folder in parser.parse_args().folders:
+        if not (found := load(folder)):
+            parser.error(f"{folder} holds no results of python -m bench")
+        groups |= by_name(found, "group")
+    documents = [document for found in groups.values() for document in found]
+    try:
+        publish(documents, ROOT)
+    except ValueError as error:
+        parser.error(str(error))
+    print(markdown.goals(documents))
+
+
+if __name__ == "__main__":
+    main()

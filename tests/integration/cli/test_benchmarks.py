@@ -1,0 +1,109 @@
+"""`logd bench` and `python -m bench` as processes: the everyday workload, and interruptions."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from bench.figures import load
+from tests.integration.cli.conftest import Shell
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize(
+    ("arguments", "partitions"),
+    [
+        ("produce", 12),
+        ("produce --api send_many --partitions 1", 1),
+        ("consume", 12),
+        ("consume --api iterate --compression zstd", 12),
+    ],
+)
+def test_everyday(node: Shell, arguments: str, partitions: int) -> None:
+    words = arguments.split()
+    found = json.loads(node.out("bench", *words, "--everyday", "--records", "2500", "--json"))
+    assert (found["kind"], found["partitions"]) == (f"everyday-{words[0]}", partitions)
+    assert found["records_per_second"] > 0
+    assert b"bench-" not in node.out("topic", "list") + node.out("group", "list")
+
+
+def python(shell: Shell, folder: Path, arguments: str) -> subprocess.Popen[bytes]:
+    """As a terminal starts it: in a process group of its own. Temporary files go to `folder`."""
+    return subprocess.Popen(
+        [sys.executable, "-P", "-m", *arguments.split()],
+        env={**shell.environ, "TMPDIR": str(folder)},
+        cwd=folder,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        start_new_session=True,
+    )
+
+
+def processes_in(folder: Path) -> dict[int, bytes]:
+    """The command lines of the processes whose current folder is this one or below it."""
+    found = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if (process / "cwd").readlink().is_relative_to(folder):
+                found[int(process.name)] = (process / "cmdline").read_bytes()
+    return found
+
+
+def under_way(folder: Path) -> bool:
+    """Whether records flow, to a node or over the bare stream."""
+    with suppress(FileNotFoundError):
+        if any(path.stat().st_size > 100_000 for path in folder.rglob("0*.log")):
+            return True
+    return any(b"bare\0push" in line for line in processes_in(folder).values())
+
+
+@pytest.mark.parametrize(
+    ("arguments", "number"),
+    [
+        ("logd bench produce --records 50_000_000", signal.SIGINT),
+        ("logd bench consume --everyday --records 20_000_000", signal.SIGTERM),
+        ("logd bench e2e --records 1_000_000", signal.SIGINT),
+        ("logd bench produce --records 10 --size 1", signal.SIGINT),
+        ("bench --only everyday-long --out results", signal.SIGINT),
+    ],
+)
+def test_a_signal_ends_everything(
+    shell: Shell, tmp_path: Path, arguments: str, number: int
+) -> None:
+    (tmp_path / "copy.py").write_text("raise SystemExit('a file of the user was imported')")
+    with python(shell, tmp_path, arguments) as process:
+        try:
+            while not under_way(tmp_path):
+                with suppress(subprocess.TimeoutExpired):
+                    pytest.fail(f"it ended by itself: {process.communicate(timeout=0.05)}")
+            os.killpg(process.pid, number)
+            _, errors = process.communicate(timeout=25)
+            assert not processes_in(tmp_path)
+        finally:
+            for pid in processes_in(tmp_path):
+                os.kill(pid, signal.SIGKILL)
+    assert (process.returncode, errors.strip()) == (128 + number, b"")
+    assert not list(tmp_path.glob("logd-bench-*"))
+
+
+def test_our_everyday_lanes_fill_their_rounds(shell: Shell, tmp_path: Path) -> None:
+    lanes = "logd-each logd-aio logd-bulk"
+    arguments = f"bench --only everyday:1 --lane {lanes} --set seconds=1 --out ."
+    said = python(shell, tmp_path, arguments).communicate()
+    documents = load(tmp_path)
+    assert {each["lane"]["name"] for each in documents} == set(lanes.split()), said
+    assert all(each[phase]["seconds"] >= 1 for each in documents for phase in ("send", "read"))
+    assert "| Everyday, one node, seconds=1 | 1 | **" in (tmp_path / "summary.md").read_text()
+
+
+def test_lines(shell: Shell, tmp_path: Path) -> None:
+    said, errors = python(shell, tmp_path, "bench.lines --lines 3000 --rounds 1").communicate()
+    assert b"| logd | 3,000 | " in said, errors
