@@ -128,6 +128,8 @@ class DiskDriver:
 
     def start(self, spawn: Spawn, name: str) -> None:
         self._spawn = spawn
+        # Looking the loop up is a system call in Python 3.11.
+        self._loop = asyncio.get_running_loop()
         self._task = spawn(self._run(), name)
 
     def append(
@@ -139,7 +141,7 @@ class DiskDriver:
         acks: int,
     ) -> asyncio.Future[Any]:
         """Queue one verified batch. `target.settle` answers the future, unless it raises here."""
-        future = asyncio.get_running_loop().create_future()
+        future = self._loop.create_future()
         self._enqueue(QueuedAppend(target, batch, header, leader_epoch, acks, future))
         return future
 
@@ -194,7 +196,7 @@ class DiskDriver:
             known_ms = append_ms if append_ms >= 0 else self._clock.wall_ms()
             return append_copied(target.log, batches, append_ms=known_ms)
 
-        future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[int] = self._loop.create_future()
         self._enqueue(
             QueuedCall(work, target, target.sync_before_ack, future, len(batches), together=True)
         )
