@@ -6,8 +6,8 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from logd_wire import uptime_ms
 from logd_wire.errors import ConfigError
+from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork
 from logd_client._config import cluster_config, consumer_config, group_config, integer, number

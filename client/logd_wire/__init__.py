@@ -29,7 +29,6 @@ from logd_wire._codec import (
     locate,
     murmur2,
     partition_for_key,
-    uptime_ms,
 )
 from logd_wire._pure_receipts import Calls, Runs, note_call
 from logd_wire.batch import (
@@ -82,7 +81,6 @@ __all__ = [
     "read_header",
     "stamp",
     "stamped_parts",
-    "uptime_ms",
     "verify_batch",
     "verify_produced_batch",
 ]

@@ -58,7 +58,7 @@ if TYPE_CHECKING or CODEC == "pure":
     from logd_wire._pure_filter import filter_batch
     from logd_wire._pure_intake import Budget, Intake, RecordFields
     from logd_wire._pure_keymap import KeyMap
-    from logd_wire._pure_outlet import Outlet, Place, convert_row, uptime_ms
+    from logd_wire._pure_outlet import Outlet, Place, convert_row
     from logd_wire._pure_receipts import Receipt, call_back, locate
     from logd_wire.partitioner import murmur2, partition_for_key
 else:
@@ -84,7 +84,6 @@ else:
         locate,
         murmur2,
         partition_for_key,
-        uptime_ms,
     )
 
 __all__ = [
@@ -110,5 +109,4 @@ __all__ = [
     "locate",
     "murmur2",
     "partition_for_key",
-    "uptime_ms",
 ]

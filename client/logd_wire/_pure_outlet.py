@@ -5,7 +5,6 @@ A *row* is a record as `decode_span` makes it: a tuple of topic, partition, offs
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Final, Protocol, Self
@@ -15,14 +14,6 @@ from logd_wire._pure_decode import Row
 _OFFSET: Final = 2
 _KEY: Final = 3
 _VALUE: Final = 4
-
-#: Linux leaves a suspend out of CLOCK_MONOTONIC. macOS counts it there, and has no CLOCK_BOOTTIME.
-_CLOCK: Final[int | None] = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
-
-
-def uptime_ms() -> float:
-    """Milliseconds on a monotonic clock that also counts while the machine is suspended."""
-    return (time.monotonic() if _CLOCK is None else time.clock_gettime(_CLOCK)) * 1000
 
 
 def convert_row(

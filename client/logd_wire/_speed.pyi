@@ -16,9 +16,9 @@ from logd_wire._pure_keymap import KeyMap as KeyMap
 from logd_wire._pure_outlet import Outlet as Outlet
 from logd_wire._pure_outlet import Place as Place
 from logd_wire._pure_outlet import convert_row as convert_row
-from logd_wire._pure_outlet import uptime_ms as uptime_ms
 from logd_wire._pure_receipts import Receipt as Receipt
 from logd_wire._pure_receipts import call_back as call_back
 from logd_wire._pure_receipts import locate as locate
 from logd_wire.partitioner import murmur2 as murmur2
 from logd_wire.partitioner import partition_for_key as partition_for_key
+from logd_wire.uptime import uptime_ms as uptime_ms

@@ -30,7 +30,6 @@ NAMES = (
     "Place",
     "convert_row",
     "decode_span",
-    "uptime_ms",
     "encode_batch",
     "Intake",
     "Budget",

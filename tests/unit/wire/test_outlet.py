@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire import WireRecord, encode_batch
+from logd_wire.uptime import pure_uptime_ms, uptime_ms
 
 from tests.unit.wire.codecs import Row, both, needs_both, outcome, same
 
@@ -192,5 +193,5 @@ def test_nothing_of_an_outlet_is_left_behind() -> None:
 
 
 def test_both_codecs_read_the_same_clock() -> None:
-    times = [codec.uptime_ms() for codec in both() * 2]
+    times = [clock() for clock in (pure_uptime_ms, uptime_ms) * 2]
     assert times == sorted(times)
