@@ -296,8 +296,8 @@ MUTANTS = (
     Mutant(
         "failed-batches-count-as-done",
         "rpc/produce",
-        "        if failure is None:\n",
-        "        if failure is not self:\n",
+        "self._meter.failed(failure.code.name, ",
+        "self._meter.succeeded(",
         _NODE,
     ),
     Mutant(
