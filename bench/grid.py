@@ -79,7 +79,8 @@ class Group:
     seconds: float = 3.0
     rate: float = 0.0
     rate_of: str = ""
-    linger_ms: float = 50.0
+    #: Confluent advises 10 to 100 for throughput; three brokers are clearly fastest at the top.
+    linger_ms: float = 100.0
     batch_bytes: int = 256 * 1024
     read_records: int = 500
     everyday: bool = False

@@ -100,7 +100,7 @@ class Session:
         end = time.monotonic() + group.warm_up_limit
         while time.monotonic() < end:
             # The JVM compiles what is called often, so the first rounds make many small requests.
-            hurried = len(rounds) < 3 * group.nodes and len(running.warm_ups) == 1
+            hurried = len(rounds) < 2 + group.nodes and len(running.warm_ups) == 1
             linger_ms = min(group.linger_ms, 2) if hurried else group.linger_ms
             (result,) = run_lanes(replace(group, linger_ms=linger_ms), [lane], running)
             phases = result["send"], result["read"]
