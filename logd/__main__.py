@@ -6,11 +6,16 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
+from logd.cli.signals import handle_as_process_one
+from logd.cli.streams import standard_streams
+
 
 def main() -> NoReturn:
     """Load the command line and run it. Ctrl-C ends it without a word, also while it is loaded."""
+    handle_as_process_one()
     try:
-        _load()()
+        with standard_streams():
+            _load()()
     except KeyboardInterrupt:
         sys.exit(130)
 

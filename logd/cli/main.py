@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-import io
 import os
 import sys
 from collections.abc import Iterator, Mapping
@@ -121,7 +119,7 @@ class Root(Group):
         except (typer.TyperException, typer.Abort, typer.Exit, KeyboardInterrupt):
             raise
         except BrokenPipeError:
-            _reader_went_away()
+            return  # The reader of stdout has had enough.
         except (Exception, TimeLimitPassed) as error:
             raise typer.Exit(report(error, verbose=invocation_of(ctx).verbose)) from None
 
@@ -137,12 +135,6 @@ def _usage_error(error: typer.TyperException) -> int:
         where = f" (see {context.command_path} --help)" if context is not None else ""
         complain(" ".join(message.split()).rstrip(".") + where)
     return int(getattr(error, "exit_code", ExitCode.USAGE))
-
-
-def _reader_went_away() -> None:
-    """Whoever read our output has had enough: be quiet, also when Python flushes at its end."""
-    with contextlib.suppress(OSError, ValueError):
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 app = group(HELP, name="logd", cls=Root)
@@ -166,25 +158,8 @@ def root(
     """Carry the options of `logd` itself."""
 
 
-def _open_standard_streams() -> None:
-    """What was closed leads nowhere from now on. The next file that is opened, one of a topic
-    perhaps, would take its place else, and get what is printed."""
-    for descriptor in range(3):
-        try:
-            os.fstat(descriptor)
-        except OSError:
-            os.set_inheritable(os.open(os.devnull, os.O_RDWR), True)
-    sys.stdin = sys.stdin or os.fdopen(0, closefd=False)
-    sys.stdout = sys.stdout or os.fdopen(1, "w", closefd=False)
-    sys.stderr = sys.stderr or os.fdopen(2, "w", closefd=False)
-
-
 def main() -> NoReturn:
     """Entry point of the command `logd`."""
-    _open_standard_streams()
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        # A terminal that cannot show a character gets its escape, not an error.
-        sys.stdout.reconfigure(errors="backslashreplace")
     # What goes wrong is said once, by us; gRPC would add lines of its own to stderr.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     app(prog_name="logd")

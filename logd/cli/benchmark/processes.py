@@ -16,6 +16,8 @@ from typing import Any
 
 from logd_wire.errors import BootstrapError, LogdError, NetworkError
 
+from logd.cli.signals import ends_at_once
+
 _START_SECONDS = 30.0
 _STOP_SECONDS = 15.0
 _ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -31,7 +33,7 @@ def unwinding_on_signals() -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         if threading.current_thread() is threading.main_thread():
             for number in _ENDING:
-                if signal.getsignal(number) == signal.SIG_DFL:
+                if ends_at_once(number):
                     stack.callback(signal.signal, number, signal.signal(number, end))
         yield
 

@@ -1,0 +1,87 @@
+"""How signals end a command: at once, after cleaning up, or after the work in hand."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections.abc import Callable, Iterator
+from types import FrameType
+
+#: How long `deferred` holds a signal back at most.
+GRACE_SECONDS = 2.0
+
+
+def handle_as_process_one() -> None:
+    """Let SIGTERM and SIGHUP end process 1 of a container as they end any other process: the kernel
+    drops the signals for which process 1 has no handler."""
+    if os.getpid() == 1:
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            if ends_at_once(number):
+                signal.signal(number, _exit)
+
+
+def ends_at_once(number: int) -> bool:
+    """Whether the signal has its default action, or what stands for that in process 1."""
+    return signal.getsignal(number) in (signal.SIG_DFL, _exit)
+
+
+def _exit(number: int, _frame: FrameType | None) -> None:
+    os._exit(128 + number)
+
+
+@contextlib.contextmanager
+def ended_in_order() -> Iterator[None]:
+    """SIGTERM unwinds the block as Ctrl-C does, and then ends the process."""
+    asked = False
+
+    def end(number: int, frame: FrameType | None) -> None:
+        nonlocal asked
+        asked = True
+        signal.default_int_handler(number, frame)
+
+    before = signal.signal(signal.SIGTERM, end)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+        if asked:
+            signal.raise_signal(signal.SIGTERM)
+
+
+@contextlib.contextmanager
+def deferred(wake: Callable[[], None]) -> Iterator[Callable[[], bool]]:
+    """Hold Ctrl-C, SIGTERM and --timeout back until the block ends, which gets a function that says
+    whether one is pending. `wake` is called when one arrives.
+
+    A second signal, or the end of the grace time, interrupts a block that is stuck.
+    """
+    import threading
+
+    thread = threading.get_ident()
+    pending: list[int] = []
+    grace = threading.Timer(GRACE_SECONDS, lambda: signal.pthread_kill(thread, pending[0]))
+    handlers = {
+        int(number): handler
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)
+        if callable(handler := signal.getsignal(number))
+    }
+
+    def hold(number: int, frame: FrameType | None) -> None:
+        if pending:
+            handlers[number](number, frame)
+        else:
+            pending.append(number)
+            grace.start()
+            wake()
+
+    try:
+        for number in handlers:
+            signal.signal(number, hold)
+        yield lambda: bool(pending)
+    finally:
+        grace.cancel()
+        for number, before in handlers.items():
+            signal.signal(number, before)
+        if pending:
+            signal.raise_signal(pending[0])
