@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 
@@ -58,13 +58,26 @@ def up(cluster: LocalCluster, environ: Mapping[str, str], say: Say) -> None:
     idle = [node for node in cluster.nodes if not runs(node)]
     _check_ports(cluster, idle)
     layout.save(cluster)
-    for node in idle:
-        processes.start(node.config, node.log, environ)
-    if idle:
-        say(f"starting {_names(idle)} in {cluster.folder}")
-    else:
-        say(f"{_names(cluster.nodes)} run already")
-    _wait_in_service(cluster.nodes, cluster.nodes)
+    with _naming_what_runs_on(cluster, say):
+        for node in idle:
+            processes.start(node.config, node.log, environ)
+        if idle:
+            say(f"starting {_names(idle)} in {cluster.folder}")
+        else:
+            say(f"{_names(cluster.nodes)} run already")
+        _wait_in_service(cluster.nodes, cluster.nodes)
+
+
+@contextlib.contextmanager
+def _naming_what_runs_on(cluster: LocalCluster, say: Say) -> Iterator[None]:
+    """Nodes outlive a command that fails or is interrupted; say so."""
+    try:
+        yield
+    except BaseException:
+        if running := [node for node in cluster.nodes if runs(node)]:
+            go, them = ("goes", "it") if len(running) == 1 else ("go", "them")
+            say(f"{_names(running)} {go} on in the background; logd dev down stops {them}")
+        raise
 
 
 def down(cluster: LocalCluster, say: Say) -> None:
@@ -110,7 +123,8 @@ def start(cluster: LocalCluster, node: LocalNode, environ: Mapping[str, str], sa
             f"{needed} do: logd dev up"
         )
         return
-    _wait_in_service([node], running)
+    with _naming_what_runs_on(cluster, say):
+        _wait_in_service([node], running)
     say(f"node {node.id} is in service")
 
 
@@ -128,10 +142,17 @@ def _check_ports(cluster: LocalCluster, idle: Sequence[LocalNode]) -> None:
         return
     listed = ", ".join(map(str, sorted(busy)))
     ports, are = ("port", "is") if len(busy) == 1 else ("ports", "are")
+    elsewhere = f"logd dev up --base-port {27171 if cluster.base_port == 17171 else 17171}"
+    if layout.load(cluster.folder) is None:
+        advice = f"other ones: {elsewhere}"
+    else:
+        advice = (
+            "a cluster keeps its ports, so stop that program, or delete the cluster with its "
+            f"records: logd dev down --delete && {elsewhere}"
+        )
     raise ConfigError(
         f"{ports} {listed} of {layout.HOST} {are} in use by another program",
-        hint=f"the nodes need {cluster.base_port} to {cluster.last_port}; "
-        "other ones: logd dev up --base-port 17171",
+        hint=f"the nodes need {cluster.base_port} to {cluster.last_port}; {advice}",
     )
 
 

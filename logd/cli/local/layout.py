@@ -175,8 +175,15 @@ def delete(folder: Path) -> None:
 def locked(folder: Path) -> Iterator[None]:
     """One command at a time changes the cluster; another one waits. The kernel lets go when the
     command ends, however it ends."""
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with (folder / _LOCK).open("a") as file:
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        file = (folder / _LOCK).open("a")
+    except OSError as error:
+        raise LogdError(
+            f"cannot keep the cluster in {folder}: {error.strerror}",
+            hint="set XDG_STATE_HOME to a folder that you can write to",
+        ) from None
+    with file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX)
         except OSError as error:

@@ -151,6 +151,32 @@ def test_ports_in_use_are_named(dev: Shell) -> None:
     assert nodes(dev) == {}, "nothing was made, so other ports can be chosen"
 
 
+def test_an_existing_cluster_is_not_just_advised_other_ports(dev: Shell) -> None:
+    base = free_ports(3)
+    layout.save(layout.LocalCluster(layout.state_folder(dev.environ), base, 1))
+    with socket.create_server(("127.0.0.1", base)):
+        done = dev.run("dev", "up")
+    assert done.returncode == 2
+    assert "stop that program" in said(done)
+    assert "logd dev down --delete && logd dev up --base-port" in said(done)
+
+
+def test_ctrl_c_names_the_nodes_that_go_on(dev: Shell) -> None:
+    with dev.start("dev", "up", "--nodes", "2", "--base-port", str(free_ports(6))) as process:
+        assert process.stderr is not None
+        assert process.stderr.readline().startswith(b"starting nodes 1 and 2")
+        process.send_signal(signal.SIGINT)
+        _, rest = process.communicate(timeout=30)
+    assert process.returncode == 130
+    assert rest == b"nodes 1 and 2 go on in the background; logd dev down stops them\n"
+
+
+def test_a_home_that_cannot_be_written_to(shell: Shell) -> None:
+    shell.environ |= {"HOME": os.devnull, "XDG_STATE_HOME": ""}
+    done = shell.run("dev", "up", "--base-port", str(free_ports(9)))
+    assert done.returncode == 1 and "set XDG_STATE_HOME" in said(done)
+
+
 def test_without_a_cluster(dev: Shell) -> None:
     assert dev.out("dev", "status") == b"ID\tPID\tADDRESS\tSTATE\tDATA\n"
     assert json.loads(dev.out("dev", "status", "-F", "json")) == {"nodes": []}
