@@ -153,11 +153,18 @@ def _print_config(invocation: Invocation, entries: Sequence[NodeConfigEntry]) ->
 def _run(invocation: Invocation, config: NodeConfig, entries: Sequence[NodeConfigEntry]) -> None:
     from logd.app import serve as serve_node
     from logd.cli.logs import log_to_stderr
+    from logd.cli.start_notes import note_codec, note_free_space
 
     log_to_stderr(invocation, node_id=config.node.id)
     os.umask(0o077)
     _allow_open_files()
-    _runner()(serve_node(config, entries, ready=_print_address))
+    note_codec(invocation.environ)
+
+    def ready(address: str) -> None:
+        note_free_space(config)
+        _print_address(address)
+
+    _runner()(serve_node(config, entries, ready=ready))
 
 
 def _allow_open_files() -> None:

@@ -1,0 +1,44 @@
+"""What `logd serve` logs at its start about a machine on which it is slow or cannot write."""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from collections.abc import Mapping
+
+from logd_wire import CODEC
+
+from logd.model.node_config import NodeConfig
+from logd.model.units import rough_size
+
+_logger = logging.getLogger("logd.serve")
+
+
+def note_codec(environ: Mapping[str, str]) -> None:
+    """Name the pure codec; it is a warning unless the user chose it."""
+    if CODEC != "pure":
+        return
+    if environ.get("LOGD_CODEC"):
+        _logger.info("using the slower pure Python codec, as LOGD_CODEC asks")
+    else:
+        _logger.warning(
+            "using the slower pure Python codec: the compiled one is missing; install logd again "
+            "with a C compiler and Python's headers present"
+        )
+
+
+def note_free_space(config: NodeConfig) -> None:
+    """Warn when the node will refuse every record for lack of space."""
+    try:
+        usage = shutil.disk_usage(config.node.data_dir)
+    except OSError:
+        return
+    # A file system without a limit reports a size of 0.
+    if usage.total and usage.free < config.log.free_bytes_min:
+        _logger.warning(
+            "producing is refused: %s has %s free, less than disk.free_bytes_min (%s); free space, "
+            "choose another --data-dir, or lower the setting (LOGD__DISK__FREE_BYTES_MIN)",
+            config.node.data_dir,
+            rough_size(usage.free),
+            rough_size(config.log.free_bytes_min),
+        )
