@@ -29,11 +29,13 @@ def emit(
     document: Any,
     tables: Sequence[tuple[str, Sequence[str], Sequence[Sequence[Any]]]],
     names: Sequence[str],
+    wrap: bool = False,
 ) -> None:
     """Print one result in the chosen format.
 
     `document` is what JSON and YAML show; `tables` are (title, header, rows), the title only
-    where there are several; `names` is what `-F name` shows, one a line.
+    where there are several; `names` is what `-F name` shows, one a line. With `wrap`, sentences
+    are broken inside their columns to fit a terminal.
     """
     chosen = invocation.format or Format.TABLE
     if chosen is Format.JSON:
@@ -44,12 +46,14 @@ def emit(
         for name in names:
             print(name)
     else:
-        _print_tables(invocation, tables)
+        _print_tables(invocation, tables, wrap=wrap)
 
 
 def _print_tables(
     invocation: Invocation,
     tables: Sequence[tuple[str, Sequence[str], Sequence[Sequence[Any]]]],
+    *,
+    wrap: bool,
 ) -> None:
     pretty = sys.stdout.isatty()
     for number, (title, header, rows) in enumerate(tables):
@@ -57,6 +61,10 @@ def _print_tables(
             print(("\n" if number else "") + (f"{title}" if pretty else f"# {title}"))
         cells = [[_cell(value) for value in row] for row in rows]
         if pretty:
+            if wrap:
+                from logd.cli.wrapping import wrapped
+
+                cells = wrapped(header, cells)
             for line in aligned(header, cells, bold=invocation.colored()):
                 print(line)
         else:
@@ -111,7 +119,7 @@ def aligned(header: Sequence[str], rows: Sequence[Sequence[str]], *, bold: bool)
 
 
 def _is_number(cell: str) -> bool:
-    return cell == "-" or cell.removeprefix("-").replace(".", "", 1).isdigit()
+    return cell in ("-", "") or cell.removeprefix("-").replace(".", "", 1).isdigit()
 
 
 def yaml_lines(value: Any, indent: str = "") -> list[str]:

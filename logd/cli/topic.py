@@ -153,10 +153,13 @@ app.command("ls", cls=Command, help="The same as list.", hidden=True)(list_topic
 
 DESCRIBE_HELP = """Describe topics: partitions, offsets, configuration, and what a record survives.
 
+Settings that have their default are shown with -c, -F wide, -F json and -F yaml.
+
 \b
 Examples:
   logd topic describe orders
   logd topic describe orders -p          only the partitions
+  logd topic describe orders -c          every setting, the defaults too
   logd topic describe orders --cleanup   what is deletable and cleanable, when next, and why not
   logd topic describe orders -F json     one object; an array when there are several names
 """
@@ -195,6 +198,7 @@ def describe(
         summary=summary or everything,
         partitions=partitions or everything,
         config=config or everything,
+        defaults=config,
         cleanup=cleanup or everything,
     )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
@@ -97,9 +98,10 @@ def emit_description(
     summary: bool,
     partitions: bool,
     config: bool,
+    defaults: bool,
     cleanup: bool,
 ) -> None:
-    """Everything about each topic, or the chosen sections."""
+    """Everything about each topic, or the chosen sections. `defaults`: unchanged settings too."""
     states = states_of(members)
     documents = [topic_document(info, states) for info in topics]
     tables: list[Table] = []
@@ -113,13 +115,17 @@ def emit_description(
         if cleanup:
             tables.append(_cleanup_table(info))
         if config:
-            tables.append(_config_table(info, wide=wide))
+            tables.append(_config_table(info, wide=wide, defaults=defaults or wide))
     emit(
         invocation,
         document=documents[0] if len(documents) == 1 else documents,
         tables=tables,
         names=[info.name for info in topics],
+        wrap=True,
     )
+    if config and not defaults and invocation.format in (None, Format.TABLE):
+        sys.stdout.flush()
+        invocation.say("settings that have their default are left out; -c shows all")
 
 
 def _summary_table(info: TopicInfo) -> Table:
@@ -186,11 +192,13 @@ def _cleanup_table(info: TopicInfo) -> Table:
     return f"{info.name}: cleanup", ["PARTITION", "NODE", "RETENTION", "COMPACTION"], rows
 
 
-def _config_table(info: TopicInfo, *, wide: bool) -> Table:
+def _config_table(info: TopicInfo, *, wide: bool, defaults: bool) -> Table:
     entries = {entry.name: entry for entry in info.config_entries}
     rows = []
     for name, value in sorted(info.config.items()):
         entry = entries.get(name)
+        if entry and entry.source == "default" and not defaults:
+            continue
         rows.append([name, value, entry.source if entry else None, entry.doc if entry else None])
     header = ["KEY", "VALUE", "SOURCE", "MEANING"]
     columns = 4 if wide else 3
