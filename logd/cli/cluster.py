@@ -300,7 +300,7 @@ def health(
 
     def ask() -> Health:
         if local:
-            return ask_node(invocation, admin or ADMIN_DEFAULT)
+            return ask_node(invocation, ADMIN_DEFAULT if admin is None else admin)
         return ask_cluster(invocation)
 
     code = report(invocation, ask, watch=watch, exit_when_healthy=exit_when_healthy)

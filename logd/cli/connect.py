@@ -33,11 +33,11 @@ def open_admin(invocation: Invocation, **chosen: Any) -> Admin:
     return Admin(**_prepare(invocation, Admin, chosen))
 
 
-def open_consumer(invocation: Invocation, **chosen: Any) -> Consumer[bytes, bytes]:
-    """A Consumer without topics; `chosen` wins over the profile, but not over -X."""
+def open_consumer(invocation: Invocation, *topics: str, **chosen: Any) -> Consumer[bytes, bytes]:
+    """A Consumer of `topics`, if any; `chosen` wins over the profile, but not over -X."""
     from logd_client import Consumer
 
-    return Consumer(**_prepare(invocation, Consumer, chosen))
+    return Consumer(*topics, **_prepare(invocation, Consumer, chosen))
 
 
 def open_producer(invocation: Invocation, **chosen: Any) -> Producer[bytes, bytes]:
@@ -50,6 +50,10 @@ def open_producer(invocation: Invocation, **chosen: Any) -> Producer[bytes, byte
 def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> dict[str, Any]:
     start_time_limit(invocation)
     settings = client_settings(invocation)
+    for source in settings.empty:
+        invocation.say_once(
+            f"{source} is empty: using {settings.bootstrap} ({settings.bootstrap_source})"
+        )
     if invocation.verbose:
         invocation.say(f"connecting to {settings.bootstrap} ({settings.bootstrap_source})")
     if invocation.verbose >= 2:

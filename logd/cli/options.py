@@ -43,6 +43,7 @@ class Invocation:
     timeout_seconds: float | None = None
     yes: bool = False
     environ: Mapping[str, str] = field(default_factory=lambda: os.environ)
+    _said: set[str] = field(default_factory=set)
 
     def colored(self, stream: Any = None) -> bool:
         """Whether `stream` (stdout) may carry colour: a terminal, and nobody said no."""
@@ -53,6 +54,12 @@ class Invocation:
         """Tell the user something that is not data: stderr, silent with -q."""
         if not self.quiet:
             print(message, file=sys.stderr, flush=True)
+
+    def say_once(self, message: str) -> None:
+        """Like `say`, unless this run has said the same before."""
+        if message not in self._said:
+            self._said.add(message)
+            self.say(message)
 
 
 _META_KEY = "logd.cli.invocation"

@@ -11,6 +11,7 @@ from logd.cli.options import Invocation
 from logd.cli.profile_file import Scalar, config_path, load_profiles
 
 DEFAULT_BOOTSTRAP = "localhost:7171"
+_BOOTSTRAP_NAMES = ("bootstrap", "bootstrap_servers")
 
 
 @dataclass(frozen=True)
@@ -22,10 +23,13 @@ class ClientSettings:
     profile: str | None
     #: Client options by their name with underscores (`linger_ms`): (value, source).
     properties: Mapping[str, tuple[Scalar, str]]
+    #: Variables and profile entries that could have chosen another cluster, but are empty.
+    empty: tuple[str, ...] = ()
 
 
 def client_settings(invocation: Invocation) -> ClientSettings:
     """Join flags, environment and profile; the former wins over the latter."""
+    _refuse_empty_flags(invocation)
     environ = invocation.environ
     name, settings = _chosen_profile(invocation)
     properties: dict[str, tuple[Scalar, str]] = {}
@@ -38,7 +42,28 @@ def client_settings(invocation: Invocation) -> ClientSettings:
     for key, text in invocation.properties.items():
         properties[option_name(key)] = (text, "flag -X")
     bootstrap, bootstrap_source = _bootstrap(invocation, properties)
-    return ClientSettings(bootstrap, bootstrap_source, name, properties)
+    empty = []
+    if not bootstrap_source.startswith(("flag", "env")):
+        variables = ["LOGD_BOOTSTRAP", "LOGD_BOOTSTRAP_SERVERS", "LOGD_PROFILE", "LOGD_CONFIG"]
+        empty = [variable for variable in variables if environ.get(variable) == ""]
+        empty += [f"{key} of {source}" for key in _empty_addresses(settings)]
+    return ClientSettings(bootstrap, bootstrap_source, name, properties, tuple(empty))
+
+
+def _refuse_empty_flags(invocation: Invocation) -> None:
+    """`-b "$UNSET"` must not fall back to another cluster."""
+    given = {"--bootstrap (-b)": invocation.bootstrap, "--profile": invocation.profile}
+    empty = [flag for flag, text in given.items() if text is not None and not text.strip()]
+    empty += [f"-X {key}" for key in _empty_addresses(invocation.properties)]
+    if empty:
+        raise ConfigError(
+            f"{empty[0]} is empty",
+            hint="is a shell variable not set? give it a value, or leave the option out",
+        )
+
+
+def _empty_addresses(settings: Mapping[str, Scalar]) -> list[str]:
+    return [key for key in settings if option_name(key) in _BOOTSTRAP_NAMES and settings[key] == ""]
 
 
 def _chosen_profile(invocation: Invocation) -> tuple[str | None, dict[str, Scalar]]:
@@ -58,7 +83,7 @@ def _bootstrap(
     invocation: Invocation, properties: dict[str, tuple[Scalar, str]]
 ) -> tuple[str, str]:
     """Take the bootstrap addresses, under each of their names, out of the properties."""
-    given = [properties.pop("bootstrap", None), properties.pop("bootstrap_servers", None)]
+    given = [properties.pop(name, None) for name in _BOOTSTRAP_NAMES]
     if invocation.bootstrap:
         return invocation.bootstrap, "flag --bootstrap"
     for source in ("flag", "env", "profile"):
