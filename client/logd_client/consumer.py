@@ -130,7 +130,7 @@ class Consumer(GroupCalls[K_co, V_co]):
         max_poll_records: int = 500,
         consumer_timeout_ms: float | None = None,
         request_timeout_ms: float = 30_000,
-        metadata_max_age_ms: float = 300_000,
+        metadata_max_age_ms: float = 5_000,
         key_deserializer: Deserializer[Any] | None = None,
         value_deserializer: Deserializer[Any] | None = None,
     ) -> None:

@@ -22,17 +22,19 @@ if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
     from logd.cli.consuming import Range
+    from logd.cli.offsets import Selection
     from logd.cli.records import Render
 
 HELP = """Read records and print them.
 
 Without -f and -J the value's bytes are printed unchanged, each followed by a newline. Reading
 begins at the start of every partition and goes on until Ctrl-C, unless -e, -n or the end of a
-range says otherwise.
+range says otherwise. Partitions that are added meanwhile are read from their start.
 
 \b
 -o, for each partition:
   start | end          the first record kept | only what comes from now on
+  earliest | latest    the same
   42 | +5 | -10        from offset 42 | from 5 after the start | the last 10
   @1700000000000       from a time: ms or s since 1970, -1h, now, 2026-11-01T10:00:00Z
   10:20  :end  @-1h:end    a range of what is there: the first included, the second excluded
@@ -44,7 +46,8 @@ range says otherwise.
 
 \b
 -g: as a member of a group, with other members; what was printed is committed, and -o start or end
-says where the group begins in partitions of which it has committed nothing.
+says where the group begins in partitions of which it has committed nothing. Ctrl-C and SIGTERM
+finish the write in progress first; if that fails or takes over 2 s, its records come again.
 
 \b
 Examples:
@@ -54,6 +57,9 @@ Examples:
   logd consume orders -g mailers             as a member of the group mailers
   logd consume orders -p 0 -o 100:200 -f '%t[%p]@%o %k=%v\\n'
 """
+
+#: What -f means to other tools; as a template it would print that word for every record.
+_FORMAT_NAMES = frozenset({"json", "jsonl", "ndjson", "yaml", "csv", "tsv"})
 
 
 @command("consume", HELP)
@@ -115,16 +121,37 @@ def consume(
         selection = parse_selection(offset, int(time.time() * 1000))
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
-    if number == 0:
-        return
-    from logd.cli.connect import open_admin, open_consumer
-    from logd.cli.consuming import plan_ranges
+    if number != 0:
+        _consume_alone(
+            invocation, topics, render, wanted, numbers, number, selection, exit_at_end=exit_at_end
+        )
 
-    with open_admin(invocation) as admin, open_consumer(invocation) as consumer:
+
+def _consume_alone(
+    invocation: Invocation,
+    topics: list[str],
+    render: Render,
+    wanted: Callable[[Any], bool] | None,
+    numbers: list[int] | None,
+    number: int | None,
+    selection: Selection,
+    *,
+    exit_at_end: bool,
+) -> None:
+    from logd.cli.connect import open_admin, open_consumer
+    from logd.cli.consuming import follow_topics, plan_ranges, read_ranges
+
+    waits = not exit_at_end and selection.until is None
+    followed = topics if waits and numbers is None else []
+    with open_admin(invocation) as admin:
         chosen = _partitions_of(invocation, admin, topics, numbers)
+    with open_consumer(invocation, *followed) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end)
         _warn_about_missing(invocation, ranges)
-        _print_records(invocation, consumer, ranges, render, wanted, number)
+        found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
+        if waits:
+            found = _announcing_end(invocation, consumer, topics, found)
+        _print_all(invocation, found, render, number)
 
 
 def _consume_as_member(
@@ -139,11 +166,13 @@ def _consume_as_member(
     exit_at_end: bool,
 ) -> None:
     from logd.cli.connect import open_admin, open_consumer
-    from logd.cli.group_consuming import ended_in_order, read_as_member, reset_of
+    from logd.cli.group_consuming import read_as_member, reset_of
+    from logd.cli.signals import deferred, ended_in_order
 
     options = {"group_id": group, "auto_offset_reset": reset_of(offset)}
     if number == 0:
         return
+    # A member that does not leave keeps its partitions from the others until its session ends.
     with (
         ended_in_order(),
         open_admin(invocation) as admin,
@@ -152,7 +181,13 @@ def _consume_as_member(
         chosen = _partitions_of(invocation, admin, topics, None)
         ends = consumer.end_offsets(chosen) if exit_at_end else None
         consumer.subscribe(topics)
-        _print_all(invocation, read_as_member(consumer, ends, wanted, number), render, number)
+        with deferred(consumer.wakeup) as stopped:
+            found = read_as_member(consumer, ends, wanted, number, stopped)
+            if not exit_at_end:
+                found = _announcing_end(invocation, consumer, topics, found)
+            _print_all(invocation, found, render, number)
+            # Coming back for more finishes the last records of -n.
+            next(found, None)
 
 
 def _renderer(
@@ -165,6 +200,11 @@ def _renderer(
     if template is not None and as_documents:
         raise UsageProblem("-f and JSON (-J, --pretty, --meta-only, -F json) exclude each other")
     if template is not None:
+        if template and "%" not in template:
+            problem = f"-f {template!r} names no field such as %k or %v (for JSON: -J)"
+            if template.lower() in _FORMAT_NAMES:
+                raise UsageProblem(problem)
+            invocation.say(problem)
         return by_template(template)
     if as_documents:
         return as_json(indent=2 if pretty else None, with_value=not meta)
@@ -217,17 +257,24 @@ def _warn_about_missing(invocation: Invocation, ranges: dict[TopicPartition, Ran
         )
 
 
-def _print_records(
+def _announcing_end(
     invocation: Invocation,
     consumer: Consumer[bytes, bytes],
-    ranges: dict[TopicPartition, Range],
-    render: Render,
-    wanted: Callable[[Any], bool] | None,
-    number: int | None,
-) -> None:
-    from logd.cli.consuming import read_ranges
+    topics: list[str],
+    found: Iterator[list[Any]],
+) -> Iterator[list[Any]]:
+    """Pass `found` on, and tell a terminal once that the silence is the end of the topics."""
+    from logd.cli.consuming import is_at_end
 
-    _print_all(invocation, read_ranges(consumer, ranges, wanted), render, number)
+    if sys.stderr.isatty():
+        for records in found:
+            yield records
+            if not records and is_at_end(consumer):
+                invocation.say(
+                    f"end of {', '.join(topics)}; waiting for more (Ctrl-C ends; -e exits here)"
+                )
+                break
+    yield from found
 
 
 def _print_all(
@@ -247,8 +294,6 @@ def _print_all(
         if left is not None:
             left -= len(shown)
             if left == 0:
-                # Whoever reads as a member is told that the last ones are shown.
-                next(found, None)
                 break
     if invocation.verbose:
         invocation.say(counted(count, "record"))

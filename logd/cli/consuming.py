@@ -116,8 +116,37 @@ def read_ranges(
             consumer.pause(*done)
 
 
-def _inside(records: list[Any], limits: Range) -> list[Any]:
-    if not records:
+def follow_topics(
+    consumer: Consumer[bytes, bytes],
+    ranges: Mapping[TopicPartition, Range],
+    wanted: Callable[[Any], bool] | None,
+) -> Iterator[list[Any]]:
+    """Like `read_ranges` without an end, for a consumer that was made for whole topics.
+
+    Partitions that were added after `ranges` was planned are read from their beginning.
+    """
+    for partition, limits in ranges.items():
+        consumer.seek(partition, limits.position)
+    # From its first look at the topics on, the consumer does this by itself.
+    if added := consumer.assignment() - ranges.keys():
+        consumer.seek_to_beginning(*added)
+    while True:
+        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=_RECORDS_PER_POLL)
+        yield [
+            record
+            for partition, records in batches.items()
+            for record in _inside(records, ranges.get(partition))
+            if wanted is None or wanted(record)
+        ]
+
+
+def is_at_end(consumer: Consumer[bytes, bytes]) -> bool:
+    """Whether the consumer has partitions, and has returned all that their leaders told of."""
+    return {partition.lag for partition in consumer.status().partitions.values()} == {0}
+
+
+def _inside(records: list[Any], limits: Range | None) -> list[Any]:
+    if not records or limits is None:
         return records
     first, last = records[0].offset, records[-1].offset
     if first >= limits.since and (limits.until is None or last < limits.until):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import UnknownTopicError
@@ -15,24 +15,23 @@ from logd.cli.options import Format, command, invocation_of
 from logd.cli.output import refuse_list_formats
 
 if TYPE_CHECKING:
-    from logd_client import TopicPartition
-
-    from logd.cli.options import Invocation
+    from logd_client import Consumer, Record, TopicPartition
 
 HELP = """Print the newest value of a key.
 
-It is a scan: every record of the key's partition is read, from the first to the last one there is
-now, and how many those were is said on stderr. A compacted topic makes it shorter; for many keys,
-read the topic once with consume.
+It is a scan: every record of the topic is read, from the first to the last one there is now, and
+how many those were is said on stderr. A compacted topic or -p makes it shorter; for many keys, read
+the topic once with consume.
 
-The partition is the one that a producer chooses for the key; -p names another one. Exit code 4:
-there is no record of the key, or the newest one has no value (the key was deleted).
+A key can be in several partitions: after partitions were added, or when a producer chose them. Of
+its last records in these, the one with the latest timestamp counts. Exit code 4: there is no record
+of the key, or the newest one has no value (the key was deleted).
 
 \b
 Examples:
   logd get users alice
   logd get users alice -J           with offset, time and headers
-  logd get users alice -p 3         looked for in partition 3
+  logd get users alice -p 3         only in partition 3
 """
 
 
@@ -46,15 +45,15 @@ def get(
     key: Annotated[str, typer.Argument(metavar="KEY", help="Its bytes, as UTF-8.")],
     partition: Annotated[
         int | None,
-        typer.Option(
-            "--partition", "-p", min=0, metavar="N", help="Look here and not where the key belongs."
-        ),
+        typer.Option("--partition", "-p", min=0, metavar="N", help="Look only in this partition."),
     ] = None,
     json_line: Annotated[
         bool, typer.Option("--json", "-J", help="A JSON document with kcat's keys.")
     ] = False,
 ) -> None:
     """Print the newest value of a key."""
+    from logd_wire import partition_for_key
+
     from logd.cli.connect import open_admin, open_consumer, suggest_topic
     from logd.cli.records import as_json, raw
 
@@ -66,12 +65,22 @@ def get(
             info = admin.describe_topic(topic)
         except UnknownTopicError as error:
             raise suggest_topic(error, topic, invocation) from None
-    where = _place(topic, len(info.partitions), wanted, partition)
+    places = _places(topic, len(info.partitions), partition)
+    searched = f"{topic}[{places[0].partition}]" if len(places) == 1 else topic
     with open_consumer(invocation) as consumer:
-        found = _newest(invocation, consumer, where, wanted)
-    shown = f"{topic}[{where.partition}]"
-    if found is None:
-        raise NotFound(f"no record of key {key!r} in {shown}")
+        last, looked_at = _scan(consumer, places, wanted)
+    invocation.say(f"looked at {looked_at} of {searched}")
+    if not last:
+        raise NotFound(f"no record of key {key!r} in {searched}")
+    # Of equal timestamps, the partition that producers choose today was written to last.
+    home = partition_for_key(wanted, len(info.partitions))
+    found = max(
+        last.values(), key=lambda one: (one.timestamp_ms, one.partition == home, one.partition)
+    )
+    shown = f"{topic}[{found.partition}]"
+    if len(last) > 1:
+        listed = ", ".join(map(str, sorted(last)))
+        invocation.say(f"the key is in partitions {listed}; {shown} has the latest timestamp")
     if found.value is None:
         raise NotFound(f"key {key!r} was deleted at offset {found.offset} of {shown}")
     as_document = json_line or invocation.format is Format.JSON
@@ -79,34 +88,33 @@ def get(
     sys.stdout.buffer.write(render(found))
 
 
-def _place(topic: str, partitions: int, key: bytes, partition: int | None) -> TopicPartition:
+def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPartition]:
     from logd_client import TopicPartition
-    from logd_wire import partition_for_key
 
     if partition is None:
-        return TopicPartition(topic, partition_for_key(key, partitions))
+        return [TopicPartition(topic, number) for number in range(partitions)]
     if partition >= partitions:
         raise UnknownTopicError(
             f"topic {topic!r} has no partition {partition}", hint=f"it has 0 to {partitions - 1}"
         )
-    return TopicPartition(topic, partition)
+    return [TopicPartition(topic, partition)]
 
 
-def _newest(invocation: Invocation, consumer: Any, where: TopicPartition, key: bytes) -> Any:
-    """Read the partition to its end of this moment; the last record of the key, or None."""
+def _scan(
+    consumer: Consumer[bytes, bytes], places: list[TopicPartition], key: bytes
+) -> tuple[dict[int, Record[bytes, bytes]], str]:
+    """Read to the current ends: the key's last record by partition, and how much was read."""
     from logd.cli.consuming import plan_ranges, read_ranges
     from logd.cli.offsets import parse_selection
     from logd.model.units import rough_size
 
-    ranges = plan_ranges(consumer, [where], parse_selection("start", 0), stop_at_end=True)
-    newest = None
+    ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
+    last = {}
     count = size = 0
     for records in read_ranges(consumer, ranges, None):
         for record in records:
             count += 1
             size += len(record.key or b"") + len(record.value or b"")
             if record.key == key:
-                newest = record
-    looked_at = f"{counted(count, 'record')} ({rough_size(size)})"
-    invocation.say(f"looked at {looked_at} of {where.topic}[{where.partition}]")
-    return newest
+                last[record.partition] = record
+    return last, f"{counted(count, 'record')} ({rough_size(size)})"

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
-import signal
 from collections.abc import Callable, Iterator, Mapping
-from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
+from logd.cli.offsets import NAMED, START
 
 if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
@@ -16,39 +14,15 @@ if TYPE_CHECKING:
 _POLL_SECONDS = 0.5
 _RECORDS_PER_POLL = 5_000
 
-#: What -o may be with a group -> where partitions begin of which it has committed nothing.
-RESETS = {"start": "earliest", "beginning": "earliest", "end": "latest"}
-
 
 def reset_of(offset: str) -> str:
     """Raises UsageProblem for a place that is not for groups."""
-    found = RESETS.get(offset)
-    if found is None:
+    if offset not in NAMED:
         raise UsageProblem(
             f"-o {offset} with -g: a group goes on where it has committed, and -o start or end "
             "says where it begins without that; move it with `logd group seek`"
         )
-    return found
-
-
-@contextlib.contextmanager
-def ended_in_order() -> Iterator[None]:
-    """SIGTERM, as supervisors send it, ends what is inside as Ctrl-C does, and then the process:
-    else a member's partitions would be read by nobody until its session is over."""
-    asked = False
-
-    def end(number: int, frame: FrameType | None) -> None:
-        nonlocal asked
-        asked = True
-        signal.default_int_handler(number, frame)
-
-    before = signal.signal(signal.SIGTERM, end)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, before)
-        if asked:
-            signal.raise_signal(signal.SIGTERM)
+    return "earliest" if NAMED[offset] == START else "latest"
 
 
 def read_as_member(
@@ -56,12 +30,14 @@ def read_as_member(
     ends: Mapping[TopicPartition, int] | None,
     wanted: Callable[[Any], bool] | None,
     number: int | None,
+    stopped: Callable[[], bool],
 ) -> Iterator[list[Any]]:
     """Yield lists of records of what the group assigns, until the group has come to `ends` (None:
-    on and on) or `number` of them came. What was yielded is finished when the next is asked for.
+    on and on), `number` of them came, or `stopped()`. What was yielded is finished when the next
+    is asked for.
     """
     left = number
-    while left is None or left > 0:
+    while (left is None or left > 0) and not stopped():
         count = _RECORDS_PER_POLL if left is None else min(left, _RECORDS_PER_POLL)
         batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=count)
         records = [

@@ -1,6 +1,6 @@
 """Where reading starts and stops: the grammar of `consume -o`.
 
-    start | beginning | end | N | +N | -N | @TIME        from here on
+    start | end | N | +N | -N | @TIME                    from here on
     BOUND:BOUND | :BOUND | BOUND:                        from here (included) to there (excluded)
 
 A range never waits for records to come.
@@ -48,6 +48,9 @@ class Selection:
 START = Bound(BoundKind.START)
 END = Bound(BoundKind.END)
 
+#: The names of the two ends of a partition: those of rpk, kcat and Kafka.
+NAMED = {"start": START, "beginning": START, "earliest": START, "end": END, "latest": END}
+
 _NUMBER = re.compile(r"[+-]?\d+")
 _HELP = "give start, end, N, -N, +N, @TIME (ms, -1h, 2026-11-01) or a range such as @-1h:end"
 
@@ -75,16 +78,14 @@ def _parse_until(text: str, now_ms: int, *, after_time: bool) -> Bound | None:
     """The bound behind the colon; after a time, a bare number or date is a time as well."""
     if not text:
         return None
-    if after_time and text not in ("start", "beginning", "end") and not text.startswith("@"):
+    if after_time and text not in NAMED and not text.startswith("@"):
         text = f"@{text}"
     return _parse_bound(text, now_ms)
 
 
 def _parse_bound(text: str, now_ms: int) -> Bound:
-    if text in ("start", "beginning"):
-        return START
-    if text == "end":
-        return END
+    if text in NAMED:
+        return NAMED[text]
     if text.startswith("@"):
         return Bound(BoundKind.TIME, parse_time_ms(text[1:], now_ms))
     if not _NUMBER.fullmatch(text):

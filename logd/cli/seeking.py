@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
+from logd.cli.offsets import NAMED, START
 from logd.cli.times import parse_time_ms
 
 if TYPE_CHECKING:
@@ -29,10 +30,8 @@ def parse_place(text: str) -> dict[str, Any]:
     """Arguments of `alter_group_offsets`. Raises UsageProblem."""
     from logd_client import Offset
 
-    if text in ("start", "beginning"):
-        return {"to": Offset.BEGINNING}
-    if text == "end":
-        return {"to": Offset.END}
+    if text in NAMED:
+        return {"to": Offset.BEGINNING if NAMED[text] == START else Offset.END}
     if text.startswith("@"):
         try:
             at_ms = parse_time_ms(text[1:], int(time.time() * 1000))
