@@ -14,6 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final
 
 from logd_client._core.batch import ProducerBatch
+from logd_client._threads import are_green
 
 _THREADS: Final = min(4, os.cpu_count() or 1)
 #: A smaller batch is compressed sooner than it is handed to a thread.
@@ -34,7 +35,7 @@ def compress_ahead(batches: Sequence[ProducerBatch]) -> None:
     A batch that is left out or fails stays as it is: its own `encode` does the work, or raises.
     """
     large = [(each, each.builder) for each in batches if each.charged_bytes >= _BATCH_BYTES_MIN]
-    if len(large) < 2:
+    if len(large) < 2 or are_green():
         return
     started: dict[Future[bytes], ProducerBatch] = {}
     # No thread starts while the interpreter shuts down, or beyond a limit of the system.

@@ -9,7 +9,7 @@ from typing import Any
 from logd_wire.errors import ConfigError
 from logd_wire.uptime import uptime_ms
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._config import cluster_config, consumer_config, group_config, integer, number
 from logd_client._core.deserializing import deserializer
 from logd_client._core.fetcher import Fetcher
@@ -66,7 +66,7 @@ class ReadingFront:
             milliseconds = number("consumer_timeout_ms", consumer_timeout_ms, 0)
             self.iteration_seconds = milliseconds / 1000
         deserialize = deserializer(key_deserializer, value_deserializer)
-        self._lock = lock = threading.Lock()
+        self._lock = lock = _threads.lock()
 
         def make(io: IoThread) -> ConsumerEngine:
             return ConsumerEngine(

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 import time
-from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Generator, Iterator
+from typing import TYPE_CHECKING, cast
 
 from logd_wire import Receipt, Runs, locate
 from logd_wire.errors import (
@@ -14,7 +13,7 @@ from logd_wire.errors import (
     TimeoutError,
 )
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
 
@@ -99,8 +98,25 @@ class BulkHandle:
             self._distinct = list(dict.fromkeys(self._runs[::4]))
         return self._distinct
 
-    def _outcomes(self) -> list[RecordMetadata]:
-        return locate(self._runs, {batch: batch.metadata() for batch in self._batches()})
+    def _are_whole(self) -> bool:
+        return not any(batch.error or batch.outcomes for batch in self._batches())
+
+    def _records(self) -> Iterator[tuple[ProducerBatch, int, int]]:
+        runs = self._runs
+        for at in range(0, len(runs), 4):
+            batch, first, count, stamp = runs[at : at + 4]
+            for index in range(first, first + count):
+                yield batch, index, stamp
+
+    def _metadata(self) -> list[RecordMetadata]:
+        if self._are_whole():
+            return locate(self._runs, {batch: batch.metadata() for batch in self._batches()})
+        return [batch.metadata(index, stamp) for batch, index, stamp in self._records()]
+
+    def _outcomes(self) -> list[RecordMetadata | LogdError]:
+        if self._are_whole():
+            return [*self._metadata()]
+        return [batch.outcome(index, stamp) for batch, index, stamp in self._records()]
 
 
 class BulkDelivery(BulkHandle):
@@ -114,6 +130,11 @@ class BulkDelivery(BulkHandle):
         Raises the first failure; TimeoutError means *outcome unknown*.
         """
         wait_for_batches(self._batches(), timeout)
+        return self._metadata()
+
+    def outcomes(self, timeout: float | None = None) -> list[RecordMetadata | LogdError]:
+        """Like `result`, but a record that has failed has its error in its place."""
+        wait_for_batches(self._batches(), timeout)
         return self._outcomes()
 
 
@@ -126,6 +147,13 @@ class AsyncBulkDelivery(BulkHandle):
         for batch in self._batches():
             if not batch.done:
                 yield from await_batch(batch).__await__()
+        return self._metadata()
+
+    async def outcomes(self) -> list[RecordMetadata | LogdError]:
+        """Like awaiting the handle, but a record that has failed has its error in its place."""
+        for batch in self._batches():
+            if not batch.done:
+                await await_batch(batch)
         return self._outcomes()
 
 
@@ -158,14 +186,13 @@ def hurry(batch: ProducerBatch) -> None:
         accumulator.hurry(batch)
 
 
-def _event_of(batch: ProducerBatch) -> threading.Event:
+def _event_of(batch: ProducerBatch) -> _threads.Event:
     """The event that all threads waiting for `batch` share."""
     lock = batch.queue.topic.accumulator.lock
     with lock:
-        event = batch.waiter
-        if isinstance(event, threading.Event):
-            return event
-        event = threading.Event()
+        if batch.waiter is not None:
+            return cast("_threads.Event", batch.waiter)
+        event = _threads.event()
         batch.waiter = event
     done = event.set
     batch.add_done_callback(lambda _: done(), lock)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 
 from logd_wire.errors import ForkError
 
@@ -24,6 +25,15 @@ def _in_child() -> None:
 
 
 os.register_at_fork(after_in_child=_in_child)
+
+
+def is_child() -> bool:
+    """Whether this process was forked since this module was imported, or is a worker of
+    multiprocessing or of Celery's billiard."""
+    libraries = (sys.modules.get(f"{name}.process") for name in ("multiprocessing", "billiard"))
+    return current.number > 0 or any(
+        getattr(each.current_process(), "_parent_pid", None) for each in libraries if each
+    )
 
 
 def fork_error(what: str) -> ForkError:

@@ -17,9 +17,11 @@ import importlib
 import os
 import threading
 import time
+from _queue import SimpleQueue
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from logd_wire.errors import (
@@ -27,7 +29,9 @@ from logd_wire.errors import (
     TimeoutError,
 )
 
+from logd_client import _threads
 from logd_client._core.ports import OwnedLock
+from logd_client._log_relay import LogRelay
 
 T = TypeVar("T")
 
@@ -46,14 +50,32 @@ class IoThread:
     """See the module."""
 
     def __init__(self) -> None:
-        self.loop = _new_loop()
+        self._id = -1
+        self.log = LogRelay(self.runs_this)
         _keep_what_is_freed()
-        self._thread = threading.Thread(target=self._run, name="logd-client-io", daemon=True)
+        made: SimpleQueue[asyncio.AbstractEventLoop | Exception] = SimpleQueue()
+        self._thread = _threads.thread(partial(self._run, _loop_factory(), made), "logd-client-io")
         self._thread.start()
+        loop = made.get()
+        if isinstance(loop, Exception):
+            raise loop
+        self.loop = loop
 
-    def _run(self) -> None:
-        asyncio.set_event_loop(self.loop)
-        self.loop.run_forever()
+    def _run(
+        self,
+        new_loop: Callable[[], asyncio.AbstractEventLoop],
+        made: SimpleQueue[asyncio.AbstractEventLoop | Exception],
+    ) -> None:
+        self._id = threading.get_native_id()
+        try:
+            # Here, because asyncio logs it, and a logging handler may be what starts this thread.
+            loop = new_loop()
+        except Exception as error:
+            made.put(error)
+            return
+        made.put(loop)
+        asyncio.set_event_loop(loop)
+        loop.run_forever()
 
     def call_soon(self, callback: Callable[[], None]) -> None:
         """Run `callback` on the loop, from any thread."""
@@ -63,7 +85,13 @@ class IoThread:
 
     def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         """Start `coroutine` on the loop, from any thread."""
-        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
+        self.log.guard_held_handlers()
+        if not _threads.are_green():
+            return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
+        future = _threads.future()
+        chain = asyncio.futures._chain_future  # type: ignore[attr-defined]
+        self.loop.call_soon_threadsafe(lambda: chain(self.loop.create_task(coroutine), future))
+        return future
 
     def run(self, coroutine: Coroutine[Any, Any, T], what: str, timeout: float | None = None) -> T:
         """Run `coroutine` on the loop and wait for it, `timeout` seconds at most.
@@ -85,7 +113,7 @@ class IoThread:
 
     def runs_this(self) -> bool:
         """Whether the caller is on this thread."""
-        return threading.current_thread() is self._thread
+        return threading.get_native_id() == self._id
 
     def is_alive(self) -> bool:
         return self._thread.is_alive()
@@ -94,21 +122,25 @@ class IoThread:
         """End the thread; used once, at the end of the process."""
         self.call_soon(self.loop.stop)
         self._thread.join(_STOP_SECONDS)
+        self.log.drain()
 
 
 def wait_for(future: Future[T], timeout: float | None) -> T:
     """`future.result(timeout)` in slices. Raises concurrent.futures.TimeoutError."""
-    done = threading.Event()
+    done = _threads.event()
     future.add_done_callback(lambda _: done.set())
     wait_event(done, timeout)
-    return future.result(0)
+    if not future.done():
+        raise FutureTimeoutError
+    return future.result()
 
 
 def wait_event(
-    event: threading.Event, timeout: float | None, give_up: Callable[[], bool] | None = None
+    event: _threads.Event, timeout: float | None, give_up: Callable[[], bool] | None = None
 ) -> bool:
     """`event.wait(timeout)` in slices; `give_up` is asked after each."""
     check_may_wait()
+    io_thread().log.guard_held_handlers()
     left = timeout
     while left is None or left > WAIT_SLICE_SECONDS:
         if _wait_slice(event, WAIT_SLICE_SECONDS):
@@ -120,7 +152,7 @@ def wait_event(
     return _wait_slice(event, max(0.0, left))
 
 
-def _wait_slice(event: threading.Event, seconds: float) -> bool:
+def _wait_slice(event: _threads.Event, seconds: float) -> bool:
     loop = _holder.loop_left_alone()
     if loop is None:
         return event.wait(seconds)
@@ -150,35 +182,38 @@ def _keep_what_is_freed() -> None:
     bytes(_MAPPED_BYTES)
 
 
-def _new_loop() -> asyncio.AbstractEventLoop:
+def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop]:
+    if _threads.are_green():
+        # uvloop would starve the greenlets that its thread starts.
+        return asyncio.SelectorEventLoop
     try:
         uvloop = importlib.import_module("uvloop")
     except ImportError:
-        return asyncio.new_event_loop()
-    loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
-    return loop
+        return asyncio.new_event_loop
+    factory: Callable[[], asyncio.AbstractEventLoop] = uvloop.new_event_loop
+    return factory
 
 
 class _Holder:
     """The process's thread, made when first asked for."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = _threads.lock()
         self._thread: IoThread | None = None
         self._stopped = False
 
     def get(self) -> IoThread:
-        with self._lock:
-            if self._thread is None:
-                self._thread = IoThread()
-            return self._thread
+        if self._thread is None:
+            with self._lock:
+                self._thread = self._thread or IoThread()
+        return self._thread
 
     def runs_this(self) -> bool:
         return self._thread is not None and self._thread.runs_this()
 
     def forget(self) -> None:
         """After a fork: the thread exists only in the parent, and the lock may be held for ever."""
-        self._lock = threading.Lock()
+        self._lock = _threads.lock()
         self._thread = None
 
     def stop(self) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NoReturn, TypeVar
@@ -10,7 +9,7 @@ from typing import Any, Final, NoReturn, TypeVar
 from logd_wire import Receipt, Runs
 from logd_wire.errors import ConfigError
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._compressing import compress_ahead
 from logd_client._config import cluster_config, producer_config
 from logd_client._core.accumulator import queue_for
@@ -59,7 +58,7 @@ class Front:
         #: Whether code of the application sees each record before it is appended.
         self.converts = not (key_serializer is value_serializer is partitioner is None)
         # One that knows who holds it: see `check_uninterrupted`.
-        lock: OwnedLock = threading.RLock()  # type: ignore[assignment]
+        lock: OwnedLock = _threads.owned_lock()
         self.lock = lock
 
         def make(io: IoThread) -> ProducerEngine:
@@ -91,6 +90,11 @@ class Front:
         """Whether a call may wait for the I/O thread: it is not that of a signal handler which has
         interrupted another one."""
         return not self.lock._is_owned()
+
+    def has_pending(self) -> bool:
+        """Whether a record lacks its outcome."""
+        engine = self.life.engine
+        return engine is not None and engine.accumulator.used_bytes > 0
 
     def full(self, topic: TopicQueues) -> bool:
         return topic.accumulator.budget.used >= self.buffer_bytes

@@ -13,15 +13,15 @@ import warnings
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from concurrent.futures import wait as wait_for_all
 from dataclasses import dataclass, field
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from logd_wire.errors import ClosedError
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._engine.ports import Clock, Rng
 from logd_client._io_thread import IoThread, io_thread, wait_for
+from logd_client._process_end import before_exit_of_child, before_termination_of_worker
 from logd_client._transport.api import Transport
 from logd_client._transport.grpc import GrpcTransport
 
@@ -130,6 +130,9 @@ class Life(Generic[E]):
                 self.engine = io.run(self._made(io), f"starting the {self.what}")
                 self.owner = self.generation = _fork.current.number
                 _in_use[self] = None
+                before_exit_of_child(_close_rest)
+                if self._last is not None:
+                    before_termination_of_worker(_deliver_rest)
                 if self.closed:
                     # Meanwhile, and whoever did it may have seen nothing to close.
                     self.generation = -1
@@ -179,7 +182,7 @@ class Life(Generic[E]):
         a member that has said half a goodbye would keep its partitions, and read none of them."""
         io = self.io
         assert io is not None
-        done: Future[None] = Future()
+        done: Future[None] = _threads.future()
         io.call_soon(lambda: _begin(io, work, done))
         return done
 
@@ -205,6 +208,7 @@ class Life(Generic[E]):
         if self.io is not None and not self.io.runs_this():
             with contextlib.suppress(FutureTimeoutError):
                 wait_for(self.closing, timeout)
+                self.io.log.drain()
 
     async def until_closed(self) -> None:
         """The same on this loop."""
@@ -232,6 +236,12 @@ class Life(Generic[E]):
             f"unclosed {self.what}: use `with`, or close() it", ResourceWarning, stacklevel=3
         )
 
+    def last_work(self) -> Future[None] | None:
+        """Begin what is left to do for it, but leave it open; None: there is nothing."""
+        if self.closing is not None or self.engine is None or self._last is None:
+            return self.closing
+        return self.submit(self._last(self.engine))
+
     async def _finished(self, engine: E) -> None:
         try:
             if self._last is not None:
@@ -244,17 +254,38 @@ class Life(Generic[E]):
 _in_use: dict[Life[Any], None] = {}
 
 
+def _of_this_process() -> list[Life[Any]]:
+    return [life for life in list(_in_use) if life.owner == _fork.current.number]
+
+
 def _close_rest() -> None:
     """At the end of the process: what was sent still arrives, and groups are told."""
-    mine = [life for life in list(_in_use) if life.owner == _fork.current.number]
+    mine = _of_this_process()
     for life in mine:
-        life.dropped()
-    ending = [life.closing for life in mine if life.closing is not None]
-    if wait_for_all(ending, END_SECONDS).not_done:
-        logger.warning(
-            "the process ends before its clients are done, and what they have sent may be lost: "
-            "use `with`, or close() them"
-        )
+        # It is raised where warnings are errors, and the records matter more.
+        with contextlib.suppress(ResourceWarning):
+            life.dropped()
+    _wait_at_end([life.closing for life in mine])
+
+
+def _deliver_rest() -> None:
+    """Before the process is terminated: what was sent still arrives."""
+    _wait_at_end([life.last_work() for life in _of_this_process()])
+
+
+def _wait_at_end(work: list[Future[None] | None]) -> None:
+    end_s = time.monotonic() + END_SECONDS
+    for future in filter(None, work):
+        with contextlib.suppress(Exception):
+            wait_for(future, max(0.0, end_s - time.monotonic()))
+        if not future.done():
+            logger.warning(
+                "the process ends before its clients are done, and what they have sent may be "
+                "lost: use `with`, or close() them"
+            )
+            break
+    if work:
+        io_thread().log.drain()
 
 
 # Before the I/O thread ends, whose module has registered that first.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import TracebackType
@@ -10,6 +9,7 @@ from typing import Any, ClassVar, Self, TypeVar, Unpack, overload
 
 from logd_wire.errors import ClosedError
 
+from logd_client import _threads
 from logd_client._config import (
     AssignmentStrategy,
     AutoOffsetReset,
@@ -243,7 +243,7 @@ class Consumer(GroupCalls[K_co, V_co]):
         left = None if deadline is None else deadline - time.monotonic()
         if left is not None and left <= 0:
             return False
-        news = threading.Event()
+        news = _threads.event()
         waiter = news.set
         if fetcher.wait_nowait(waiter, only):
             try:

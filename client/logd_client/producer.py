@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
@@ -10,7 +9,7 @@ from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
 
 from logd_wire import Runs
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._config import Acks, CompressionName, ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery
@@ -34,6 +33,8 @@ V = TypeVar("V")
 
 #: What can be sent without a serializer.
 Text = bytes | str
+
+_STUCK_SECONDS = 5.0
 
 
 class Producer(Generic[K_contra, V_contra]):
@@ -206,12 +207,14 @@ class Producer(Generic[K_contra, V_contra]):
         if known is not None:
             return known
         check_uninterrupted(self._front.lock)
-        return self._life.run(engine.topic(topic), f"metadata of {topic}")
+        # The I/O thread keeps `max_block_ms`. This limit is for when a callback holds it up.
+        seconds = self._front.config.max_block_ms / 1000 + _STUCK_SECONDS
+        return self._life.run(engine.topic(topic), f"metadata of {topic}", seconds)
 
     def _wait_room(self) -> None:
         engine = self._front.use()
         check_uninterrupted(self._front.lock)
-        room = threading.Event()
+        room = _threads.event()
         if not engine.register_for_room(room.set):
             return
         if not wait_event(room, self._front.config.max_block_ms / 1000):
@@ -255,6 +258,9 @@ class Producer(Generic[K_contra, V_contra]):
         try:
             if not life.is_the_parents:
                 self.flush(timeout)
+        except TimeoutError:
+            if self._front.has_pending():
+                raise
         finally:
             engine = life.end()
             if engine is not None:

@@ -57,16 +57,8 @@ class MemoryDelivery:
         return self._outcome().__await__()
 
     async def _outcome(self) -> RecordMetadata:
-        batch = self._batch
-        await self._engine.wait(batch)
-        return RecordMetadata(
-            batch.topic,
-            batch.partition,
-            batch.base_offset + self._index,
-            self._timestamp_ms,
-            batch.durable,
-            batch.replicas,
-        )
+        await self._engine.wait(self._batch, self._index)
+        return self._batch.metadata(self._index, self._timestamp_ms)
 
 
 class MemoryProducer:

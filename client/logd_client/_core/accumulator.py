@@ -33,6 +33,9 @@ from logd_client._core.ports import OwnedLock, Rng
 
 logger = logging.getLogger("logd.client.producer")
 
+#: So many topics stay known however long they are idle: sending to them waits for no node.
+TOPICS_KEPT = 256
+
 
 @dataclass(frozen=True, slots=True)
 class BatchingConfig:
@@ -105,6 +108,10 @@ class Accumulator:
         if self.closed:
             # The caller was busy with its record while another one closed the producer.
             raise ClosedError("the producer is closed")
+        # The topic may have been forgotten since the caller found it, and even looked up again.
+        known = self.topics.setdefault(topic.name, topic)
+        if known is not topic:
+            topic, queue = known, queue and queue_for(known, None, queue.partition)
         while True:
             target = queue or topic.sticky or self._move_sticky(topic)
             batch = target.open or self._new_batch(target)
@@ -128,10 +135,10 @@ class Accumulator:
         return batch, index
 
     def _new_batch(self, queue: PartitionQueue) -> ProducerBatch:
-        now_ms = self._monotonic_ms()
+        now_ms = queue.topic.used_ms = self._monotonic_ms()
         return ProducerBatch(
             queue,
-            self._order,
+            (self._order,),
             compression=self.config.compression,
             bytes_max=queue.topic.batch_bytes,
             created_ms=now_ms,
@@ -204,6 +211,7 @@ class Accumulator:
         topic = self.topics.get(name)
         if topic is None:
             topic = TopicQueues(name, self)
+            topic.used_ms = self._monotonic_ms()
         # None is taken away: what waits there has its place in the producer's sequence.
         for partition in range(len(topic.queues), partitions):
             topic.queues.append(PartitionQueue(topic, partition))
@@ -230,6 +238,25 @@ class Accumulator:
                 by_age.popleft()
             return found
 
+    def forget_idle(self, since_ms: float) -> bool:
+        """Forget the topics that nothing was sent to since then, except for the most recent ones;
+        return whether there were any. Takes the lock."""
+        with self.lock:
+            busy = {batch.topic for batch in self.by_age if not batch.done}
+            oldest = sorted(self.topics.values(), key=lambda each: each.used_ms)[:-TOPICS_KEPT]
+            idle = [each for each in oldest if each.used_ms <= since_ms and each.name not in busy]
+            for topic in idle:
+                del self.topics[topic.name]
+        return bool(idle)
+
+    def add_parts(self, whole: ProducerBatch, parts: list[ProducerBatch]) -> None:
+        """Have `parts` meet their deadline, or the producer's end, before `whole` does, which is
+        done with the last of them. Takes the lock."""
+        with self.lock:
+            place = self.by_age.index(whole)
+            for part in reversed(parts):
+                self.by_age.insert(place, part)
+
     def finish(self, batch: ProducerBatch) -> None:
         """`batch` has its outcome: release its memory and tell who waits. Takes the lock."""
         with self.lock:
@@ -243,12 +270,30 @@ class Accumulator:
         batch.builder = None
         batch.encoded = None
         if batch.calls:
-            calls, batch.calls = batch.calls, []
-            call_back(calls, batch.count, batch.error or batch.metadata(), _log_raised)
+            _tell(batch)
         for callback in callbacks:
             callback(batch)
         for waiter in waiters:
             waiter()
+        if (whole := batch.whole) is not None:
+            assert whole.outcomes is not None
+            for index, place in enumerate(batch.indices):
+                whole.outcomes[place] = batch.outcome(index)
+            whole.parts_left -= 1
+            if not whole.parts_left:
+                self.finish(whole)
+
+
+def _tell(batch: ProducerBatch) -> None:
+    """Call the `on_delivery` of its records."""
+    calls, batch.calls = batch.calls, []
+    if batch.outcomes is None:
+        call_back(calls, batch.count, batch.outcome(), _log_raised)
+        return
+    ends = [*calls[3::3], batch.count]
+    for first, stamp, callback, end in zip(calls[::3], calls[1::3], calls[2::3], ends, strict=True):
+        for outcome in batch.outcomes[first:end]:
+            call_back([0, stamp, callback], 1, outcome, _log_raised)
 
 
 def _cost(builder: BatchBuilder) -> int:

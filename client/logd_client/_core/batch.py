@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol, TypeVar
 
 from crc32c import crc32c
@@ -29,7 +29,8 @@ class ProducerBatch:
 
     It fills (`builder`), is closed, gets its producer id and sequence when it is first sent, and
     ends once: `done` with `error` None and `base_offset` set, or with an error. Fields below
-    "sending" belong to the I/O thread alone.
+    "sending" belong to the I/O thread alone. A batch that is divided (see `dividing`) has
+    `outcomes` instead, and its parts have its `order` with one more number.
     """
 
     __slots__ = (
@@ -49,11 +50,14 @@ class ProducerBatch:
         "durable",
         "encoded",
         "error",
+        "indices",
         "last_error",
         "leader_epoch",
         "maybe_appended",
         "order",
+        "outcomes",
         "partition",
+        "parts_left",
         "producer_epoch",
         "producer_id",
         "queue",
@@ -62,12 +66,13 @@ class ProducerBatch:
         "topic",
         "topic_id",
         "waiter",
+        "whole",
     )
 
     def __init__(
         self,
         queue: PartitionQueue,
-        order: int,
+        order: tuple[int, ...],
         *,
         compression: Compression,
         bytes_max: int,
@@ -96,6 +101,12 @@ class ProducerBatch:
         self.callbacks: list[DoneCallback] = []
         #: Whatever a facade keeps to wait with; one for all its waiting threads.
         self.waiter: object = None
+        # dividing
+        self.outcomes: list[RecordMetadata | LogdError] | None = None
+        self.parts_left = 0
+        #: Of a part: what it is a part of, and the index of each of its records there.
+        self.whole: ProducerBatch | None = None
+        self.indices: Sequence[int] = ()
         # sending
         self.address = ""
         self.topic_id = b""
@@ -142,8 +153,18 @@ class ProducerBatch:
 
     def metadata(self, index: int = 0, timestamp_ms: int = -1) -> RecordMetadata:
         """Where record `index` is, once the batch is done. Raises why it is not there."""
+        found = self.outcome(index, timestamp_ms)
+        if isinstance(found, LogdError):
+            raise found
+        return found
+
+    def outcome(self, index: int = 0, timestamp_ms: int = -1) -> RecordMetadata | LogdError:
+        """Where record `index` is, once the batch is done, or why it is not there."""
+        if self.outcomes is not None:
+            own = self.outcomes[index]
+            return own if isinstance(own, LogdError) else own._replace(timestamp_ms=timestamp_ms)
         if self.error is not None:
-            raise self.error
+            return self.error
         offset = self.base_offset + index if self.base_offset >= 0 else -1
         return RecordMetadata(
             self.topic, self.partition, offset, timestamp_ms, self.durable, self.replicas
@@ -212,6 +233,7 @@ class TopicQueues:
         "partitions",
         "queues",
         "sticky",
+        "used_ms",
     )
 
     def __init__(self, name: str, accumulator: Batching) -> None:
@@ -230,6 +252,8 @@ class TopicQueues:
         self.sticky: PartitionQueue | None = None
         #: New batches are full at this size; a record that is larger makes one by itself.
         self.batch_bytes = 0
+        #: When it became known, or its last batch was opened.
+        self.used_ms = 0.0
 
     def _add_locked(self, value: object, receipt: type[R], /, *rest: Any) -> R | None:
         lock = self.accumulator.lock

@@ -1,6 +1,6 @@
 """When which batch is sent, and what becomes of it.
 
-Order and exactly-once within a partition rest on these rules (`docs/architecture`):
+Order and exactly-once within a partition rest on these rules:
 
 * Batches get consecutive sequences when first sent and are always sent oldest first; at most
   `window` are in flight. The window is 1 until the leader has acknowledged something recently,
@@ -12,6 +12,8 @@ Order and exactly-once within a partition rest on these rules (`docs/architectur
   would be among those that the leader remembers): the partition goes on under a new id.
 * A failed batch leaves a gap in the sequence. If nothing behind it was sent its sequence is used
   again; otherwise the leader's refusal of the next batch leads to a new id, as above.
+* A batch that is refused for some of its records is divided. Its parts take its sequences, and
+  the records that fail leave a gap.
 """
 
 from __future__ import annotations
@@ -23,16 +25,15 @@ from typing import Final, NamedTuple
 from logd_wire.errors import (
     ErrorCode,
     LogdError,
-    OutcomeUnknownError,
-    TimeoutError,
     error_for,
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
-from logd_wire.words import counted
 
 from logd_client._core.accumulator import Accumulator
 from logd_client._core.backoff import Backoff, RetryBudget
 from logd_client._core.batch import PartitionQueue, ProducerBatch
+from logd_client._core.dividing import divide
+from logd_client._core.losses import expired, refused_after_silence
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import Rng
 
@@ -92,7 +93,8 @@ class Sender:
     """The sending half of a producer. Every method runs on the I/O thread.
 
     After any call look at `wants_identity` and `wants_metadata`, and call `drain` again no later
-    than `next_deadline_ms`. All times are monotonic milliseconds.
+    than `next_deadline_ms`. All times are monotonic milliseconds. `on_lost` is told how many
+    records of a batch have failed for good.
     """
 
     def __init__(
@@ -103,7 +105,9 @@ class Sender:
         *,
         idempotent: bool,
         backoff: Backoff | None = None,
+        on_lost: Callable[[ProducerBatch, int, LogdError], None] = lambda *_: None,
     ) -> None:
+        self._on_lost = on_lost
         self._accumulator = accumulator
         self._rng = rng
         self._leader_of = leader_of
@@ -276,6 +280,11 @@ class Sender:
             for batch in queue.closed:
                 batch.sequence = -1
 
+    def renew_identity(self) -> None:
+        """Queues were forgotten. Their successors start at sequence 0, and under the same producer
+        id a leader would take their batches for duplicates."""
+        self._identity = None
+
     def on_identity(self, producer_id: int, producer_epoch: int) -> None:
         """A fresh producer id came."""
         self._identity = (producer_id, producer_epoch)
@@ -318,14 +327,28 @@ class Sender:
                 # The topic takes less than it did: the next batches are to fit.
                 self.wants_metadata[queue.topic.name] = None
             if batch.maybe_appended:
-                # This try was refused; an earlier one, whose answer was lost, may not have been.
-                error = OutcomeUnknownError(
-                    f"{_records_of(batch)} may be in the log: an answer was lost, and when sent "
-                    f"again: {error.message}",
-                    hint=error.hint,
-                    broker=error.broker,
-                )
-            self._fail(queue, batch, error)
+                error = refused_after_silence(batch, error)
+            if parts := divide(batch, error):
+                self._replace(queue, batch, parts, error)
+            else:
+                self._fail(queue, batch, error)
+
+    def _replace(
+        self,
+        queue: PartitionQueue,
+        batch: ProducerBatch,
+        parts: list[ProducerBatch],
+        error: LogdError,
+    ) -> None:
+        self._on_lost(batch, batch.count - sum(part.count for part in parts), error)
+        self._accumulator.add_parts(batch, parts)
+        queue.window = 1
+        sequence = -1 if self._take_back_sequence(queue, batch) else batch.sequence
+        for part in parts:
+            if sequence >= 0:
+                part.identify(batch.producer_id, batch.producer_epoch, sequence)
+                sequence = (sequence + part.count) & SEQUENCE_MASK
+            self._requeue(queue, part)
 
     def _on_out_of_order(self, queue: PartitionQueue, batch: ProducerBatch, now_ms: float) -> None:
         with self._accumulator.lock:
@@ -384,16 +407,22 @@ class Sender:
         return queue
 
     def _fail(self, queue: PartitionQueue, batch: ProducerBatch, error: LogdError) -> None:
-        """Final: tell who waits, and close the gap in the sequence where that is certain."""
+        """Final: tell who waits."""
         batch.error = error
-        if batch.sequence >= 0 and not batch.maybe_appended:
-            with self._accumulator.lock:
-                others = [*queue.in_flight, *queue.closed]
-            if batch not in queue.in_flight and all(
-                other is batch or other.sequence < 0 for other in others
-            ):
-                queue.next_sequence = batch.sequence
+        self._take_back_sequence(queue, batch)
+        self._on_lost(batch, batch.count, error)
         self._accumulator.finish(batch)
+
+    def _take_back_sequence(self, queue: PartitionQueue, batch: ProducerBatch) -> bool:
+        """Close the gap that `batch` leaves, where that is certain; return whether it is."""
+        if batch.sequence < 0 or batch.maybe_appended or batch in queue.in_flight:
+            return False
+        with self._accumulator.lock:
+            others = [*queue.in_flight, *queue.closed]
+        if any(other is not batch and other.sequence >= 0 for other in others):
+            return False
+        queue.next_sequence = batch.sequence
+        return True
 
     def _expire(self, now_ms: float) -> None:
         """Fail every batch whose delivery deadline has passed."""
@@ -409,21 +438,7 @@ class Sender:
 
     def _expire_batch(self, batch: ProducerBatch) -> None:
         queue = batch.queue
-        flying = batch in queue.in_flight
-        seconds = self._accumulator.config.delivery_timeout_ms / 1000
-        cause = f"; last error: {batch.last_error}" if batch.last_error else ""
-        error: LogdError
-        if flying or batch.maybe_appended:
-            error = OutcomeUnknownError(
-                f"{_records_of(batch)}: sent but not acknowledged within {seconds:g} s{cause}",
-                hint="what was sent may be in the log; raise delivery_timeout_ms to wait longer",
-            )
-        else:
-            error = TimeoutError(
-                f"{_records_of(batch)} could not be sent within {seconds:g} s{cause}",
-                hint="nothing of it is in the log; see delivery_timeout_ms",
-            )
-        self._fail(queue, batch, error)
+        self._fail(queue, batch, expired(batch, self._accumulator.config.delivery_timeout_ms))
         self._look[queue] = None
 
     def on_metadata(self, topics: Iterable[str]) -> None:
@@ -450,10 +465,6 @@ class Sender:
         """Why there is no producer id yet."""
         for queue in self._waiting_identity:
             _note(queue, error)
-
-
-def _records_of(batch: ProducerBatch) -> str:
-    return f"{counted(batch.count, 'record')} for {batch.topic}[{batch.partition}]"
 
 
 def _note(queue: PartitionQueue, error: LogdError) -> None:

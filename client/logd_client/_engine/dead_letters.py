@@ -43,14 +43,14 @@ class DeadLetters:
         if self._engine is None:
             config = ProducerConfig(cluster=self._cluster, batching=BatchingConfig(linger_ms=0))
             self._engine = ProducerEngine(self._transport, self._clock, self._rng, config)
-        batch, _ = await self._engine.send(
+        batch, index = await self._engine.send(
             topic,
             record.value,
             key=record.key,
             headers=(*record.headers, *_fitting(record, cause_headers(record, error, failures))),
             timestamp_ms=self._clock.wall_ms(),
         )
-        await self._engine.wait(batch)
+        await self._engine.wait(batch, index)
 
     async def close(self) -> None:
         self._closed = True

@@ -22,6 +22,7 @@ from logd_wire.errors import (
 from logd_client._core.accumulator import Accumulator, BatchingConfig, queue_for
 from logd_client._core.backoff import Backoff
 from logd_client._core.batch import ProducerBatch, TopicQueues
+from logd_client._core.losses import LossLog
 from logd_client._core.ports import FreeLock, OwnedLock
 from logd_client._core.sender import Ack, Send, Sender
 from logd_client._engine.cluster import Cluster, ClusterConfig
@@ -35,6 +36,8 @@ logger = logging.getLogger("logd.client.producer")
 #: A clock may tick more coarsely than the loop: after a shorter wait it could stand where it stood,
 #: and a deadline just ahead would be waited for in no time, again and again.
 TIMER_MS_MIN = 0.05
+#: A topic that gets no record during so many refreshes of the metadata may be forgotten.
+IDLE_REFRESHES = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +82,13 @@ class ProducerEngine:
         )
         # Without answers a gap in the sequence could not be noticed.
         idempotent = config.idempotent and config.acks != 0
+        self._losses = LossLog(clock.monotonic_ms)
         self.sender = Sender(
-            self.accumulator, rng, self.cluster.metadata.leader, idempotent=idempotent
+            self.accumulator,
+            rng,
+            self.cluster.metadata.leader,
+            idempotent=idempotent,
+            on_lost=self._losses.note,
         )
         self._backoff = Backoff()
         self._links: dict[str, ProduceLink] = {}
@@ -109,6 +117,7 @@ class ProducerEngine:
         now_ms = self.clock.monotonic_ms()
         self._dispatch(self.sender.drain(now_ms))
         self._look_for_silence(now_ms)
+        self._losses.tell_if_due()
         if self.sender.wants_identity and _idle(self._identity_task):
             self._identity_task = self._spawn(self._obtain_identity(), "producer id")
         if self.sender.wants_metadata and _idle(self._metadata_task):
@@ -228,10 +237,19 @@ class ProducerEngine:
         """Metadata is old: partitions may have been added. What is gone is looked up again when
         there is a record for it."""
         self._refresh_timer = None
-        for name in self.accumulator.topics:
+        self._forget_idle()
+        for name in list(self.accumulator.topics):
             if not self.cluster.is_missing(name):
                 self.sender.wants_metadata[name] = None
         self._pump()
+
+    def _forget_idle(self) -> None:
+        idle_ms = IDLE_REFRESHES * self.config.cluster.metadata_max_age_ms
+        if self.accumulator.forget_idle(self.clock.monotonic_ms() - idle_ms):
+            self.sender.renew_identity()
+        cached = self.cluster.metadata.topics
+        for name in [name for name in cached if name not in self.accumulator.topics]:
+            del cached[name]
 
     async def _obtain_identity(self) -> None:
         attempt = 0
@@ -354,15 +372,14 @@ class ProducerEngine:
             "and max_block_ms",
         )
 
-    async def wait(self, batch: ProducerBatch) -> None:
-        """Wait until `batch` is done, without lingering; raises its error."""
+    async def wait(self, batch: ProducerBatch, index: int = 0) -> None:
+        """Wait until `batch` is done, without lingering; raises the error of record `index`."""
         done: asyncio.Future[None] = self._loop.create_future()
         with self.accumulator.lock:
             self.accumulator.hurry(batch)
         batch.add_done_callback(lambda _: _resolve(done), self.accumulator.lock)
         await done
-        if batch.error is not None:
-            raise batch.error
+        batch.metadata(index)
 
     async def flush(self) -> None:
         """Wait until everything appended so far has its outcome; failures are not raised here."""
@@ -394,6 +411,7 @@ class ProducerEngine:
         await asyncio.gather(*tasks, return_exceptions=True)
         for link in list(self._links.values()):
             await link.close()
+        self._losses.tell()
         self._fail_rest()
         await self.cluster.close()
 
@@ -403,6 +421,9 @@ class ProducerEngine:
             waiters = list(self.accumulator.space_waiters)
             self.accumulator.space_waiters.clear()
         for batch in rest:
+            if batch.done:
+                # With the last of its parts.
+                continue
             batch.error = ClosedError(
                 f"the producer was closed before {batch.topic}[{batch.partition}] answered",
                 hint="flush() before close(), or give close() more time",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 import socket
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
 
@@ -20,7 +21,7 @@ from logd_wire.errors import (
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
-from logd_client import _fork
+from logd_client import _fork, _threads
 from logd_client._transport.errors import ERROR_TRAILER, from_trailer
 from logd_client._transport.methods import HELLO, RESPONSES
 
@@ -227,6 +228,8 @@ class GrpcTransport:
         """`responses`: what each method that is called answers with."""
         self._responses = responses
         self._options = options
+        if _threads.are_green():
+            vars(sys.modules["grpc._cython.cygrpc"])["threading"] = _threads.ThreadingOfGrpc()
         generation = _fork.current.number
         if GrpcTransport._first_generation is None:
             GrpcTransport._first_generation = generation

@@ -302,6 +302,9 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         try:
             if not life.is_the_parents:
                 await self.flush(timeout)
+        except TimeoutError:
+            if self._front.has_pending():
+                raise
         finally:
             engine = life.end()
             if engine is not None:

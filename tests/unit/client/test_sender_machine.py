@@ -27,6 +27,8 @@ from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 from tests.unit.client.memory_log import MemoryLog
 
 DELIVERY_TIMEOUT_MS = 30_000.0
+#: The last two divide a batch.
+FOR_GOOD = (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP, ErrorCode.BATCH_TOO_LARGE)
 RETRIABLE = [ErrorCode.OVERLOADED, ErrorCode.NOT_LEADER, ErrorCode.STORAGE_FULL]
 
 
@@ -46,7 +48,7 @@ class SenderMachine(RuleBasedStateMachine):
         self.now = 0.0
         self.epoch = 0
         config = BatchingConfig(
-            batch_bytes=200, linger_ms=5, delivery_timeout_ms=DELIVERY_TIMEOUT_MS
+            batch_bytes=270, linger_ms=5, delivery_timeout_ms=DELIVERY_TIMEOUT_MS
         )
         rng = random.Random(7)
         self.accumulator = Accumulator(config, FreeLock(), rng, lambda: self.now, lambda: None)
@@ -76,7 +78,9 @@ class SenderMachine(RuleBasedStateMachine):
             value = b"%060d" % self.next_value
             self.next_value += 1
             queue = self.topic.queues[partition]
-            batch, index = self.accumulator.append(self.topic, queue, 0, None, value, ())
+            batch, index = self.accumulator.append(
+                self.topic, queue, self.next_value % 3, None, value, ()
+            )
             self.sent.append((partition, value, batch, index))
 
     @rule()
@@ -125,11 +129,11 @@ class SenderMachine(RuleBasedStateMachine):
             message.answer = error_for(code, "scripted")
             self.back.append(message)
 
-    @rule()
-    def refuse_for_good(self) -> None:
+    @rule(code=st.sampled_from(FOR_GOOD))
+    def refuse_for_good(self, code: ErrorCode) -> None:
         if self.towards:
             message = self.towards.popleft()
-            message.answer = error_for(ErrorCode.INVALID_RECORD, "scripted")
+            message.answer = error_for(code, "scripted")
             self.back.append(message)
 
     @rule()
@@ -179,8 +183,8 @@ class SenderMachine(RuleBasedStateMachine):
     def acknowledged_is_there(self) -> None:
         stored = [log.values() for log in self.logs]
         for partition, value, batch, index in self.sent:
-            if batch.done and batch.error is None:
-                assert stored[partition][batch.base_offset + index] == value
+            if batch.done and not isinstance(outcome := batch.outcome(index), LogdError):
+                assert stored[partition][outcome.offset] == value
 
     @invariant()
     def nothing_twice_and_in_order(self) -> None:
@@ -224,7 +228,7 @@ class ContendedLock(FreeLock):
 def test_a_caller_closes_the_batch_that_is_about_to_be_taken(goes_on: bool) -> None:
     """And, where it `goes_on`, has begun the next one by then."""
     lock, rng = ContendedLock(), random.Random(7)
-    config = BatchingConfig(batch_bytes=200, linger_ms=5, delivery_timeout_ms=DELIVERY_TIMEOUT_MS)
+    config = BatchingConfig(batch_bytes=270, linger_ms=5, delivery_timeout_ms=DELIVERY_TIMEOUT_MS)
     accumulator = Accumulator(config, lock, rng, lambda: 0.0, lambda: None)
     topic = accumulator.set_partitions("t", 1, [0])
     queue = topic.queues[0]

@@ -1,0 +1,90 @@
+"""Keeps the application's logging handlers off the I/O thread.
+
+A handler that sends to a topic holds its lock while it waits for the I/O thread. If that thread
+logged through the same handler, both would wait for ever. Its records therefore go through a queue
+to a thread of their own: those of the client, gRPC and asyncio always, and those of the
+application's callbacks for each handler that has waited for the client.
+"""
+
+from __future__ import annotations
+
+import logging
+import traceback
+from _queue import SimpleQueue  # gevent replaces the one in `queue`
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import ClosedError
+
+from logd_client import _threads
+
+_LOGGERS: Final = (
+    "asyncio",
+    "grpc._common",
+    "grpc._cython.cygrpc",
+    "grpc.aio._call",
+    "logd.client",
+    *(f"logd.client.{name}" for name in ("admin", "cluster", "consumer", "group", "producer")),
+)
+#: Records that wait for a handler which is stuck; further ones are dropped.
+_QUEUED_MAX: Final = 10_000
+_DRAIN_SECONDS: Final = 1.0
+
+
+class LogRelay:
+    """The relay of one I/O thread; `on_io_thread` says whether the caller is that thread."""
+
+    def __init__(self, on_io_thread: Callable[[], bool]) -> None:
+        self._on_io_thread = on_io_thread
+        self._queue: SimpleQueue[Callable[[], object]] = SimpleQueue()
+        self._thread: _threads.Thread | None = None
+        for name in _LOGGERS:
+            self._guard(logging.getLogger(name))
+
+    def guard_held_handlers(self) -> bool:
+        """The caller is about to wait for the I/O thread. Returns whether it is in a handler."""
+        held = False
+        for reference in getattr(logging, "_handlerList", ()):
+            handler = reference()
+            if getattr(getattr(handler, "lock", None), "_is_owned", bool)():
+                self._guard(handler)
+                held = True
+        return held
+
+    def drain(self) -> None:
+        """Wait briefly until what is queued has been handled."""
+        if self._thread is not None and not self.guard_held_handlers():
+            handled = _threads.event()
+            self._queue.put(handled.set)
+            handled.wait(_DRAIN_SECONDS)
+
+    def _guard(self, target: logging.Logger | logging.Handler) -> None:
+        if not any(getattr(each, "func", None) == self._divert for each in target.filters):
+            # First, so that the application's filters see a record once.
+            target.filters.insert(0, partial(self._divert, target))
+
+    def _divert(self, target: logging.Logger | logging.Handler, record: logging.LogRecord) -> bool:
+        if not self._on_io_thread():
+            return True
+        if self._thread is None:
+            thread = _threads.thread(self._run, "logd-client-log")
+            try:
+                thread.start()
+            except RuntimeError:
+                # The interpreter shuts down.
+                return True
+            self._thread = thread
+        if self._queue.qsize() < _QUEUED_MAX:
+            self._queue.put(partial(target.handle, record))
+        return False
+
+    def _run(self) -> None:
+        while True:
+            try:
+                self._queue.get()()
+            except ClosedError:
+                # The handler's producer logged its own end.
+                continue
+            except Exception:
+                traceback.print_exc()

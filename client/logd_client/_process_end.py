@@ -1,0 +1,97 @@
+"""The ends of a process that run no `atexit` functions, and yet are no crash.
+
+A forked child ends with `os._exit`: in multiprocessing, Celery, RQ and socketserver alike. A
+daemon process of multiprocessing, such as a worker of `with Pool()`, ends by SIGTERM.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Final, NoReturn
+
+from logd_client import _fork, _threads
+
+#: The main thread has so long to end the process itself, which it cannot from inside of C code.
+_KILL_AFTER_SECONDS: Final = 1.0
+
+
+class _Exit:
+    """Takes the place of `os._exit`."""
+
+    def __init__(self, last: Callable[[], None]) -> None:
+        self._last = last
+        self._exit = os._exit
+
+    def __call__(self, status: int) -> NoReturn:
+        try:
+            self._last()
+        finally:
+            self._exit(status)
+
+
+def before_exit_of_child(last: Callable[[], None]) -> None:
+    """In a forked child, have `os._exit` call `last` first."""
+    if not isinstance(os._exit, _Exit) and _fork.is_child():
+        os._exit = _Exit(last)
+
+
+def before_termination_of_worker(last: Callable[[], None]) -> None:
+    """In a daemon process that leaves SIGTERM at its default, have the signal call `last` first."""
+    processes = sys.modules.get("multiprocessing.process")
+    if (
+        processes is not None
+        and processes.current_process().daemon
+        and threading.current_thread() is threading.main_thread()
+        and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+        and not _threads.are_green()
+    ):
+        _Termination(last)
+
+
+class _Termination:
+    """Works on a thread of its own: the main thread may hold a client's lock when the signal comes,
+    or be in a call that runs no handlers."""
+
+    def __init__(self, last: Callable[[], None]) -> None:
+        self._last = last
+        self._done = False
+        self._heard, self._tell = os.pipe()
+        os.set_blocking(self._tell, False)
+        _threads.thread(self._run, "logd-client-sigterm").start()
+        signal.signal(signal.SIGTERM, self._handle)
+        if (taken := signal.set_wakeup_fd(self._tell)) >= 0:
+            signal.set_wakeup_fd(taken)
+        os.register_at_fork(after_in_child=self._withdraw)
+
+    def _is_in_charge(self) -> bool:
+        return signal.getsignal(signal.SIGTERM) == self._handle
+
+    def _handle(self, number: int, _frame: object) -> None:
+        if self._done:
+            self._withdraw()
+            os.kill(os.getpid(), number)
+        with contextlib.suppress(BlockingIOError):
+            os.write(self._tell, bytes([number]))
+
+    def _withdraw(self) -> None:
+        if self._is_in_charge():
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        if (other := signal.set_wakeup_fd(-1)) != self._tell:
+            signal.set_wakeup_fd(other)
+
+    def _run(self) -> None:
+        while signal.SIGTERM not in os.read(self._heard, 64) or not self._is_in_charge():
+            continue
+        try:
+            self._last()
+        finally:
+            self._done = True
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(_KILL_AFTER_SECONDS)
+            os.kill(os.getpid(), signal.SIGKILL)
