@@ -15,6 +15,8 @@ from typing import Any
 
 from logd_wire.errors import ConfigError, LogdError
 
+from logd.cli.text_files import NotText, read_text
+
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _BARE_KEY = re.compile(r"[A-Za-z0-9_-]+")
 
@@ -50,10 +52,10 @@ def config_path(environ: Mapping[str, str]) -> Path:
 def load_profiles(path: Path) -> Profiles:
     """Read the file; a missing one is empty. Raises ConfigError that names the file."""
     try:
-        document = tomllib.loads(path.read_text(encoding="utf-8"))
+        document = tomllib.loads(read_text(path))
     except FileNotFoundError:
         return Profiles()
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except (tomllib.TOMLDecodeError, NotText) as error:
         raise ConfigError(
             f"{path} is not valid TOML: {error}", hint="see `logd profile edit`"
         ) from None

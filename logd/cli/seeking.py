@@ -12,17 +12,19 @@ import re
 import time
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
 from logd.cli.offsets import NAMED, START
+from logd.cli.text_files import NotText, read_text
 from logd.cli.times import parse_time_ms
 
 if TYPE_CHECKING:
     from logd_client import TopicPartition
 
 _SHIFT = re.compile(r"[+-]\d{1,18}")
+_COLUMNS = ("topic", "partition", "offset")
+_ROW = re.compile(r"\S+ \d{1,19} \d{1,19}")
 _HELP = "give start, end, @TIME (ms, -1h, 2026-11-01), +N or -N"
 
 
@@ -47,27 +49,45 @@ def read_offsets(path: str) -> dict[TopicPartition, int]:
     """Offsets of a file, `TOPIC PARTITION OFFSET` a line. Raises UsageProblem that names the
     line."""
     try:
-        lines = Path(path).read_text(encoding="utf-8").splitlines()
+        lines = read_text(path).splitlines()
     except OSError as error:
         raise UsageProblem(f"--to-file {path}: {error.strerror or error}") from None
-    except UnicodeDecodeError:
-        raise UsageProblem(f"--to-file {path} is not text in UTF-8") from None
+    except NotText as error:
+        raise UsageProblem(f"--to-file {path}: {error}") from None
     return parse_offsets(lines, path)
 
 
 def parse_offsets(lines: Iterable[str], path: str) -> dict[TopicPartition, int]:
-    """The same of lines; empty ones, and those that begin with #, say nothing."""
+    """The same of lines. Empty ones and comments are skipped; a header gives the column order."""
     from logd_client import TopicPartition
 
     found: dict[TopicPartition, int] = {}
+    columns = list(_COLUMNS)
     for number, line in enumerate(lines, 1):
-        words = line.split()
-        if not words or words[0].startswith("#"):
+        cells = _cells(line)
+        if not cells or cells[0].startswith(("#", "sep=")):
             continue
-        if len(words) != 3 or not (words[1].isdecimal() and words[2].isdecimal()):
-            raise UsageProblem(f"{path}, line {number}: write TOPIC PARTITION OFFSET")
-        partition = TopicPartition(words[0], int(words[1]))
+        titles = [cell.lower() for cell in cells]
+        if all(titles.count(name) == 1 for name in _COLUMNS):
+            columns = titles
+            continue
+        row = dict(zip(columns, cells, strict=False))
+        topic, index, offset = (row.get(name, "") for name in _COLUMNS)
+        fits = len(cells) >= len(columns) and not any(cells[len(columns) :])
+        if not (fits and _ROW.fullmatch(f"{topic} {index} {offset}")):
+            raise UsageProblem(
+                f"{path}, line {number}: write {' '.join(columns).upper()}, with partition and "
+                f"offset in plain digits, not {line[:60]!r}; a line that begins with # is skipped"
+            )
+        partition = TopicPartition(topic, int(index))
         if partition in found:
-            raise UsageProblem(f"{path}, line {number}: {words[0]} {words[1]} is there twice")
-        found[partition] = int(words[2])
+            raise UsageProblem(f"{path}, line {number}: {topic} {index} is there twice")
+        found[partition] = int(offset)
     return found
+
+
+def _cells(line: str) -> list[str]:
+    """The fields of a line. It has one kind of separator, so `orders 1,234` is no valid row."""
+    separator = next((each for each in ";|," if each in line), None)
+    cells = [cell.strip().strip("\"'") for cell in line.split(separator)]
+    return cells if any(cells) else []

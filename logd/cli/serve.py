@@ -15,6 +15,7 @@ from logd_wire.errors import InvalidConfigError
 
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Invocation, command, invocation_of
+from logd.cli.text_files import NotText, read_text
 
 if TYPE_CHECKING:
     from logd.model.node_config import NodeConfig, NodeConfigEntry
@@ -96,10 +97,9 @@ def _read(path: str | None) -> str | None:
     if path is None:
         return None
     try:
-        with open(path, encoding="utf-8") as file:
-            return file.read()
-    except UnicodeDecodeError:
-        raise UsageProblem(f"--config: {path} is not UTF-8 text") from None
+        return read_text(path)
+    except NotText as error:
+        raise UsageProblem(f"--config: {path}: {error}") from None
     except OSError as error:
         raise UsageProblem(f"--config: cannot read {path}: {error.strerror}") from None
 

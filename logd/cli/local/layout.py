@@ -13,6 +13,8 @@ from pathlib import Path
 
 from logd_wire.errors import ConfigError, LogdError
 
+from logd.cli.text_files import read_text
+
 HOST = "127.0.0.1"
 BASE_PORT_DEFAULT = 7171
 NODES_DEFAULT = 3
@@ -111,7 +113,7 @@ def load(folder: Path) -> LocalCluster | None:
     """What `save` wrote; None: there is no cluster. Raises ConfigError that names the file."""
     path = _path(folder)
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
+        document = json.loads(read_text(path))
         version, base, count = (document[key] for key in ("version", "base_port", "nodes"))
     except FileNotFoundError:
         return None
