@@ -1,16 +1,12 @@
-"""Errors of reading that say where: topic, partition and offset as attributes."""
+"""Errors of reading that say where: topic, partition and offset as attributes.
+
+Each has the name of the documented error that it extends, so a traceback names what to catch.
+"""
 
 from __future__ import annotations
 
-from logd_wire.errors import (
-    CorruptBatchError,
-    DataLossError,
-    LogdError,
-    NoOffsetError,
-    OffsetOutOfRangeError,
-    SerializationError,
-    UnknownTopicError,
-)
+from logd_wire import errors
+from logd_wire.errors import LogdError
 
 
 class ReadError(LogdError):
@@ -21,28 +17,37 @@ class ReadError(LogdError):
     offset: int = -1
 
 
-class ReadDataLossError(ReadError, DataLossError):
+class DataLossError(ReadError, errors.DataLossError):
     """The node lost a range; `next_offset` is where reading can go on (-1: nowhere)."""
 
 
-class ReadCorruptBatchError(ReadError, CorruptBatchError):
+class CorruptBatchError(ReadError, errors.CorruptBatchError):
     """A batch cannot be decoded; `next_offset` is the offset behind it."""
 
 
-class ReadOffsetOutOfRangeError(ReadError, OffsetOutOfRangeError):
+class OffsetOutOfRangeError(ReadError, errors.OffsetOutOfRangeError):
     """The position lies outside of what the partition holds."""
 
 
-class ReadNoOffsetError(ReadError, NoOffsetError):
+class NoOffsetError(ReadError, errors.NoOffsetError):
     """The partition has no position and no reset was chosen."""
 
 
-class ReadUnknownTopicError(ReadError, UnknownTopicError):
+class UnknownTopicError(ReadError, errors.UnknownTopicError):
     """The topic or partition does not exist."""
 
 
-class ReadSerializationError(ReadError, SerializationError):
+class SerializationError(ReadError, errors.SerializationError):
     """A deserializer failed; `record` is the record as it came."""
+
+
+# For code that needs both an error and its base.
+ReadDataLossError = DataLossError
+ReadCorruptBatchError = CorruptBatchError
+ReadOffsetOutOfRangeError = OffsetOutOfRangeError
+ReadNoOffsetError = NoOffsetError
+ReadUnknownTopicError = UnknownTopicError
+ReadSerializationError = SerializationError
 
 
 def located(

@@ -135,6 +135,7 @@ def test_lost_data_stops_the_partition_after_what_is_whole() -> None:
             await read(engine, 1)
         error = caught.value
         assert isinstance(error, ReadDataLossError)
+        assert type(error).__name__ == "DataLossError"
         assert (error.topic, error.partition, error.offset, error.next_offset) == ("t", 0, 20, 40)
         with pytest.raises(DataLossError):
             await read(engine, 1)
