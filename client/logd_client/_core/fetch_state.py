@@ -138,6 +138,12 @@ class FetchState:
         if held:
             self.on_finished()
 
+    def pass_over(self, reader: PartitionReader, next_offset: int) -> None:
+        """No record is left below `next_offset`. The gap is finished once what precedes it is."""
+        reader.position = max(reader.position or 0, next_offset)
+        if reader not in self.in_hand:
+            reader.finished = reader.position
+
     def come_back(self, only: frozenset[TopicPartition] | None = None) -> None:
         """The application is done with what reads have returned (of `only`)."""
         in_hand = self.in_hand.items()

@@ -359,7 +359,7 @@ class Fetcher:
             reader.cursor = 0
             reader.decoded_next_offset = result.next_offset
             if not result.records:
-                reader.position = max(position, result.next_offset)
+                self.state.pass_over(reader, result.next_offset)
             reader.frame_position = begin + result.size
             if reader.frame_position >= len(frame.records):
                 self._finish_frame(reader)
@@ -371,7 +371,7 @@ class Fetcher:
         if reader.decoded:
             reader.decoded_next_offset = max(reader.decoded_next_offset, frame.next_offset)
         else:
-            reader.position = max(reader.position or 0, frame.next_offset)
+            state.pass_over(reader, frame.next_offset)
         state.free(frame.account, len(frame.records))
         if state.freed[frame.account] >= state.config.window_bytes // CREDIT_PORTION:
             state.wake()

@@ -262,7 +262,11 @@ class Subscriptions:
         )
         reader.fetch_offset = error.next_offset
         if not reader.has_data:
-            reader.position = error.next_offset
+            self._state.pass_over(reader, error.next_offset)
+        elif reader.frames:
+            reader.frames[-1] = reader.frames[-1]._replace(next_offset=error.next_offset)
+        else:
+            reader.decoded_next_offset = error.next_offset
         self._state.attend(reader)
 
     def on_link_lost(self, address: str, error: LogdError, now_ms: float) -> None:
