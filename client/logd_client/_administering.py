@@ -14,7 +14,7 @@ from logd_client._runtime import Environment, Life
 
 def new_life(
     environment: Environment,
-    bootstrap_servers: str | Sequence[str],
+    bootstrap_servers: str | Sequence[str] | None,
     client_id: str | None,
     request_timeout_ms: float,
 ) -> Life[AdminEngine]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import math
+import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, TypedDict
 
@@ -71,30 +72,44 @@ class ConsumerOptions(TypedDict, total=False):
     metadata_max_age_ms: float
 
 
-def addresses_of(bootstrap_servers: str | Sequence[str]) -> tuple[str, ...]:
-    """`"a:1,b:2"` or a sequence, as `host:port`; 7171 where no port is given."""
+def addresses_of(bootstrap_servers: str | Sequence[str] | None) -> tuple[str, ...]:
+    """`"a:1,b:2"` or a sequence, as `host:port`; 7171 where no port is given.
+
+    None: the addresses that the command line takes from the environment, else localhost.
+    """
+    source = "bootstrap_servers"
+    if bootstrap_servers is None:
+        source = "LOGD_BOOTSTRAP" if os.environ.get("LOGD_BOOTSTRAP") else "LOGD_BOOTSTRAP_SERVERS"
+        bootstrap_servers = os.environ.get(source) or "localhost"
     parts = (
         bootstrap_servers.split(",") if isinstance(bootstrap_servers, str) else bootstrap_servers
     )
-    found = [_address_of(part.strip()) for part in parts if part.strip()]
+    found = [_address_of(part.strip(), source) for part in parts if part.strip()]
     if not found:
-        raise ConfigError("bootstrap_servers is empty", hint='for example "localhost:7171"')
+        raise ConfigError(f"{source} is empty", hint='for example "localhost:7171"')
     return tuple(dict.fromkeys(found))
 
 
-def _address_of(text: str) -> str:
+def _address_of(text: str, source: str) -> str:
+    scheme, is_url, rest = text.partition("://")
+    # gRPC resolves these two schemes itself.
+    if is_url and scheme not in ("dns", "unix"):
+        raise ConfigError(
+            f"{text!r} in {source} is a URL, not host:port",
+            hint=f"leave out {scheme}:// and write {rest.partition('/')[0] or 'host:port'}",
+        )
     host, colon, port = text.rpartition(":")
     if not colon or (text.startswith("[") and text.endswith("]")):
         return f"{text}:{DEFAULT_PORT}"
     if not host or not port.isdigit() or not 0 < int(port) < 65536:
         raise ConfigError(
-            f"{text!r} in bootstrap_servers is not host:port", hint='for example "localhost:7171"'
+            f"{text!r} in {source} is not host:port", hint='for example "localhost:7171"'
         )
     return text
 
 
 def cluster_config(
-    bootstrap_servers: str | Sequence[str],
+    bootstrap_servers: str | Sequence[str] | None,
     client_id: str | None,
     request_timeout_ms: float,
     metadata_max_age_ms: float = 300_000,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from logd_wire.errors import ConfigError
@@ -41,7 +41,7 @@ class ReadingFront:
         self,
         environment: Environment,
         topics: tuple[str, ...],
-        bootstrap_servers: str | Sequence[str],
+        bootstrap_servers: str | Sequence[str] | None,
         *,
         client_id: str | None,
         request_timeout_ms: float,
@@ -157,6 +157,21 @@ class ReadingFront:
         if partitions:
             return [self.known(tp) for tp in partitions]
         return self.fetcher.assignment()
+
+
+def idle_waits(engine: ConsumerEngine, idle_s: float | None) -> Iterator[float | None]:
+    """The waits for a record, in seconds, after which `consumer_timeout_ms` ends a read.
+
+    The time that a member waits for its partitions does not count. `wakeup` ends them.
+    """
+    state = engine.fetcher.state
+    wakeups = state.wakeups
+    yield idle_s
+    if idle_s and engine.assignment_watch is not None:
+        for seconds in engine.assignment_watch.overtime(idle_s):
+            if state.wakeups != wakeups:
+                return
+            yield seconds
 
 
 def checked(tp: TopicPartition) -> TopicPartition:

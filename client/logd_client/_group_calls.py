@@ -156,6 +156,8 @@ class GroupCalls(PlainCalls, Generic[K_co, V_co]):
         assert handler is not None
         try:
             fetcher = self._reader()
+            if topic := run.dead_letter_topic:
+                self._life.run(run.check_dead_letter_topic(topic), f"metadata of {topic}")
             while self._run_once(run, fetcher, handler):
                 pass
         except ClosedError:

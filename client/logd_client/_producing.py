@@ -37,7 +37,7 @@ class Front:
     def __init__(
         self,
         environment: Environment,
-        bootstrap_servers: str | Sequence[str],
+        bootstrap_servers: str | Sequence[str] | None,
         *,
         client_id: str | None,
         request_timeout_ms: float,

@@ -7,13 +7,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
 
+from logd_client._consuming import idle_waits
 from logd_client._core.deserializing import deserialized
 from logd_client._core.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._runtime import Life
-from logd_client.on_error import Action, DeadLetter, OnError, Retry, Skip, Stop
+from logd_client.on_error import Action, Always, DeadLetter, OnError, Retries, Retry, Skip, Stop
 from logd_client.values import Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
@@ -160,7 +161,20 @@ class Run:
         #: How long it may wait for a record, and until when it does now; None: for ever.
         self._idle_s: float | None = None
         self._idle_until_s: float | None = None
+        self._idle_waits: Iterator[float | None] = iter(())
+        self.dead_letter_topic = _dead_letter_topic(on_error)
         engine.reading.come_back()
+
+    async def check_dead_letter_topic(self, topic: str) -> None:
+        """Warn if it is missing; on the I/O thread. It may yet be created, or never be needed."""
+        try:
+            await self._engine.partitions_for(topic)
+        except (UnknownTopicError, InvalidTopicNameError) as error:
+            logger.warning(
+                "the first dead letter will end run(), unless the node creates its topic: %s", error
+            )
+        except LogdError as error:
+            logger.info("the dead letter topic %r could not be checked: %s", topic, error)
 
     def take(self) -> Work | None:
         """What to handle next, if something is there. Raises what stops a partition for good."""
@@ -177,7 +191,15 @@ class Run:
     def begin_wait(self, idle_s: float | None) -> None:
         """That is all once nothing has come for so long from now on; None: never."""
         self._idle_s = idle_s
-        self._idle_until_s = None if idle_s is None else self._clock_s() + idle_s
+        self._idle_waits = idle_waits(self._engine, idle_s)
+        self._wait_on()
+
+    def _wait_on(self) -> bool:
+        """Begin the next idle wait; False: there is none."""
+        for seconds in self._idle_waits:
+            self._idle_until_s = None if seconds is None else self._clock_s() + seconds
+            return True
+        return False
 
     def wait_until_s(self) -> float | None:
         """When to look again without news: a partition is tried again, or that was all. What waits
@@ -187,7 +209,8 @@ class Run:
     def is_over(self) -> bool:
         """Whether a wait without news was the last one: it was ended by `wakeup`, or there was
         nothing for too long."""
-        return self._fetcher.state.wakeups != self._wakeups or not self._resting
+        woken = self._fetcher.state.wakeups != self._wakeups
+        return woken or not (self._resting or self._wait_on())
 
     def _wake_rested(self) -> None:
         now_s = self._clock_s()
@@ -276,6 +299,17 @@ class Run:
 
     def _settle(self, work: Work, next_offset: int | None) -> None:
         self._engine.reading.settle(work.reader, next_offset, unless_sought_since=work.sought)
+
+
+def _dead_letter_topic(on_error: OnError) -> str | None:
+    """An application's own policy is not asked: its `decide` may have effects."""
+    match on_error:
+        case Retries(then=then):
+            return _dead_letter_topic(then)
+        case Always(DeadLetter(topic)):
+            return topic
+        case _:
+            return None
 
 
 def check_handlers(

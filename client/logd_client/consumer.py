@@ -20,6 +20,7 @@ from logd_client._config import (
 from logd_client._consuming import (
     ReadingFront,
     SessionClock,
+    idle_waits,
     only_of,
     spec_of,
     time_answers,
@@ -71,7 +72,8 @@ class Consumer(GroupCalls[K_co, V_co]):
     * `on_corrupt`: "stop" raises DataLossError or CorruptBatchError (with topic, partition,
       offset) before data that cannot be read; "skip" logs it and goes on behind it.
     * `fetch_max_bytes`: what one node may send ahead of the reader.
-    * `consumer_timeout_ms`: iteration ends when so long no record came.
+    * `consumer_timeout_ms`: iteration and `run` end when so long no record came. In a group it
+      counts from when the member has its partitions.
     """
 
     _environment: ClassVar[Environment] = Environment(clock=SessionClock())
@@ -80,14 +82,14 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[bytes, bytes],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
     @overload
     def __init__(
         self: Consumer[K, bytes],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         key_deserializer: Deserializer[K],
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
@@ -95,7 +97,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[bytes, V],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         value_deserializer: Deserializer[V],
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
@@ -103,7 +105,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[K, V],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         key_deserializer: Deserializer[K],
         value_deserializer: Deserializer[V],
         **options: Unpack[ConsumerOptions],
@@ -111,7 +113,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self,
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = "localhost:7171",
+        bootstrap_servers: str | Sequence[str] | None = None,
         client_id: str | None = None,
         group_id: str | None = None,
         group_instance_id: str | None = None,
@@ -177,7 +179,6 @@ class Consumer(GroupCalls[K_co, V_co]):
         """Records as they come. Ends after `consumer_timeout_ms` without one (None: never), after
         `wakeup`, and when the consumer is closed meanwhile."""
         front, fetcher = self._front, self._front.fetcher
-        seconds = front.iteration_seconds
         while True:
             # Not started: another subscription is to take effect.
             if front.started:
@@ -185,7 +186,7 @@ class Consumer(GroupCalls[K_co, V_co]):
             try:
                 record = fetcher.take_one() if front.started else None
                 if record is None:
-                    record = self._wait_one(None, seconds)
+                    record = self._wait_unless_idle()
             except ClosedError:
                 return
             if record is None:
@@ -221,6 +222,12 @@ class Consumer(GroupCalls[K_co, V_co]):
             found = fetcher.take(count, only)
             if found or not self._wait(fetcher, only, deadline):
                 return found
+
+    def _wait_unless_idle(self) -> Record[K_co, V_co] | None:
+        for seconds in idle_waits(self._life.use(), self._front.iteration_seconds):
+            if (record := self._wait_one(None, seconds)) is not None:
+                return record
+        return None
 
     def _wait_one(
         self, only: frozenset[TopicPartition] | None, timeout: float | None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
 from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
@@ -59,13 +59,13 @@ class Producer(Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[Text, Text],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         **options: Unpack[ProducerOptions],
     ) -> None: ...
     @overload
     def __init__(
         self: Producer[K, Text],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         key_serializer: Serializer[K],
         **options: Unpack[ProducerOptions],
@@ -73,7 +73,7 @@ class Producer(Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[Text, V],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         value_serializer: Serializer[V],
         **options: Unpack[ProducerOptions],
@@ -81,7 +81,7 @@ class Producer(Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[K, V],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         key_serializer: Serializer[K],
         value_serializer: Serializer[V],
@@ -89,7 +89,7 @@ class Producer(Generic[K_contra, V_contra]):
     ) -> None: ...
     def __init__(
         self,
-        bootstrap_servers: str | Sequence[str] = "localhost:7171",
+        bootstrap_servers: str | Sequence[str] | None = None,
         *,
         client_id: str | None = None,
         acks: Acks = "all",
@@ -187,18 +187,27 @@ class Producer(Generic[K_contra, V_contra]):
         return delivery.result(timeout)
 
     def send_many(
-        self, topic: str, values: Iterable[V_contra | ProducerRecord[K_contra, V_contra]]
+        self,
+        topic: str,
+        values: Iterable[V_contra | ProducerRecord[K_contra, V_contra]],
+        *,
+        on_partial: Callable[[BulkDelivery], object] | None = None,
     ) -> BulkDelivery:
         """Send records in order; one handle for all: `result()` is a list of RecordMetadata.
 
         A ProducerRecord carries key, headers, partition or timestamp. When one of them cannot be
-        sent, those before it are.
+        sent, those before it are: `on_partial` gets their handle before the error is raised.
         """
         queues = self._topic(topic)
         runs: Runs = []
-        for _ in self._front.append_many(queues, values, runs):
-            if self._front.full(queues):
-                self._wait_room()
+        try:
+            for _ in self._front.append_many(queues, values, runs):
+                if self._front.full(queues):
+                    self._wait_room()
+        except BaseException:
+            if on_partial is not None:
+                on_partial(BulkDelivery(runs))
+            raise
         return BulkDelivery(runs)
 
     def _topic(self, topic: str) -> TopicQueues:

@@ -8,6 +8,7 @@ thing that is committed by itself.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -29,6 +30,8 @@ class GroupReading:
         self._lock = fetcher.lock
         #: Why a partition was lost last.
         self._lost: dict[TopicPartition, str] = {}
+        #: When the member last gained a partition.
+        self.taken_up_ms = -math.inf
 
     # ---- partitions come and go ----------------------------------------------------------------
 
@@ -40,6 +43,8 @@ class GroupReading:
             for tp, (topic_id, reset) in partitions.items():
                 reader = state.readers[tp] = PartitionReader(tp, reset, topic_id)
                 reader.hold = hold
+            if state.lease is not None:
+                self.taken_up_ms = state.lease.now_ms()
             state.attend_all()
 
     def hold(self, partitions: Iterable[TopicPartition], why: Hold) -> None:

@@ -26,6 +26,7 @@ from logd_client._core.group_reading import GroupReading
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.ports import FreeLock, Lock
 from logd_client._core.subscriptions import Plan, Subscriptions, no_offset
+from logd_client._engine.assignment_watch import AssignmentWatch
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.coordinator import passes
 from logd_client._engine.dead_letters import DeadLetters
@@ -99,6 +100,9 @@ class ConsumerEngine:
             )
             if config.group is not None
             else None
+        )
+        self.assignment_watch = (
+            None if self.group is None else AssignmentWatch(self.group, clock, self._call_on_loop)
         )
         #: When a node sent something last; None: never.
         self.heard_ms: float | None = None
@@ -241,7 +245,7 @@ class ConsumerEngine:
 
     async def join(self, subscription: Subscription, told: frozenset[News]) -> None:
         """Have the group assign partitions of what is subscribed to; errors as `start`."""
-        assert self.group is not None
+        assert self.group is not None and self.assignment_watch is not None
         await self._partitions_of(subscription.topics)
         if subscription.pattern:
             # Whatever is not among these comes later, and is read from its beginning.
@@ -249,6 +253,7 @@ class ConsumerEngine:
             await self.cluster.refresh_until_heard((), all_topics=True, patience_ms=patience_ms)
         await self.group.wait_left()
         self.group.subscribe(subscription, told)
+        self.assignment_watch.subscribed()
 
     def _refresh_later(self) -> None:
         max_age = self.config.cluster.metadata_max_age_ms / 1000
@@ -444,6 +449,8 @@ class ConsumerEngine:
         self.fetcher.close()
         if self.group is not None:
             await self.group.close()
+        if self.assignment_watch is not None:
+            await self.assignment_watch.close()
         await self.dead_letters.close()
         self.watcher.close()
         for timer in (self._timer, self._refresh_timer):

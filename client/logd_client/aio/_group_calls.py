@@ -150,6 +150,8 @@ class GroupCalls(PlainCalls, TakesTurns, Generic[K_co, V_co]):
         handler = self._by_record(each_record) if each_record else _by_batch(each_batch)
         try:
             fetcher = await self._reader()
+            if topic := run.dead_letter_topic:
+                await self._life.arun(run.check_dead_letter_topic(topic))
             while await self._run_once(run, fetcher, handler):
                 pass
         except ClosedError:

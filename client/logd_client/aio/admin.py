@@ -32,7 +32,7 @@ class Admin:
 
     def __init__(
         self,
-        bootstrap_servers: str | Sequence[str] = "localhost:7171",
+        bootstrap_servers: str | Sequence[str] | None = None,
         *,
         client_id: str | None = None,
         request_timeout_ms: float = 30_000,

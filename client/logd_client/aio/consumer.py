@@ -24,6 +24,7 @@ from logd_client._config import (
 from logd_client._consuming import (
     ReadingFront,
     SessionClock,
+    idle_waits,
     only_of,
     spec_of,
     time_answers,
@@ -83,14 +84,14 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[bytes, bytes],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
     @overload
     def __init__(
         self: Consumer[K, bytes],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         key_deserializer: Deserializer[K],
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
@@ -98,7 +99,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[bytes, V],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         value_deserializer: Deserializer[V],
         **options: Unpack[ConsumerOptions],
     ) -> None: ...
@@ -106,7 +107,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self: Consumer[K, V],
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         key_deserializer: Deserializer[K],
         value_deserializer: Deserializer[V],
         **options: Unpack[ConsumerOptions],
@@ -114,7 +115,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     def __init__(
         self,
         *topics: str,
-        bootstrap_servers: str | Sequence[str] = "localhost:7171",
+        bootstrap_servers: str | Sequence[str] | None = None,
         client_id: str | None = None,
         group_id: str | None = None,
         group_instance_id: str | None = None,
@@ -180,7 +181,6 @@ class Consumer(GroupCalls[K_co, V_co]):
         """Records as they come. Ends after `consumer_timeout_ms` without one (None: never), after
         `wakeup`, and when the consumer is closed meanwhile."""
         front, fetcher = self._front, self._front.fetcher
-        seconds = front.iteration_seconds
         while True:
             # Not started: another subscription is to take effect.
             if front.started:
@@ -189,7 +189,7 @@ class Consumer(GroupCalls[K_co, V_co]):
                     if time.monotonic() >= self._turn_ends_s:
                         await self._give_way()
             try:
-                record = await self._wait_one(None, seconds)
+                record = await self._wait_unless_idle()
             except ClosedError:
                 return
             if record is None:
@@ -225,6 +225,12 @@ class Consumer(GroupCalls[K_co, V_co]):
             found = fetcher.take(count, only)
             if found or not await self._wait(fetcher, only, deadline):
                 return found
+
+    async def _wait_unless_idle(self) -> Record[K_co, V_co] | None:
+        for seconds in idle_waits(self._life.use(), self._front.iteration_seconds):
+            if (record := await self._wait_one(None, seconds)) is not None:
+                return record
+        return None
 
     async def _wait_one(
         self, only: frozenset[TopicPartition] | None, timeout: float | None

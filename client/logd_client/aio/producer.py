@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
 from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
@@ -60,13 +60,13 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[Text, Text],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         **options: Unpack[ProducerOptions],
     ) -> None: ...
     @overload
     def __init__(
         self: Producer[K, Text],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         key_serializer: Serializer[K],
         **options: Unpack[ProducerOptions],
@@ -74,7 +74,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[Text, V],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         value_serializer: Serializer[V],
         **options: Unpack[ProducerOptions],
@@ -82,7 +82,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
     @overload
     def __init__(
         self: Producer[K, V],
-        bootstrap_servers: str | Sequence[str] = ...,
+        bootstrap_servers: str | Sequence[str] | None = ...,
         *,
         key_serializer: Serializer[K],
         value_serializer: Serializer[V],
@@ -90,7 +90,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
     ) -> None: ...
     def __init__(
         self,
-        bootstrap_servers: str | Sequence[str] = "localhost:7171",
+        bootstrap_servers: str | Sequence[str] | None = None,
         *,
         client_id: str | None = None,
         acks: Acks = "all",
@@ -202,18 +202,27 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         return await delivery
 
     async def send_many(
-        self, topic: str, values: Iterable[V_contra | ProducerRecord[K_contra, V_contra]]
+        self,
+        topic: str,
+        values: Iterable[V_contra | ProducerRecord[K_contra, V_contra]],
+        *,
+        on_partial: Callable[[AsyncBulkDelivery], object] | None = None,
     ) -> AsyncBulkDelivery:
         """Send records in order; one handle for all: awaited, a list of RecordMetadata.
 
         A ProducerRecord carries key, headers, partition or timestamp. When one of them cannot be
-        sent, those before it are.
+        sent, those before it are: `on_partial` gets their handle before the error is raised.
         """
         queues = await self._next_turn(topic)
         runs: Runs = []
-        for _ in self._front.append_many(queues, values, runs):
-            if runs:
-                await self._next_turn(topic)
+        try:
+            for _ in self._front.append_many(queues, values, runs):
+                if runs:
+                    await self._next_turn(topic)
+        except BaseException:
+            if on_partial is not None:
+                on_partial(AsyncBulkDelivery(runs))
+            raise
         return AsyncBulkDelivery(runs)
 
     async def _topic(self, topic: str) -> TopicQueues:

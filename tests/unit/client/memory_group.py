@@ -174,8 +174,12 @@ class MemoryGroup:
     def _describe(self, address: str, request: Any) -> group_pb2.DescribeGroupResponse:
         self._check(address, request)
         answer = group_pb2.DescribeGroupResponse(group_id=request.group_id)
-        for member_id in self.members:
-            answer.members.add(member_id=member_id)
+        now_s = asyncio.get_running_loop().time()
+        for member_id, member in self.members.items():
+            silent_ms = round((now_s - member.heard_s) * 1000)
+            described = answer.members.add(member_id=member_id, silent_ms=silent_ms)
+            for topic, number in sorted(member.target):
+                described.target.add(topic=topic, partitions=[number])
         return answer
 
     def _check_speaker(self, request: Any) -> None:

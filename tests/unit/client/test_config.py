@@ -186,3 +186,9 @@ def test_a_topic_has_at_least_one_partition() -> None:
             admin.create_topic("t", partitions=0)
         with pytest.raises(ConfigError, match="partitions is 0"):
             admin.add_partitions("t", 0)
+
+
+@pytest.mark.parametrize("url", ["http://a:1", "https://a:1/", "PLAINTEXT://a:1"])
+def test_a_url_is_refused_with_the_address_to_write(url: str) -> None:
+    with pytest.raises(ConfigError, match=r"leave out \w+:// and write a:1\)"):
+        Admin(url)
