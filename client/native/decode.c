@@ -390,6 +390,46 @@ PyObject *speed_shared_headers(const speed_state *state, const record *found, pr
     return headers;
 }
 
+int speed_refill_bytes(PyObject **item, const uint8_t *bytes, int64_t size)
+{
+    PyObject *old = *item;
+    if (old == NULL || old == Py_None || Py_REFCNT(old) != 1 || PyBytes_GET_SIZE(old) != size)
+        return replace_item(item, speed_nullable_bytes(bytes, size));
+    memcpy(PyBytes_AS_STRING(old), bytes, (size_t)size);
+    forget_bytes_hash(old);
+    return 0;
+}
+
+static int refill_pair(PyObject **item, const uint8_t **at, const uint8_t *end)
+{
+    PyTupleObject *pair = (PyTupleObject *)*item;
+    const uint8_t *next = *at, *bytes = NULL;
+    int64_t size = 0;
+    if (Py_REFCNT(pair) != 1 || !read_nullable(&next, end, &bytes, &size) || bytes == NULL
+        || !is_name(pair->ob_item[0], bytes, size))
+        return replace_item(item, header_pair(at, end, *item));
+    read_nullable(&next, end, &bytes, &size);
+    *at = next;
+    forget_hash(pair);
+    return speed_refill_bytes(&pair->ob_item[1], bytes, size);
+}
+
+int speed_refill_headers(const speed_state *state, PyObject **item, const record *found,
+                         previous *last)
+{
+    PyTupleObject *headers = (PyTupleObject *)*item;
+    if (last->headers == *item)
+        Py_CLEAR(last->headers);
+    if (headers == NULL || Py_REFCNT(headers) != 1 || Py_SIZE(headers) != found->headers_count)
+        return replace_item(item, speed_shared_headers(state, found, last));
+    forget_hash(headers);
+    const uint8_t *at = found->headers;
+    for (Py_ssize_t i = 0; i < Py_SIZE(headers); i++)
+        if (refill_pair(&headers->ob_item[i], &at, found->end) < 0)
+            return -1;
+    return 0;
+}
+
 PyObject *speed_shared_time(previous *last, int64_t timestamp)
 {
     if (last->time == NULL || last->timestamp != timestamp) {

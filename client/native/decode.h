@@ -82,4 +82,17 @@ static inline PyTupleObject *untracked_tuple(PyTypeObject *type, Py_ssize_t size
 /* None for NULL. */
 PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size);
 
+/* Both set an item (or NULL) of a tuple that only the caller refers to. They write into the item's
+ * objects where nobody else refers to those either. -1: an exception is set, an item may be NULL. */
+int speed_refill_bytes(PyObject **item, const uint8_t *bytes, int64_t size);
+int speed_refill_headers(const speed_state *state, PyObject **item, const record *found,
+                         previous *last);
+
+/* Takes over `made`; -1 if it is NULL. */
+static inline int replace_item(PyObject **item, PyObject *made)
+{
+    Py_XSETREF(*item, made);
+    return made == NULL ? -1 : 0;
+}
+
 #endif

@@ -6,27 +6,70 @@
 
 /* ---- bytes that grow ------------------------------------------------------------------------- */
 
-int speed_reserve(byte_area *area, size_t more)
+enum { AREA_HEAD_BYTES = offsetof(PyBytesObject, ob_sval) + FIXED_BYTES };
+
+static void *allocation_of(const byte_area *area)
 {
-    if (area->capacity - area->size >= more)
-        return 0;
-    size_t capacity = area->capacity + area->capacity / 2 + 256;
-    if (capacity < area->size + more)
-        capacity = area->size + more;
-    uint8_t *bytes = PyMem_Realloc(area->bytes, capacity);
-    if (bytes == NULL) {
+    return area->bytes == NULL ? NULL : area->bytes - AREA_HEAD_BYTES;
+}
+
+static int set_capacity(byte_area *area, size_t capacity)
+{
+    /* A bytes object ends in a NUL. */
+    uint8_t *moved = PyObject_Realloc(allocation_of(area), AREA_HEAD_BYTES + capacity + 1);
+    if (moved == NULL) {
         PyErr_NoMemory();
         return -1;
     }
-    area->bytes = bytes;
+    area->bytes = moved + AREA_HEAD_BYTES;
     area->capacity = capacity;
     return 0;
 }
 
+/* Grows beyond `expected_max` only as far as needed. */
+static int reserve_within(byte_area *area, size_t more, size_t expected_max)
+{
+    if (area->capacity - area->size >= more)
+        return 0;
+    size_t capacity = Py_MIN(2 * area->capacity + 256, expected_max);
+    if (capacity < area->size + more)
+        capacity = area->size + more;
+    return set_capacity(area, capacity);
+}
+
+int speed_reserve(byte_area *area, size_t more)
+{
+    return reserve_within(area, more, SIZE_MAX);
+}
+
 void speed_release(byte_area *area)
 {
-    PyMem_Free(area->bytes);
+    if (area->batch != NULL)
+        Py_DECREF(area->batch);
+    else
+        PyObject_Free(allocation_of(area));
     memset(area, 0, sizeof *area);
+}
+
+/* A batch of a copy of these records. Its fixed part is still to be written. */
+static PyObject *copied_batch(const uint8_t *records, size_t size)
+{
+    PyObject *batch = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)(FIXED_BYTES + size));
+    if (batch != NULL && size > 0)
+        memcpy(PyBytes_AS_STRING(batch) + FIXED_BYTES, records, size);
+    return batch;
+}
+
+/* The same of the area's own memory; possible once. */
+static PyObject *become_batch(byte_area *area)
+{
+    if (set_capacity(area, area->size) < 0)
+        return NULL;
+    area->bytes[area->size] = 0;
+    area->batch = (PyObject *)PyObject_InitVar(allocation_of(area), &PyBytes_Type,
+                                               (Py_ssize_t)(FIXED_BYTES + area->size));
+    forget_bytes_hash(area->batch);
+    return Py_NewRef(area->batch);
 }
 
 /* Appends the bytes object `record`. */
@@ -251,26 +294,29 @@ static PyObject *finish_any(speed_state *state, const batch_fields *fields, PyOb
                             PyObject *attributes, PyObject *const *producer, const uint8_t *area,
                             size_t size, PyObject *level)
 {
+    /* Copied before Python code runs: another thread could move the area. */
+    PyObject *records = PyBytes_FromStringAndSize((const char *)area, (Py_ssize_t)size);
+    if (records == NULL)
+        return NULL;
     PyObject *header = PyObject_CallFunction(
         state->batch_header, "LiOiiOlLLOOOl", (long long)fields->base_offset, 0, leader_epoch,
         MAGIC, 0, attributes, (long)fields->last_offset_delta, (long long)fields->base_timestamp,
         (long long)fields->max_timestamp, producer[0], producer[1], producer[2],
         (long)fields->records_count);
-    if (header == NULL)
-        return NULL;
-    PyObject *batch = PyObject_CallFunction(state->finish, "y#OO", (const char *)area,
-                                            (Py_ssize_t)size, header, level);
-    Py_DECREF(header);
+    PyObject *batch =
+        header == NULL ? NULL : PyObject_CallFunction(state->finish, "OOO", records, header, level);
+    Py_XDECREF(header);
+    Py_DECREF(records);
     return batch;
 }
 
-/* All fields are in range and nothing is to be compressed. */
-static PyObject *finish_plain(speed_state *state, const batch_fields *fields, const uint8_t *area,
-                              size_t size)
+/* Takes over `batch` (or NULL) and writes its fixed part. All fields are in range and nothing is to
+ * be compressed. */
+static PyObject *finish_plain(speed_state *state, const batch_fields *fields, PyObject *batch)
 {
-    PyObject *batch = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)(FIXED_BYTES + size));
     if (batch == NULL)
         return NULL;
+    size_t size = (size_t)PyBytes_GET_SIZE(batch) - FIXED_BYTES;
     uint8_t *to = (uint8_t *)PyBytes_AS_STRING(batch);
     put_be(to, (uint64_t)fields->base_offset, 8);
     put_be(to + 8, FIXED_BYTES + size - LENGTH_PREFIX_BYTES, 4);
@@ -284,8 +330,6 @@ static PyObject *finish_plain(speed_state *state, const batch_fields *fields, co
     put_be(to + 51, (uint64_t)fields->producer_epoch, 2);
     put_be(to + 53, (uint64_t)fields->base_sequence, 4);
     put_be(to + 57, (uint64_t)fields->records_count, 4);
-    if (size > 0)
-        memcpy(to + FIXED_BYTES, area, size);
     uint32_t crc;
     if (speed_crc(state, to + CRC_POSITION, FIXED_BYTES - CRC_POSITION + size, &crc) < 0) {
         Py_DECREF(batch);
@@ -300,7 +344,7 @@ PyObject *speed_finish(speed_state *state, const batch_fields *fields, const uin
 {
     if (!(fields->attributes & CODEC_MASK)
         && (int64_t)(size + FIXED_BYTES) <= state->batch_bytes_max)
-        return finish_plain(state, fields, area, size);
+        return finish_plain(state, fields, copied_batch(area, size));
     PyObject *numbers[5] = {
         PyLong_FromLong(fields->leader_epoch),   PyLong_FromLong(fields->attributes),
         PyLong_FromLongLong(fields->producer_id), PyLong_FromLong(fields->producer_epoch),
@@ -317,7 +361,7 @@ PyObject *speed_finish(speed_state *state, const batch_fields *fields, const uin
 /* What the caller gave for leader epoch (NULL: -1), codec and producer; `fields` has the rest. */
 static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject *leader_epoch,
                               PyObject *compression, PyObject *const *producer,
-                              const byte_area *area, PyObject *level)
+                              byte_area *area, int is_closed, PyObject *level)
 {
     int64_t epoch, id, producer_epoch, sequence;
     if (compression == state->no_compression
@@ -331,7 +375,10 @@ static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject
         fields->producer_id = id;
         fields->producer_epoch = (int16_t)producer_epoch;
         fields->base_sequence = (int32_t)sequence;
-        return finish_plain(state, fields, area->bytes, area->size);
+        return finish_plain(state, fields,
+                            is_closed && area->batch == NULL
+                                ? become_batch(area)
+                                : copied_batch(area->bytes, area->size));
     }
     return finish_any(state, fields, leader_epoch, compression, producer,
                       area->bytes == NULL ? (const uint8_t *)"" : area->bytes, area->size, level);
@@ -457,7 +504,7 @@ PyObject *speed_encode_batch(PyObject *module, PyObject *const *args, Py_ssize_t
     Py_DECREF(checked);
     to.fields.last_offset_delta = (int32_t)to.delta;
     to.fields.records_count = (int32_t)to.count;
-    batch = finish_given(state, &to.fields, slots[2], slots[3], slots + 5, &to.area, slots[4]);
+    batch = finish_given(state, &to.fields, slots[2], slots[3], slots + 5, &to.area, 1, slots[4]);
 done:
     Py_XDECREF(to.base_timestamp_given);
     Py_XDECREF(none);
@@ -579,7 +626,8 @@ int64_t speed_builder_add(builder *self, int64_t timestamp, const content *recor
     size_t size = body_size(record, time, offset);
     if (builder_is_full(self, varint_size(size << 1) + size))
         return -1;
-    if (append_record(&self->area, record, time, offset, size) < 0)
+    if (reserve_within(&self->area, VARINT_BYTES_MAX + size, (size_t)self->bytes_max) < 0
+        || append_record(&self->area, record, time, offset, size) < 0)
         return -2;
     return builder_added(self, timestamp);
 }
@@ -672,7 +720,7 @@ static PyObject *builder_build(builder *self, PyObject *const *args, Py_ssize_t 
                 .records_count = (int32_t)self->count,
             };
             batch = finish_given(self->state, &fields, none, self->compression, slots, &self->area,
-                                 self->level);
+                                 self->closed, self->level);
         }
     }
     Py_DECREF(none);

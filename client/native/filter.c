@@ -98,7 +98,7 @@ static int64_t survivors(const speed_state *state, const batch *from, PyObject *
 static PyObject *filtered(speed_state *state, const batch *from, const uint8_t *whole,
                           PyObject *keep, const int64_t *horizon, PyObject *level)
 {
-    byte_area area = {NULL, 0, 0};
+    byte_area area = {0};
     batch_fields fields = from->fields;
     PyObject *made = NULL;
     int64_t count = survivors(state, from, keep, horizon, &area, &fields);

@@ -1,11 +1,18 @@
 /* decode_span: consecutive batches are checked and indexed at once, and the objects of a record are
  * made when it is asked for. A reader that drops each record before the next one then works within
  * the processor's cache, and a partition that waits for its turn holds no objects of records.
+ *
+ * The latest rows are remembered. One that nobody else refers to any more is filled with the next
+ * record, which costs less than freeing its objects and allocating others.
  */
 
 #include "decode.h"
 
-enum { CONTROL_BIT = 0x20, OWN_ITEMS = 7 };
+enum { CONTROL_BIT = 0x20 };
+enum { OFFSET, KEY, VALUE, HEADERS, TIMESTAMP, LEADER_EPOCH, DELIVERY_COUNT, OWN_ITEMS };
+
+/* A remembered row keeps its objects alive, so larger records are not remembered. */
+enum { REMEMBERED_BYTES_MAX = 1280, REMEMBERED_HEADERS_MAX = 8 };
 
 typedef struct {
     record found;
@@ -13,7 +20,7 @@ typedef struct {
     int32_t leader_epoch;
 } entry;
 
-/* The collector knows neither it nor its rows. Only `last` changes once Python has seen it. */
+/* The collector knows neither it nor its rows. Only `last` and `single` ever change. */
 typedef struct {
     PyObject_HEAD
     speed_state *state;
@@ -24,6 +31,7 @@ typedef struct {
     Py_ssize_t count;
     Py_ssize_t capacity;
     previous last;
+    PyObject *single[2]; /* the latest rows: a loop holds one while it asks for the next */
 } span;
 
 static void span_dealloc(span *self)
@@ -32,6 +40,8 @@ static void span_dealloc(span *self)
     Py_XDECREF(self->row);
     Py_XDECREF(self->before);
     Py_XDECREF(self->owners);
+    Py_XDECREF(self->single[0]);
+    Py_XDECREF(self->single[1]);
     speed_forget_previous(&self->last);
     PyMem_Free(self->entries);
     type->tp_free(self);
@@ -43,36 +53,56 @@ static Py_ssize_t span_length(span *self)
     return self->count;
 }
 
+/* A row that only the caller refers to: the one out of `slot`, or a new one of NULL items. */
+static PyTupleObject *spare_row(const span *self, PyObject **slot)
+{
+    Py_ssize_t size = PyTuple_GET_SIZE(self->before) + OWN_ITEMS;
+    PyTupleObject *row = (PyTupleObject *)*slot;
+    *slot = NULL;
+    if (row != NULL && Py_REFCNT(row) == 1 && Py_IS_TYPE(row, self->row) && Py_SIZE(row) == size) {
+        forget_hash(row);
+        return row;
+    }
+    Py_XDECREF(row);
+    row = untracked_tuple(self->row, size);
+    if (row != NULL)
+        memset(row->ob_item, 0, (size_t)size * sizeof(PyObject *));
+    return row;
+}
+
+/* The row of an entry, remembered in `slot`. */
+static PyObject *row_of(span *self, const entry *at, PyObject **slot)
+{
+    PyTupleObject *row = spare_row(self, slot);
+    if (row == NULL)
+        return NULL;
+    const record *found = &at->found;
+    PyObject **to = row->ob_item;
+    for (Py_ssize_t i = 0; i < PyTuple_GET_SIZE(self->before); i++)
+        replace_item(to++, Py_NewRef(PyTuple_GET_ITEM(self->before, i)));
+    replace_item(&to[DELIVERY_COUNT], Py_NewRef(Py_None));
+    if (replace_item(&to[OFFSET], PyLong_FromLongLong(at->offset)) < 0
+        || speed_refill_bytes(&to[KEY], found->key, found->key_size) < 0
+        || speed_refill_bytes(&to[VALUE], found->value, found->value_size) < 0
+        || speed_refill_headers(self->state, &to[HEADERS], found, &self->last) < 0
+        || replace_item(&to[TIMESTAMP], speed_shared_time(&self->last, found->timestamp)) < 0
+        || replace_item(&to[LEADER_EPOCH], PyLong_FromLong(at->leader_epoch)) < 0) {
+        Py_DECREF(row);
+        return NULL;
+    }
+    if (found->end - found->start <= REMEMBERED_BYTES_MAX
+        && found->headers_count <= REMEMBERED_HEADERS_MAX)
+        replace_item(slot, Py_NewRef(row));
+    return (PyObject *)row;
+}
+
 static PyObject *span_item(span *self, Py_ssize_t index)
 {
     if (index < 0 || index >= self->count) {
         PyErr_SetString(PyExc_IndexError, "span index out of range");
         return NULL;
     }
-    const entry *at = &self->entries[index];
-    PyObject *own[OWN_ITEMS] = {
-        PyLong_FromLongLong(at->offset),
-        speed_nullable_bytes(at->found.key, at->found.key_size),
-        speed_nullable_bytes(at->found.value, at->found.value_size),
-        speed_shared_headers(self->state, &at->found, &self->last),
-        speed_shared_time(&self->last, at->found.timestamp),
-        PyLong_FromLong(at->leader_epoch),
-        Py_NewRef(Py_None),
-    };
-    Py_ssize_t before = PyTuple_GET_SIZE(self->before);
-    int whole = own[0] && own[1] && own[2] && own[3] && own[4] && own[5];
-    PyTupleObject *made = whole ? untracked_tuple(self->row, before + OWN_ITEMS) : NULL;
-    if (made == NULL) {
-        for (int i = 0; i < OWN_ITEMS; i++)
-            Py_XDECREF(own[i]);
-        return NULL;
-    }
-    PyObject **to = made->ob_item;
-    for (Py_ssize_t i = 0; i < before; i++)
-        *to++ = Py_NewRef(PyTuple_GET_ITEM(self->before, i));
-    for (int i = 0; i < OWN_ITEMS; i++)
-        *to++ = own[i];
-    return (PyObject *)made;
+    return row_of(self, &self->entries[index], &self->single[index % 2]);
 }
 
 static PyObject *span_subscript(span *self, PyObject *key)
@@ -93,7 +123,8 @@ static PyObject *span_subscript(span *self, PyObject *key)
     /* Code that runs meanwhile must not find the list: it has holes. */
     PyObject_GC_UnTrack(list);
     for (Py_ssize_t i = 0; i < count; i++) {
-        PyObject *row = span_item(self, start + i * step);
+        PyObject **slot = &self->state->sliced[self->state->sliced_count++ % SLICED_ROWS];
+        PyObject *row = row_of(self, &self->entries[start + i * step], slot);
         if (row == NULL) {
             Py_DECREF(list);
             return NULL;

@@ -31,6 +31,9 @@ enum {
  * for the length. */
 enum { RECORD_BYTES_MIN = 7, VARINT_BYTES_MAX = 10 };
 
+/* Two reads of 500 records: an application often holds one result while it asks for the next. */
+enum { SLICED_ROWS = 1024 };
+
 typedef __int128 wide;
 
 /* What the module found at import: Python objects (owned), and the table of limits. */
@@ -71,6 +74,7 @@ typedef struct {
     PyTypeObject *place_type;
     PyTypeObject *span_type;
     PyTypeObject *key_map_type;
+    PyObject *sliced[SLICED_ROWS]; /* a ring of the latest rows of slices of spans, or NULL */
     int64_t batch_bytes_max;
     int64_t records_max;
     int64_t decompressed_bytes_max;
@@ -79,6 +83,7 @@ typedef struct {
     int64_t key_bytes_max;
     int64_t record_bytes_max;
     int64_t record_overhead_bytes;
+    size_t sliced_count;
 } speed_state;
 
 /* The fields of a batch's fixed part, without length, magic and CRC. */
@@ -95,12 +100,23 @@ typedef struct {
     int16_t attributes;
 } batch_fields;
 
-/* Bytes that grow. `bytes` is NULL while `capacity` is 0. */
+/* Bytes that grow. `bytes` is NULL while `capacity` is 0. The allocation has room before them for
+ * the head of a bytes object and the fixed part, so it can become a batch without a copy. */
 typedef struct {
+    PyObject *batch; /* NULL, or the batch that it has become (owned); it then grows no more */
     uint8_t *bytes;
     size_t size;
     size_t capacity;
 } byte_area;
+
+/* For bytes that are filled by hand. The field is deprecated, and no function resets it. */
+static inline void forget_bytes_hash(PyObject *bytes)
+{
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+    ((PyBytesObject *)bytes)->ob_shash = -1;
+#pragma GCC diagnostic pop
+}
 
 static inline uint64_t zigzag(int64_t value)
 {

@@ -20,6 +20,7 @@ from tests.support.planting import Mutant, Table, first_failed, plant_in, report
 TESTS = (
     "tests/unit/wire/test_outlet.py",
     "tests/unit/wire/test_span.py",
+    "tests/unit/wire/test_closed_builder.py",
     "tests/unit/wire/test_compiled.py",
     "tests/unit/wire/test_filter.py",
     "tests/unit/wire/test_intake.py",
@@ -189,6 +190,11 @@ MUTANTS = (
     Mutant("lease-lasts-at-its-deadline", "outlet", "Py_GE", "Py_GT"),
     Mutant("row-survives-a-seek", "outlet", " || at->decoded != rows", ""),
     Mutant("converted-row-is-not-collected", "outlet", " || PyObject_IS_GC(value)", ""),
+    Mutant("kept-row-is-reused", "span", " && Py_REFCNT(row) == 1", ""),
+    Mutant("kept-bytes-are-reused", "decode", " || Py_REFCNT(old) != 1", ""),
+    Mutant("kept-headers-are-reused", "decode", " || Py_REFCNT(headers) != 1", ""),
+    Mutant("kept-pair-is-reused", "decode", "Py_REFCNT(pair) != 1 || ", ""),
+    Mutant("reused-bytes-keep-their-hash", "decode", "    forget_bytes_hash(old);\n", ""),
     # filtering
     Mutant(
         "filter-forgets-the-largest-timestamp",
@@ -203,6 +209,7 @@ MUTANTS = (
         "put_wide(time, (wide)found->timestamp - 0 * *horizon)",
     ),
     # writing
+    Mutant("area-becomes-two-batches", "encode", " && area->batch == NULL", ""),
     Mutant(
         "reserve-one-byte-short",
         "encode",

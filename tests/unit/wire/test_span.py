@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from crc32c import crc32c
-from hypothesis import example, given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from logd_wire import Compression, WireRecord, empty_batch, encode_batch, stamp
 from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT
@@ -146,3 +146,45 @@ def test_nothing_of_a_span_is_left_behind() -> None:
         gc.collect()
         blocks.append(sys.getallocatedblocks())
     assert blocks[1] - blocks[0] < 500
+
+
+def parts_of(row: Any) -> list[Any]:
+    return [None, row, *row[3:6], *row[5], *(value for _, value in row[5])]
+
+
+ALIKE = [(0, b"k%d" % n, b"v%d" % n, [("a", b"h%d" % n)]) for n in range(7)]
+
+
+@pytest.mark.parametrize("sliced", [False, True])
+@settings(max_examples=15)
+@given(BATCHES)
+@example([(ALIKE, Compression.NONE)])
+@example([([(0, None, None, [(name, b"xy")]) for name in "abcde"], Compression.NONE)])
+def test_reusing_dropped_rows_changes_nothing_that_is_kept(sliced: bool, batches: Any) -> None:
+    parts, expected = encoded(batches)
+    rows, _, _ = both()[1].decode_span(b"".join(parts), (0, 0), Row, ("t", 1), PLENTY)
+    kept, wanted = [], []
+    # Slices reuse a row 1 024 rows later.
+    for step in range(1_200 if sliced else 100):
+        index = step % len(rows)
+        row = rows[index : index + 1][0] if sliced else rows[index]
+        assert (row, hash(row)) == (expected[index], hash(expected[index]))
+        kept.append(parts_of(row)[step % 11 :][:1])
+        wanted.append(parts_of(expected[index])[step % 11 :][:1])
+    assert kept == wanted
+
+
+def test_a_row_is_reused_only_for_its_own_class_and_length() -> None:
+    data = batch(*range(1_100))
+    for row, before in [(Row, ()), (Row, ("t", 1)), (tuple, ("t", 1)), (tuple, ("u", 2))]:
+        rows, _, _ = both()[1].decode_span(data, (0, 0), row, before, PLENTY)
+        assert {(type(each), each[:-7]) for each in rows[:]} == {(row, before)}
+
+
+def test_only_small_rows_are_kept_for_reuse() -> None:
+    def references(value: bytes, headers: int) -> int:
+        data = encode_batch([WireRecord(0, 0, None, value, (("a", b""),) * headers)])
+        row = both()[1].decode_span(data, (0, 0), Row, (), PLENTY)[0][:][0]
+        return sys.getrefcount(row)
+
+    assert references(bytes(2_000), 0) == references(b"", 9) == references(b"", 0) - 1
