@@ -75,7 +75,7 @@ class BatchView(Generic[K, V]):
         for record in self.records:
             lease = state.lease
             changed = reader.generation != generation or reader.hold or state.woken or state.closed
-            if changed or (lease is not None and lease.now_ms() >= lease.until_ms):
+            if changed or (lease is not None and lease.over()):
                 generation = reader.generation
                 if not self.is_running() or self.is_stale():
                     return

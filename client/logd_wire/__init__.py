@@ -12,6 +12,7 @@ from logd_wire._codec import (
     Budget,
     Intake,
     KeyMap,
+    Lease,
     Outlet,
     Place,
     Receipt,
@@ -29,6 +30,7 @@ from logd_wire._codec import (
     locate,
     murmur2,
     partition_for_key,
+    shortcut,
 )
 from logd_wire._pure_receipts import Calls, Runs, note_call
 from logd_wire.batch import (
@@ -55,6 +57,7 @@ __all__ = [
     "Headers",
     "Intake",
     "KeyMap",
+    "Lease",
     "Outlet",
     "Place",
     "Receipt",
@@ -79,6 +82,7 @@ __all__ = [
     "note_call",
     "partition_for_key",
     "read_header",
+    "shortcut",
     "stamp",
     "stamped_parts",
     "verify_batch",

@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "RecordFields"
+_NEWEST_NAME: Final = "shortcut"
 
 
 def _chosen(wanted: str) -> str:
@@ -58,7 +58,7 @@ if TYPE_CHECKING or CODEC == "pure":
     from logd_wire._pure_filter import filter_batch
     from logd_wire._pure_intake import Budget, Intake, RecordFields
     from logd_wire._pure_keymap import KeyMap
-    from logd_wire._pure_outlet import Outlet, Place, convert_row
+    from logd_wire._pure_outlet import Lease, Outlet, Place, convert_row, shortcut
     from logd_wire._pure_receipts import Receipt, call_back, locate
     from logd_wire.partitioner import murmur2, partition_for_key
 else:
@@ -67,6 +67,7 @@ else:
         Budget,
         Intake,
         KeyMap,
+        Lease,
         Outlet,
         Place,
         Receipt,
@@ -84,6 +85,7 @@ else:
         locate,
         murmur2,
         partition_for_key,
+        shortcut,
     )
 
 __all__ = [
@@ -92,6 +94,7 @@ __all__ = [
     "Budget",
     "Intake",
     "KeyMap",
+    "Lease",
     "Outlet",
     "Place",
     "Receipt",
@@ -109,4 +112,5 @@ __all__ = [
     "locate",
     "murmur2",
     "partition_for_key",
+    "shortcut",
 ]

@@ -5,9 +5,10 @@ A *row* is a record as `decode_span` makes it: a tuple of topic, partition, offs
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Final, Protocol, Self
+from typing import Any, Final, Self
 
 from logd_wire._pure_decode import Row
 
@@ -59,11 +60,18 @@ class Place:
     finished: int | None
 
 
-class Deadline(Protocol):
-    """Has passed from `until_ms` on the clock `now_ms` on."""
+class Lease:
+    """A permission that ends at `until_ms` on the clock `now_ms`."""
 
-    now_ms: Callable[[], float]
-    until_ms: float
+    __slots__ = ("now_ms", "until_ms")
+
+    def __init__(self, now_ms: Callable[[], float], until_ms: float = math.inf) -> None:
+        self.now_ms = now_ms
+        self.until_ms = until_ms
+
+    def over(self) -> bool:
+        """Whether it has ended."""
+        return self.now_ms() >= self.until_ms
 
 
 class Outlet:
@@ -89,7 +97,7 @@ class Outlet:
         self._converting = converting
         self._convert = convert
         self.place: Place | None = None
-        self.lease: Deadline | None = None
+        self.lease: Lease | None = None
 
     def __iter__(self) -> Self:
         return self
@@ -119,13 +127,25 @@ class Outlet:
     def _come_back(self) -> Place:
         """The place, finished up to its position. StopIteration unless a row may be handed out."""
         lease = self.lease
-        if lease is not None and lease.now_ms() >= lease.until_ms:
+        if lease is not None and lease.over():
             raise StopIteration
         place = self.place
         if place is None or not 0 <= place.cursor < len(place.decoded):
             raise StopIteration
         place.finished = place.position
         return place
+
+
+def shortcut(
+    generator: AsyncGenerator[Row, None], outlet: Iterator[Row], turn: Lease, /
+) -> AsyncGenerator[Row, None]:
+    """Return an iterator that behaves like `generator`.
+
+    After each yield, `generator` must go on with the next row of `outlet` if there is one and
+    `turn` is not over. The compiled codec takes such rows without resuming it.
+    """
+    del outlet, turn
+    return generator
 
 
 def _advance(place: Place) -> Any:

@@ -13,9 +13,11 @@ from logd_wire._pure_intake import Budget as Budget
 from logd_wire._pure_intake import Intake as Intake
 from logd_wire._pure_intake import RecordFields as RecordFields
 from logd_wire._pure_keymap import KeyMap as KeyMap
+from logd_wire._pure_outlet import Lease as Lease
 from logd_wire._pure_outlet import Outlet as Outlet
 from logd_wire._pure_outlet import Place as Place
 from logd_wire._pure_outlet import convert_row as convert_row
+from logd_wire._pure_outlet import shortcut as shortcut
 from logd_wire._pure_receipts import Receipt as Receipt
 from logd_wire._pure_receipts import call_back as call_back
 from logd_wire._pure_receipts import locate as locate

@@ -37,6 +37,10 @@ int speed_read_record(const speed_state *state, const batch *from, const uint8_t
 /* Whether every record of the batch is right, and nothing is behind the last. */
 int speed_is_sound(const speed_state *state, const batch *checked);
 
+/* buffer, position=0, *, verify=True; `*zero` is to be released. */
+int speed_batch_arguments(const char *function, PyObject *const *args, Py_ssize_t nargs,
+                          PyObject *kwnames, PyObject **slots, PyObject **zero);
+
 /* Opens the batch at `position`. 1: `found->owner` and `*bytes` are owned by the caller, who finds
  * the batch in `*bytes` at `*offset`; 0: Python has to look at it; -1: an exception is set. */
 int speed_open_batch(speed_state *state, PyObject *buffer, PyObject *position, PyObject *verify,
@@ -56,6 +60,7 @@ typedef struct {
     PyObject *headers;
 } previous;
 
+PyObject *speed_headers_tuple(const speed_state *state, const record *found, PyObject *like);
 PyObject *speed_shared_headers(const speed_state *state, const record *found, previous *last);
 PyObject *speed_shared_time(previous *last, int64_t timestamp);
 void speed_forget_previous(previous *last);
@@ -83,7 +88,7 @@ static inline PyTupleObject *untracked_tuple(PyTypeObject *type, Py_ssize_t size
 PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size);
 
 /* Both set an item (or NULL) of a tuple that only the caller refers to. They write into the item's
- * objects where nobody else refers to those either. -1: an exception is set, an item may be NULL. */
+ * objects where nobody else refers to them. -1: an exception is set, an item may be NULL. */
 int speed_refill_bytes(PyObject **item, const uint8_t *bytes, int64_t size);
 int speed_refill_headers(const speed_state *state, PyObject **item, const record *found,
                          previous *last);

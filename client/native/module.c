@@ -35,6 +35,9 @@ static PyMethodDef speed_methods[] = {
     {"convert_row", (PyCFunction)(void (*)(void))speed_convert_row, METH_FASTCALL,
      "convert_row($module, of_key, of_value, refusal, row, /)\n--\n\n"
      "Return `row` with its key and value passed through these functions."},
+    {"shortcut", (PyCFunction)(void (*)(void))speed_shortcut, METH_FASTCALL,
+     "shortcut($module, generator, outlet, turn, /)\n--\n\n"
+     "Return an iterator that behaves like `generator`."},
     {"uptime_ms", speed_uptime_ms, METH_NOARGS,
      "uptime_ms($module, /)\n--\n\nMilliseconds on a monotonic clock that counts a suspend."},
     {"iter_records", FAST_NAMED(speed_iter_records),

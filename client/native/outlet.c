@@ -3,24 +3,8 @@
 #include "decode.h"
 
 #include <structmember.h>
-#include <time.h>
 
 enum { ROW_OFFSET = 2, ROW_KEY = 3, ROW_VALUE = 4 };
-
-PyObject *speed_uptime_ms(PyObject *module, PyObject *unused)
-{
-    (void)module;
-    (void)unused;
-#ifdef CLOCK_BOOTTIME
-    const clockid_t clock = CLOCK_BOOTTIME;
-#else
-    const clockid_t clock = CLOCK_MONOTONIC;
-#endif
-    struct timespec now;
-    if (clock_gettime(clock, &now) != 0)
-        return PyErr_SetFromErrno(PyExc_OSError);
-    return PyFloat_FromDouble(((double)now.tv_sec + (double)now.tv_nsec * 1e-9) * 1000);
-}
 
 /* ---- convert_row ----------------------------------------------------------------------------- */
 
@@ -165,8 +149,6 @@ typedef struct {
     PyObject *convert;
     PyObject *place;
     PyObject *lease;
-    PyObject *now_name;
-    PyObject *until_name;
 } outlet;
 
 static int find_guard(guard *to, PyObject *lock)
@@ -215,16 +197,7 @@ static int is_late(const outlet *self)
 {
     if (self->lease == NULL || self->lease == Py_None)
         return 0;
-    PyObject *lease = Py_NewRef(self->lease);
-    PyObject *clock = PyObject_GetAttr(lease, self->now_name);
-    PyObject *now = clock == NULL ? NULL : PyObject_CallNoArgs(clock);
-    PyObject *until = now == NULL ? NULL : PyObject_GetAttr(lease, self->until_name);
-    int late = until == NULL ? -1 : PyObject_RichCompareBool(now, until, Py_GE);
-    Py_XDECREF(until);
-    Py_XDECREF(now);
-    Py_XDECREF(clock);
-    Py_DECREF(lease);
-    return late;
+    return speed_is_over(self->state, self->lease);
 }
 
 /* 1: in time, and nobody holds the lock. Until the caller runs Python code, the interpreter's lock
@@ -356,9 +329,7 @@ static PyObject *outlet_new(PyTypeObject *type, PyObject *args, PyObject *named)
         return NULL;
     self->state = PyType_GetModuleState(type);
     self->convert = Py_NewRef(convert);
-    if ((self->now_name = PyUnicode_InternFromString("now_ms")) == NULL
-        || (self->until_name = PyUnicode_InternFromString("until_ms")) == NULL
-        || find_guard(&self->lock, lock) < 0 || find_guard(&self->converting, converting) < 0
+    if (find_guard(&self->lock, lock) < 0 || find_guard(&self->converting, converting) < 0
         || (PyObject_HasAttrString(lock, "locked")
             && (self->locked = PyObject_GetAttrString(lock, "locked")) == NULL))
         Py_CLEAR(self);
@@ -398,8 +369,6 @@ static void outlet_dealloc(outlet *self)
     Py_XDECREF(self->converting.exit);
     Py_XDECREF(self->locked);
     Py_XDECREF(self->convert);
-    Py_XDECREF(self->now_name);
-    Py_XDECREF(self->until_name);
     type->tp_free(self);
     Py_DECREF(type);
 }
@@ -431,6 +400,13 @@ static PyType_Spec outlet_spec = {
 
 int speed_add_outlet(PyObject *module, speed_state *state)
 {
+    state->lease_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_lease_spec, NULL);
+    state->step_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_step_spec, NULL);
+    state->shortcut_type =
+        (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_shortcut_spec, NULL);
+    if (!state->lease_type || !state->step_type || !state->shortcut_type
+        || PyModule_AddType(module, state->lease_type) < 0)
+        return -1;
     state->place_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &place_spec, NULL);
     if (state->place_type == NULL || PyModule_AddType(module, state->place_type) < 0)
         return -1;

@@ -73,6 +73,9 @@ typedef struct {
     PyTypeObject *view_type;
     PyTypeObject *place_type;
     PyTypeObject *span_type;
+    PyTypeObject *lease_type;
+    PyTypeObject *shortcut_type;
+    PyTypeObject *step_type;
     PyTypeObject *key_map_type;
     PyObject *sliced[SLICED_ROWS]; /* a ring of the latest rows of slices of spans, or NULL */
     int64_t batch_bytes_max;
@@ -158,14 +161,16 @@ static inline uint64_t get_be(const uint8_t *from, int bytes)
 /* decode.c */
 /* A tuple whose class adds nothing to it, so that its items are all there is to fill. */
 int speed_is_plain_tuple(PyObject *type);
-extern PyType_Spec speed_iterator_spec;
-extern PyType_Spec speed_view_spec;
 PyObject *speed_decode_records(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                                PyObject *kwnames);
 PyObject *speed_decode_rows(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                             PyObject *kwnames);
 PyObject *speed_decode_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                              PyObject *kwnames);
+
+/* iterate.c */
+extern PyType_Spec speed_iterator_spec;
+extern PyType_Spec speed_view_spec;
 PyObject *speed_iter_records(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
                              PyObject *kwnames);
 PyObject *speed_iter_keys(PyObject *module, PyObject *const *args, Py_ssize_t nargs,
@@ -176,10 +181,20 @@ extern PyType_Spec speed_span_spec;
 PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* outlet.c */
-/* Adds the classes Place and Outlet to the module. */
+/* Adds the classes Lease, Place and Outlet to the module. */
 int speed_add_outlet(PyObject *module, speed_state *state);
 PyObject *speed_convert_row(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+
+/* lease.c */
+extern PyType_Spec speed_lease_spec;
 PyObject *speed_uptime_ms(PyObject *module, PyObject *unused);
+/* 1: the lease has ended; -1: an exception is set. */
+int speed_is_over(const speed_state *state, PyObject *lease);
+
+/* shortcut.c */
+extern PyType_Spec speed_shortcut_spec;
+extern PyType_Spec speed_step_spec;
+PyObject *speed_shortcut(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* filter.c */
 PyObject *speed_filter_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,

@@ -20,6 +20,7 @@ from tests.support.planting import Mutant, Table, first_failed, plant_in, report
 TESTS = (
     "tests/unit/wire/test_outlet.py",
     "tests/unit/wire/test_span.py",
+    "tests/unit/wire/test_shortcut.py",
     "tests/unit/wire/test_closed_builder.py",
     "tests/unit/wire/test_compiled.py",
     "tests/unit/wire/test_filter.py",
@@ -127,13 +128,13 @@ MUTANTS = (
     # objects
     Mutant(
         "key-tuple-reused-though-kept",
-        "decode",
+        "iterate",
         "        && Py_REFCNT(self->reused) == 1) {",
         "        && Py_REFCNT(self->reused) >= 1) {",
     ),
     Mutant(
         "view-does-not-keep-its-batch",
-        "decode",
+        "iterate",
         "    view->owner = Py_NewRef(self->from.owner);",
         "    view->owner = NULL;",
     ),
@@ -187,7 +188,9 @@ MUTANTS = (
     Mutant("span-takes-control-batches", "span", "found.fields.attributes & CONTROL_BIT || ", ""),
     Mutant("span-ignores-bytes-behind-the-last-record", "span", "at != from->limit", "0"),
     Mutant("outlet-ignores-the-lock", "outlet", "late ? 0 : may_be_held(self)", "0"),
-    Mutant("lease-lasts-at-its-deadline", "outlet", "Py_GE", "Py_GT"),
+    Mutant("lease-lasts-at-its-deadline", "lease", "now >= self", "now > self"),
+    Mutant("shortcut-ignores-the-turn", "shortcut", "speed_is_over(of->state, of->turn)", "0"),
+    Mutant("shortcut-outlives-its-generator", "shortcut", "    self->of->is_open = 0;\n", ""),
     Mutant("row-survives-a-seek", "outlet", " || at->decoded != rows", ""),
     Mutant("converted-row-is-not-collected", "outlet", " || PyObject_IS_GC(value)", ""),
     Mutant("kept-row-is-reused", "span", " && Py_REFCNT(row) == 1", ""),

@@ -5,13 +5,13 @@ Every method expects the lock to be held.
 
 from __future__ import annotations
 
-import math
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from logd_wire import Lease
 from logd_wire.errors import LogdError
 
 from logd_client._core.partition_reader import PartitionReader, Reset
@@ -37,19 +37,6 @@ class FetchConfig:
     skip_corrupt: bool = False
     #: Whether a partition begins at what the group has committed, if it has.
     committed_first: bool = False
-
-
-class Lease:
-    """How long partitions may be read: nothing is handed out at or after `until_ms`."""
-
-    __slots__ = ("now_ms", "until_ms")
-
-    def __init__(self, now_ms: Callable[[], float]) -> None:
-        self.now_ms = now_ms
-        self.until_ms = math.inf
-
-    def over(self) -> bool:
-        return self.now_ms() >= self.until_ms
 
 
 class News(Enum):

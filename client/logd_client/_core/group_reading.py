@@ -12,9 +12,10 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from logd_wire import Lease
 from logd_wire.errors import ErrorCode, LogdError, RebalanceError
 
-from logd_client._core.fetch_state import Announcement, Lease, News
+from logd_client._core.fetch_state import Announcement, News
 from logd_client._core.fetcher import Fetcher
 from logd_client._core.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.stall_watch import AtHand
@@ -100,10 +101,10 @@ class GroupReading:
                 # Whoever waits may have been kept from what is here already.
                 self._state.notify()
 
-    def begin(self, lease: Lease, on_finished: Callable[[], None]) -> None:
+    def begin(self, now_ms: Callable[[], float], on_finished: Callable[[], None]) -> None:
         """From now on the group says what is read, as long as the lease lasts."""
         with self._lock:
-            self._state.lease = self._fetcher.outlet.lease = lease
+            self._state.lease = self._fetcher.outlet.lease = Lease(now_ms)
             self._state.on_finished = on_finished
 
     def end(self) -> None:

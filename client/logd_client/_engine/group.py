@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError, RebalanceError
 
-from logd_client._core.fetch_state import Lease, News
+from logd_client._core.fetch_state import News
 from logd_client._core.group_member import (
     Answer,
     Beat,
@@ -158,7 +158,7 @@ class GroupSession:
             self._leaving = False
             self._left.clear()
             self._gone.clear()
-            self.reading.begin(Lease(self._clock.monotonic_ms), self._hand_back)
+            self.reading.begin(self._clock.monotonic_ms, self._hand_back)
             self.reading.may_read_until(-math.inf)
         self.member.subscribe(subscription, self._clock.monotonic_ms())
         if self._beating is None:

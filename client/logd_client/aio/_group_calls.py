@@ -216,7 +216,7 @@ class GroupCalls(PlainCalls, TakesTurns, Generic[K_co, V_co]):
                 answer = each_record(record)
                 if answer is not None and inspect.isawaitable(answer):
                     await answer
-                if time.monotonic() >= self._turn_ends_s:
+                if self._turn.over():
                     # It is finished also when the run is cancelled here.
                     batch.resolve(record)
                     await self._give_way()

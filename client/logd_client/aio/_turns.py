@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import time
+
+from logd_wire import Lease
+from logd_wire.uptime import uptime_ms
 
 #: For so long whoever never has to wait may have the loop for itself.
-TURN_SECONDS = 0.01
+TURN_MS = 10
 
 
 class TakesTurns:
     """A client whose calls let others run now and then. Nobody could cancel a task that never
     waits, nor tell it anything."""
 
-    #: When the loop's other tasks have their turn next, by the monotonic clock.
-    _turn_ends_s = 0.0
-    #: How many calls wait for the end of that turn. One that comes later must not overtake them.
-    _giving_way = 0
+    def __init__(self) -> None:
+        #: The loop's other tasks run next when this is over.
+        self._turn = Lease(uptime_ms, 0)
+        #: How many calls wait for those tasks. One that comes later must not overtake them.
+        self._giving_way = 0
 
     async def _give_way(self) -> None:
-        if time.monotonic() < self._turn_ends_s:
+        if not self._turn.over():
             return
         self._giving_way += 1
         try:
@@ -27,4 +30,4 @@ class TakesTurns:
         finally:
             self._giving_way -= 1
         if not self._giving_way:
-            self._turn_ends_s = time.monotonic() + TURN_SECONDS
+            self._turn.until_ms = uptime_ms() + TURN_MS

@@ -6,10 +6,11 @@ import asyncio
 import builtins
 import contextlib
 import time
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, ClassVar, Self, TypeVar, Unpack, overload
 
+from logd_wire import shortcut
 from logd_wire.errors import (
     ClosedError,
 )
@@ -138,6 +139,7 @@ class Consumer(GroupCalls[K_co, V_co]):
         key_deserializer: Deserializer[Any] | None = None,
         value_deserializer: Deserializer[Any] | None = None,
     ) -> None:
+        super().__init__()
         self._front = ReadingFront(
             self._environment,
             topics,
@@ -177,16 +179,19 @@ class Consumer(GroupCalls[K_co, V_co]):
 
     # ---- reading ---------------------------------------------------------------------------
 
-    async def __aiter__(self) -> AsyncIterator[Record[K_co, V_co]]:
+    def __aiter__(self) -> AsyncIterator[Record[K_co, V_co]]:
         """Records as they come. Ends after `consumer_timeout_ms` without one (None: never), after
         `wakeup`, and when the consumer is closed meanwhile."""
+        return shortcut(self._records(), self._front.fetcher.outlet, self._turn)
+
+    async def _records(self) -> AsyncGenerator[Record[K_co, V_co], None]:
         front, fetcher = self._front, self._front.fetcher
         while True:
             # Not started: another subscription is to take effect.
             if front.started:
                 for decoded in fetcher.outlet:
                     yield decoded
-                    if time.monotonic() >= self._turn_ends_s:
+                    if self._turn.over():
                         await self._give_way()
             try:
                 record = await self._wait_unless_idle()
@@ -195,12 +200,13 @@ class Consumer(GroupCalls[K_co, V_co]):
             if record is None:
                 return
             yield record
+            await self._give_way()
 
     async def getone(
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
         """The next record (of `partitions`, if given); None after `timeout` seconds or `wakeup`."""
-        is_quick = not partitions and time.monotonic() < self._turn_ends_s
+        is_quick = not partitions and not self._turn.over()
         record = self._front.take_decoded() if is_quick else None
         return await self._wait_one(only_of(partitions), timeout) if record is None else record
 

@@ -107,6 +107,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         value_serializer: Serializer[Any] | None = None,
         partitioner: Partitioner | None = None,
     ) -> None:
+        super().__init__()
         self._front = Front(
             self._environment,
             bootstrap_servers,

@@ -7,7 +7,6 @@ import sys
 import threading
 import weakref
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -53,7 +52,7 @@ class Reading:
         self.outlet.place = None
 
     def renew(self) -> None:
-        self.outlet.lease = SimpleNamespace(now_ms=lambda: 5.0, until_ms=6)
+        self.outlet.lease = self.codec.Lease(now_ms=lambda: 5.0, until_ms=6)
 
     def expire(self) -> None:
         self.outlet.lease.until_ms = 5
