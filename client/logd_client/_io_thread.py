@@ -184,8 +184,7 @@ def _keep_what_is_freed() -> None:
 
 def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop]:
     if _threads.are_green():
-        # uvloop would starve the greenlets that its thread starts.
-        return asyncio.SelectorEventLoop
+        return _threads.GreenLoop
     try:
         uvloop = importlib.import_module("uvloop")
     except ImportError:
@@ -203,10 +202,16 @@ class _Holder:
         self._stopped = False
 
     def get(self) -> IoThread:
-        if self._thread is None:
-            with self._lock:
-                self._thread = self._thread or IoThread()
-        return self._thread
+        thread = self._thread
+        if thread is not None:
+            return thread
+        with self._lock:
+            if self._thread is not None:
+                return self._thread
+            thread = self._thread = IoThread()
+        # Outside of the lock: it switches greenlets.
+        thread.log.start()
+        return thread
 
     def runs_this(self) -> bool:
         return self._thread is not None and self._thread.runs_this()

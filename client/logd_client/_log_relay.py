@@ -8,9 +8,11 @@ application's callbacks for each handler that has waited for the client.
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import threading
 import traceback
-from _queue import SimpleQueue  # gevent replaces the one in `queue`
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Final
@@ -37,10 +39,14 @@ class LogRelay:
 
     def __init__(self, on_io_thread: Callable[[], bool]) -> None:
         self._on_io_thread = on_io_thread
-        self._queue: SimpleQueue[Callable[[], object]] = SimpleQueue()
-        self._thread: _threads.Thread | None = None
+        self._queue: deque[Callable[[], object]] = deque()
+        self._news = _threads.event()
         for name in _LOGGERS:
             self._guard(logging.getLogger(name))
+
+    def start(self) -> None:
+        """Under gevent or eventlet this starts a greenlet, as the locks of handlers need."""
+        threading.Thread(target=self._run, name="logd-client-log", daemon=True).start()
 
     def guard_held_handlers(self) -> bool:
         """The caller is about to wait for the I/O thread. Returns whether it is in a handler."""
@@ -54,9 +60,9 @@ class LogRelay:
 
     def drain(self) -> None:
         """Wait briefly until what is queued has been handled."""
-        if self._thread is not None and not self.guard_held_handlers():
+        if self._queue and not self.guard_held_handlers():
             handled = _threads.event()
-            self._queue.put(handled.set)
+            self._put(handled.set)
             handled.wait(_DRAIN_SECONDS)
 
     def _guard(self, target: logging.Logger | logging.Handler) -> None:
@@ -67,24 +73,22 @@ class LogRelay:
     def _divert(self, target: logging.Logger | logging.Handler, record: logging.LogRecord) -> bool:
         if not self._on_io_thread():
             return True
-        if self._thread is None:
-            thread = _threads.thread(self._run, "logd-client-log")
-            try:
-                thread.start()
-            except RuntimeError:
-                # The interpreter shuts down.
-                return True
-            self._thread = thread
-        if self._queue.qsize() < _QUEUED_MAX:
-            self._queue.put(partial(target.handle, record))
+        self._put(partial(target.handle, record))
         return False
 
+    def _put(self, work: Callable[[], object]) -> None:
+        if len(self._queue) < _QUEUED_MAX:
+            self._queue.append(work)
+            self._news.set()
+
     def _run(self) -> None:
-        while True:
-            try:
-                self._queue.get()()
-            except ClosedError:
-                # The handler's producer logged its own end.
-                continue
-            except Exception:
-                traceback.print_exc()
+        while self._news.wait():
+            self._news = _threads.event()
+            while self._queue:
+                try:
+                    # ClosedError: the handler's producer logged its own end.
+                    with contextlib.suppress(ClosedError):
+                        self._queue[0]()
+                except Exception:
+                    traceback.print_exc()
+                self._queue.popleft()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import _socket
 import _thread
+import asyncio
 import contextlib
 import socket
 import sys
@@ -114,9 +115,10 @@ class _GreenEvent:
 
     def set(self) -> None:
         with self._lock:
-            self._is_set = True
-            for bell in self._bells:
-                bell.send(b"!")
+            if not self._is_set:
+                self._is_set = True
+                for bell in self._bells:
+                    bell.send(b"!")
 
     def wait(self, timeout: float | None = None) -> bool:
         if self._is_set:
@@ -134,6 +136,24 @@ class _GreenEvent:
                 with self._lock:
                     self._bells.remove(bell)
         return self._is_set
+
+
+class GreenLoop(asyncio.SelectorEventLoop):
+    """The loop of the I/O thread. It looks names up in greenlets that nobody joins: the end of the
+    process would wait for ever for those of an executor."""
+
+    async def getaddrinfo(self, *arguments: Any, **named: Any) -> Any:
+        found = future()
+
+        def look_up() -> None:
+            if found.set_running_or_notify_cancel():
+                try:
+                    found.set_result(socket.getaddrinfo(*arguments, **named))
+                except Exception as error:
+                    found.set_exception(error)
+
+        threading.Thread(target=look_up, daemon=True).start()
+        return await asyncio.wrap_future(found)
 
 
 class ThreadingOfGrpc:

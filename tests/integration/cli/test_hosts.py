@@ -99,7 +99,7 @@ asyncio.run(send())
 with socket.socket() as deaf:
     deaf.bind(("127.0.0.1", 0))
     try:
-        Producer("127.0.0.1:%d" % deaf.getsockname()[1]).send(TOPIC, "lost")
+        Producer("localhost:%d" % deaf.getsockname()[1]).send(TOPIC, "lost")
     except BootstrapError:
         producer.send(TOPIC, "unclosed")
 """
@@ -119,8 +119,10 @@ def test_what_a_worker_process_has_sent_arrives(node: Shell, tmp_path: Path, end
     assert sent_by(node, tmp_path, end, WORKER + ENDS[end]) == [str(n) for n in range(100)]
 
 
-def test_a_logging_handler_may_send_and_wait(node: Shell, tmp_path: Path) -> None:
-    lines = sent_by(node, tmp_path, "shipped", SHIPPING)
+@pytest.mark.parametrize("green", [False, True])
+def test_a_logging_handler_may_send_and_wait(node: Shell, tmp_path: Path, green: bool) -> None:
+    patch = "from gevent import monkey; monkey.patch_all()" if green else ""
+    lines = sent_by(node, tmp_path, f"shipped-{green}", patch + SHIPPING)
     assert lines.count("first") == lines.count("from a callback") == 1
     assert len(lines) > 2, "what gRPC logs on the I/O thread arrives too"
 
