@@ -22,7 +22,7 @@ def test_idle_topics_are_forgotten_and_take_records_again() -> None:
         stale = [accumulator.topics["t0"], accumulator.topics["t1"]]
         await world.clock.sleep_ms(1_600_000)
         assert len(accumulator.topics) == len(engine.cluster.metadata.topics) == TOPICS_KEPT
-        await engine.send("t0", b"late")
+        await engine.wait(*await engine.send("t0", b"late"))
         # Callers that found their topic just before it was forgotten.
         for topic in stale:
             accumulator.append(topic, topic.queues[0], 0, None, b"stale", ())
