@@ -150,6 +150,8 @@ class ClusterInfo:
     metadata_index: int = 0
     #: Term of the controller's leadership.
     controller_epoch: int = 0
+    #: The metadata version that every node has to read; None: the answering release does not say.
+    level: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,6 +172,8 @@ class MemberInfo:
     lag: int | None
     #: Whether the controller has heard from it lately.
     heard: bool | None
+    #: The highest metadata version that the node is known to read; None: unknown.
+    metadata_version: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

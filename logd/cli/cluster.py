@@ -65,6 +65,44 @@ def nodes(ctx: typer.Context) -> None:
     tell_no_quorum(invocation, found)
 
 
+LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
+
+A release can join the cluster if it reads the level. An upgrade leaves the level as it is, so that
+nodes can go back. The level rises with the first use of a feature that needs it, or with
+--raise-to, and only if every node is in service and reads it. It cannot be lowered.
+
+\b
+Examples:
+  logd cluster level
+  logd cluster level --raise-to 7
+"""
+
+
+@app.command("level", cls=Command, help=LEVEL_HELP)
+def level(
+    ctx: typer.Context,
+    raise_to: Annotated[
+        int | None,
+        typer.Option(
+            "--raise-to", metavar="N", min=1, max=2**31 - 1, help="Raise the level to N first."
+        ),
+    ] = None,
+) -> None:
+    from logd.cli.cluster_view import emit_level
+    from logd.cli.connect import open_admin
+    from logd.cli.topic import confirm
+
+    invocation = invocation_of(ctx)
+    with open_admin(invocation) as admin:
+        if raise_to is not None:
+            confirm(invocation, f"Raise the level to {raise_to}? Older releases can never rejoin.")
+            reached = admin.raise_level(raise_to)
+            if reached > raise_to:
+                raise UsageProblem(f"--raise-to: the level is {reached} and cannot be lowered")
+        found = admin.describe_cluster()
+    emit_level(invocation, found)
+
+
 PARTITIONS_HELP = """List partitions: who leads, who is in sync, and what is wrong with replicas.
 
 ISR are the replicas in sync. ELIGIBLE are those that left it when it was too small to acknowledge

@@ -32,6 +32,7 @@ def emit_cluster(invocation: Invocation, found: ClusterInfo) -> None:
         "metadata_index": found.metadata_index,
         "answered_by": found.node_id,
         "version": found.version,
+        "level": found.level,
         "voters": voters,
         "observers": observers,
         "nodes": [member_document(member) for member in members],
@@ -45,6 +46,7 @@ def emit_cluster(invocation: Invocation, found: ClusterInfo) -> None:
         ["metadata index", found.metadata_index],
         ["answered by", found.node_id],
         ["version", found.version],
+        ["level", found.level],
     ]
     emit(
         invocation,
@@ -64,6 +66,31 @@ def emit_nodes(invocation: Invocation, found: ClusterInfo) -> None:
     )
 
 
+def emit_level(invocation: Invocation, found: ClusterInfo) -> None:
+    """`logd cluster level`."""
+    rows = [
+        [each.id, role_of(each), state_of(each), each.metadata_version] for each in found.members
+    ]
+    keys = ["id", "role", "state", "metadata_version"]
+    emit(
+        invocation,
+        document={
+            "level": found.level,
+            "nodes": [dict(zip(keys, row, strict=True)) for row in rows],
+        },
+        tables=[
+            ("cluster", ["FIELD", "VALUE"], [["level", found.level]]),
+            ("nodes", ["ID", "ROLE", "STATE", "READS"], rows),
+        ],
+        names=[] if found.level is None else [str(found.level)],
+    )
+    if found.level is None:
+        invocation.say(
+            f"node {found.node_id} answered, and its release keeps no versions: "
+            "they appear once an upgraded node is the controller"
+        )
+
+
 def member_document(member: MemberInfo) -> dict[str, Any]:
     """One node as JSON shows it."""
     return {
@@ -80,6 +107,7 @@ def member_document(member: MemberInfo) -> dict[str, Any]:
         "heard": member.heard,
         "directory_id": member.directory_id,
         "incarnation_id": member.incarnation_id,
+        "metadata_version": member.metadata_version,
     }
 
 

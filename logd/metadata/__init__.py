@@ -11,6 +11,7 @@ from logd.metadata.commands import (
     AlterTopic,
     BalanceLeaders,
     ChangePartition,
+    ClusterLevel,
     Command,
     CreateTopic,
     DeleteTopic,
@@ -23,6 +24,7 @@ from logd.metadata.commands import (
     PartitionChanges,
     PartitionEnd,
     ProducerIdBlock,
+    RaiseLevel,
     ReassignPartition,
     RegisterNode,
     RemoveNode,
@@ -30,6 +32,7 @@ from logd.metadata.commands import (
     Reply,
     ReportDamage,
     ReportEnds,
+    ReportVersion,
     TransferLeader,
     UnfenceNode,
     UpdateVoter,
@@ -38,7 +41,15 @@ from logd.metadata.commands import (
 from logd.metadata.image import ClusterImage, NodeImage, TopicImage
 from logd.metadata.machine import MetadataMachine
 from logd.metadata.producer_ids import ProducerIdPool
-from logd.metadata.records import LogEnd, MetadataRecord, PartitionImage, VoterImage, VotersChanged
+from logd.metadata.records import (
+    METADATA_VERSION,
+    LevelRaised,
+    LogEnd,
+    MetadataRecord,
+    PartitionImage,
+    VoterImage,
+    VotersChanged,
+)
 from logd.metadata.replay import InconsistentLogError, replay
 from logd.metadata.sessions import (
     Heartbeat,
@@ -52,6 +63,7 @@ from logd.metadata.voters import stale_voters
 
 __all__ = [
     "ANY_DIRECTORY",
+    "METADATA_VERSION",
     "PRODUCER_IDS_PER_BLOCK",
     "AddVoter",
     "AllocateProducerIds",
@@ -59,6 +71,7 @@ __all__ = [
     "BalanceLeaders",
     "ChangePartition",
     "ClusterImage",
+    "ClusterLevel",
     "Command",
     "CreateTopic",
     "DeleteTopic",
@@ -67,6 +80,7 @@ __all__ = [
     "FormCluster",
     "Heartbeat",
     "InconsistentLogError",
+    "LevelRaised",
     "LogEnd",
     "Member",
     "MetadataMachine",
@@ -82,6 +96,7 @@ __all__ = [
     "PartitionImage",
     "ProducerIdBlock",
     "ProducerIdPool",
+    "RaiseLevel",
     "ReassignPartition",
     "RegisterNode",
     "RemoveNode",
@@ -89,6 +104,7 @@ __all__ = [
     "Reply",
     "ReportDamage",
     "ReportEnds",
+    "ReportVersion",
     "SessionTiming",
     "TopicChanges",
     "TopicImage",

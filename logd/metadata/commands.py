@@ -45,6 +45,8 @@ class RegisterNode:
     rack: str = ""
     #: `host:port` of its peer listener; empty: it has none.
     peer_address: str = ""
+    #: The highest version of records that it reads; 0: its release does not say.
+    metadata_version: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,6 +230,16 @@ class ReplaceNode:
 
 
 @dataclass(frozen=True, slots=True)
+class RaiseLevel:
+    """Bring the cluster's level to at least `level`. Answer: `ClusterLevel`.
+
+    Refused unless every registered node is in service and reads that version.
+    """
+
+    level: int
+
+
+@dataclass(frozen=True, slots=True)
 class FenceNode:
     """Count on this process of a node no longer. Answer: the node."""
 
@@ -241,6 +253,15 @@ class UnfenceNode:
 
     node_id: NodeId
     incarnation_id: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ReportVersion:
+    """Add the version from a node's heartbeat to a registration that lacks it. Answer: the node."""
+
+    node_id: NodeId
+    incarnation_id: bytes
+    metadata_version: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -318,6 +339,13 @@ class PartitionChanges:
     more: bool
 
 
+@dataclass(frozen=True, slots=True)
+class ClusterLevel:
+    """The highest version that records of the cluster may have."""
+
+    level: int
+
+
 Command = (
     FormCluster
     | RegisterNode
@@ -338,6 +366,8 @@ Command = (
     | UnfenceNode
     | ElectLeaders
     | BalanceLeaders
+    | RaiseLevel
+    | ReportVersion
 )
 Reply = (
     ClusterId
@@ -348,6 +378,7 @@ Reply = (
     | VoterSet
     | NodeRemoval
     | PartitionChanges
+    | ClusterLevel
 )
 
 R_co = TypeVar("R_co", covariant=True)

@@ -11,6 +11,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, UnknownTopicError
 
 from logd.metadata.records import (
+    BASE_VERSION,
     NodeRegistered,
     NodeRemoved,
     Overrides,
@@ -107,6 +108,8 @@ class ClusterImage:
     deleted: Mapping[TopicId, TopicDeleted] = field(default_factory=lambda: MappingProxyType({}))
     #: The last requests that changed something, by id, oldest first: `REQUESTS_KEPT` at most.
     requests: Mapping[bytes, RequestDone] = field(default_factory=lambda: MappingProxyType({}))
+    #: The highest version that records may have; every node has to read it.
+    level: int = BASE_VERSION
 
     @property
     def last_node_epoch(self) -> int:

@@ -6,7 +6,7 @@ loss of leadership `reset` drops what was not committed.
 
 The decisions themselves are functions of image, settings and command, by subject: `topics`,
 `nodes`, `voters`, `partitions`, `reassignment`,
-`damage`, `ends`.
+`damage`, `ends`, `levels`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from logd.metadata.commands import (
     AlterTopic,
     BalanceLeaders,
     ChangePartition,
+    ClusterLevel,
     Command,
     CreateTopic,
     DeleteTopic,
@@ -31,6 +32,7 @@ from logd.metadata.commands import (
     Outcome,
     PartitionChanges,
     ProducerIdBlock,
+    RaiseLevel,
     ReassignPartition,
     RegisterNode,
     RemoveNode,
@@ -38,6 +40,7 @@ from logd.metadata.commands import (
     Reply,
     ReportDamage,
     ReportEnds,
+    ReportVersion,
     TransferLeader,
     UnfenceNode,
     UpdateVoter,
@@ -47,7 +50,8 @@ from logd.metadata.damage import report_damage
 from logd.metadata.elections import preferred, settled
 from logd.metadata.ends import report_ends
 from logd.metadata.image import ClusterImage, NodeImage, TopicImage
-from logd.metadata.nodes import fence, register, remove, replace_node, unfence
+from logd.metadata.levels import raise_level, within_level
+from logd.metadata.nodes import fence, register, remove, replace_node, report_version, unfence
 from logd.metadata.partitions import change_leaders, change_partition, transfer_leader
 from logd.metadata.reassignment import reassign
 from logd.metadata.records import (
@@ -93,7 +97,7 @@ class MetadataMachine:
 
     @overload
     def handle(
-        self, command: RegisterNode | FenceNode | UnfenceNode, now_ms: int
+        self, command: RegisterNode | FenceNode | UnfenceNode | ReportVersion, now_ms: int
     ) -> Outcome[NodeImage]: ...
 
     @overload
@@ -119,6 +123,9 @@ class MetadataMachine:
     def handle(
         self, command: ReportDamage | ReportEnds | ElectLeaders | BalanceLeaders, now_ms: int
     ) -> Outcome[PartitionChanges]: ...
+
+    @overload
+    def handle(self, command: RaiseLevel, now_ms: int) -> Outcome[ClusterLevel]: ...
 
     @overload
     def handle(self, command: Command, now_ms: int) -> Outcome[Reply]: ...
@@ -170,11 +177,14 @@ class MetadataMachine:
             case ElectLeaders():
                 outcome = change_leaders(image, settings, settled)
             case BalanceLeaders():
-                most = settings.balanced_at_once
-                outcome = change_leaders(image, settings, preferred, most=most)
+                outcome = change_leaders(image, settings, preferred, most=settings.balanced_at_once)
+            case RaiseLevel():
+                outcome = raise_level(image, command)
+            case ReportVersion():
+                outcome = report_version(image, command)
             case _:
                 assert_never(command)
-        return outcome
+        return within_level(image, outcome)
 
 
 def _form(image: ClusterImage, command: FormCluster) -> Outcome[ClusterId]:

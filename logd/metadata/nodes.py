@@ -23,10 +23,12 @@ from logd.metadata.commands import (
     RegisterNode,
     RemoveNode,
     ReplaceNode,
+    ReportVersion,
     UnfenceNode,
 )
 from logd.metadata.elections import is_last, settled, some_changes, without
 from logd.metadata.image import ClusterImage, NodeImage
+from logd.metadata.levels import check_reads_level
 from logd.metadata.records import (
     MetadataRecord,
     NodeFenced,
@@ -61,9 +63,14 @@ def register(
         node_epoch=image.last_node_epoch + 1,
         fenced=True,
         vote_withdrawn=before is not None and before.vote_withdrawn,
+        metadata_version=command.metadata_version,
     )
+    check_reads_level(image, node)
     if before is not None and before == replace(
-        node, node_epoch=before.node_epoch, fenced=before.fenced
+        node,
+        node_epoch=before.node_epoch,
+        fenced=before.fenced,
+        metadata_version=before.metadata_version,
     ):
         return Outcome((), before)
     return Outcome(_and_elections(image, settings, node), node)
@@ -126,6 +133,17 @@ def unfence(
         return Outcome(left_over, node)
     record = NodeUnfenced(node.node_id, node.incarnation_id)
     return Outcome(_and_elections(image, settings, record), replace(node, fenced=False))
+
+
+def report_version(image: ClusterImage, command: ReportVersion) -> Outcome[NodeImage]:
+    """Complete the registration of a node in service, which keeps its epoch and its partitions."""
+    node = registered(image, command.node_id, command.incarnation_id)
+    version = command.metadata_version
+    if node.fenced or version <= node.metadata_version:
+        return Outcome((), node)
+    # A release without the field replays this as no change.
+    record = NodeUnfenced(node.node_id, node.incarnation_id, version)
+    return Outcome((record,), replace(node, metadata_version=version))
 
 
 def registered(image: ClusterImage, node_id: NodeId, incarnation_id: bytes) -> NodeImage:

@@ -3,20 +3,45 @@
 Each mirrors one message of `proto/logd/v1/record.proto`; `record_codec` of
 `logd.runtime.quorum` converts. Records carry everything `replay` needs, so that replaying never
 depends on configuration.
+
+Each record has a `version`: the least that a node must read to replay it correctly. A new record
+type declares the next version, which becomes `METADATA_VERSION`. A type that gains a field makes
+`version` a property that is higher only where the field is set. The codec writes the version, and
+`logd.metadata.levels` keeps the record out of the log until every node reads it.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import ClassVar, Final
 
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
+
+#: Every release reads this version. It is the lowest that is written, and a new cluster's level.
+BASE_VERSION: Final = 6
+#: The highest version that this release reads; `record.proto` lists what each one adds.
+METADATA_VERSION: Final = 7
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterFormed:
     """The first record of every metadata log."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     cluster_id: ClusterId
+
+
+@dataclass(frozen=True, slots=True)
+class LevelRaised:
+    """Records from here on may have versions up to `level`."""
+
+    level: int
+
+    @property
+    def version(self) -> int:
+        """The level itself, so that a release below it stops at this record."""
+        return self.level
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +51,8 @@ class NodeRegistered:
     In an image this is the node as it is now: `fenced` follows NodeFenced and NodeUnfenced,
     `vote_withdrawn` VotersChanged.
     """
+
+    version: ClassVar[int] = BASE_VERSION
 
     node_id: NodeId
     directory_id: DirectoryId
@@ -43,11 +70,21 @@ class NodeRegistered:
     fenced: bool
     #: It had a vote from this directory, and that was taken away: whoever did so meant it.
     vote_withdrawn: bool = False
+    #: The highest version that this process reads. 0: it did not say, or a release that does not
+    #: have the field dropped it, as controller or in a snapshot.
+    metadata_version: int = 0
+
+    @property
+    def reads(self) -> int:
+        """The highest version that this process is known to read."""
+        return max(self.metadata_version, BASE_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeFenced:
     """The node is not counted on any more; the incarnation is that of its registration."""
+
+    version: ClassVar[int] = BASE_VERSION
 
     node_id: NodeId
     incarnation_id: bytes
@@ -57,8 +94,12 @@ class NodeFenced:
 class NodeUnfenced:
     """The node has caught up and answers: it may lead and be in sync."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     node_id: NodeId
     incarnation_id: bytes
+    #: Completes a registration that lacks its `metadata_version`; 0: unchanged.
+    metadata_version: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +108,8 @@ class NodeRemoved:
 
     The node id may be registered again, with another directory.
     """
+
+    version: ClassVar[int] = BASE_VERSION
 
     node_id: NodeId
     directory_id: DirectoryId
@@ -87,6 +130,8 @@ class VoterImage:
 @dataclass(frozen=True, slots=True)
 class VotersChanged:
     """The voter set is this one, sorted by node id. Always alone in its entry."""
+
+    version: ClassVar[int] = BASE_VERSION
 
     voters: tuple[VoterImage, ...]
 
@@ -171,6 +216,8 @@ Overrides = tuple[tuple[str, str], ...]
 class TopicCreated:
     """A topic was created, with all its partitions, numbered from 0."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     topic_id: TopicId
     name: str
     partitions: tuple[PartitionImage, ...]
@@ -181,6 +228,8 @@ class TopicCreated:
 class TopicConfigured:
     """The whole configuration of a topic was replaced."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     topic_id: TopicId
     overrides: Overrides
 
@@ -189,6 +238,8 @@ class TopicConfigured:
 class PartitionsAdded:
     """Partitions were added; `partitions` are the new ones, numbered on from the last."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     topic_id: TopicId
     partitions: tuple[PartitionImage, ...]
 
@@ -196,6 +247,8 @@ class PartitionsAdded:
 @dataclass(frozen=True, slots=True)
 class TopicDeleted:
     """A topic ended. With a request id the deletion is remembered; a snapshot lists those."""
+
+    version: ClassVar[int] = BASE_VERSION
 
     topic_id: TopicId
     #: Of the request that ended it, 16 bytes; empty: it had none.
@@ -207,6 +260,8 @@ class RequestDone:
     """A request was carried out, by the records before it in its entry. A snapshot lists those that
     are remembered."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     #: Drawn by the client, 16 bytes.
     request_id: bytes
     #: What it was about.
@@ -217,6 +272,8 @@ class RequestDone:
 class ProducerIdsAllocated:
     """The ids [first_id, first_id + count) were handed to a node, for ever."""
 
+    version: ClassVar[int] = BASE_VERSION
+
     node_id: NodeId
     first_id: int
     count: int
@@ -225,6 +282,8 @@ class ProducerIdsAllocated:
 @dataclass(frozen=True, slots=True)
 class PartitionChanged:
     """Leadership, in-sync set or replicas of a partition changed; `state` is the new one."""
+
+    version: ClassVar[int] = BASE_VERSION
 
     topic_id: TopicId
     state: PartitionImage
@@ -244,4 +303,5 @@ MetadataRecord = (
     | NodeRemoved
     | VotersChanged
     | RequestDone
+    | LevelRaised
 )

@@ -17,6 +17,7 @@ from logd_wire.errors import StorageFailedError
 from logd.metadata.image import DELETIONS_KEPT, REQUESTS_KEPT, ClusterImage, TopicImage
 from logd.metadata.records import (
     ClusterFormed,
+    LevelRaised,
     MetadataRecord,
     NodeFenced,
     NodeRegistered,
@@ -102,6 +103,7 @@ class _Draft:
         self._removed = _Table(image.removed)
         self._deleted = _Table(image.deleted)
         self._requests = _Table(image.requests)
+        self._level = image.level
         #: Partitions of topics in which some have changed, until something asks for the topic: one
         #: entry may change thousands of one topic.
         self._changed: dict[TopicId, list[PartitionImage]] = {}
@@ -119,6 +121,7 @@ class _Draft:
             self._removed.now,
             self._deleted.now,
             self._requests.now,
+            self._level,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -133,6 +136,7 @@ class _Draft:
                 self._fence(record.node_id, record.incarnation_id, True)
             case NodeUnfenced():
                 self._fence(record.node_id, record.incarnation_id, False)
+                self._complete_registration(record)
             case NodeRemoved():
                 self._remove(record)
             case VotersChanged():
@@ -152,6 +156,8 @@ class _Draft:
                 self._change_partition(record)
             case RequestDone():
                 self._note(record)
+            case LevelRaised():
+                self._raise_level(record)
             case _:
                 assert_never(record)
 
@@ -168,6 +174,16 @@ class _Draft:
         if node is None or node.incarnation_id != incarnation_id:
             raise InconsistentLogError(f"node {node_id} is not registered as this incarnation")
         self._nodes.own[node_id] = replace(node, fenced=fenced)
+
+    def _complete_registration(self, record: NodeUnfenced) -> None:
+        if record.metadata_version:
+            node = self._nodes.now[record.node_id]
+            self._nodes.own[node.node_id] = replace(node, metadata_version=record.metadata_version)
+
+    def _raise_level(self, record: LevelRaised) -> None:
+        if record.level <= self._level:
+            raise InconsistentLogError(f"the level went from {self._level} to {record.level}")
+        self._level = record.level
 
     def _remove(self, record: NodeRemoved) -> None:
         """End a registration. In a snapshot it may be missing: removed nodes are listed alone."""

@@ -76,8 +76,8 @@ class _Session:
     look_ms: int
     #: Its time was over, and the image does not say so yet.
     is_over: bool = False
-    #: Whether a heartbeat has come to this leader.
-    is_heard: bool = False
+    #: When the last heartbeat came to this leader; None: none did.
+    heard_ms: int | None = None
 
     @property
     def is_alive(self) -> bool:
@@ -135,7 +135,7 @@ class NodeSessions:
             )
         node = registered(self._image, node_id, incarnation_id)
         session = self._sessions[node_id]
-        session.is_heard = True
+        session.heard_ms = now_ms
         if session.is_over:
             # The fence is on its way; an answer now must not let the node serve when it comes.
             return Heartbeat(fenced=True)
@@ -155,7 +155,16 @@ class NodeSessions:
         may have been silent for nearly a session.
         """
         session = self._sessions.get(node_id)
-        return session is not None and session.is_heard and session.is_alive
+        return session is not None and session.heard_ms is not None and session.is_alive
+
+    def unheard_since(self, since_ms: int) -> tuple[NodeImage, ...]:
+        """Return the nodes in service from which no heartbeat arrived after `since_ms`."""
+        return tuple(
+            self._image.nodes[node_id]
+            for node_id, session in self._sessions.items()
+            if session.deadline_ms is not None
+            and (session.heard_ms is None or session.heard_ms <= since_ms)
+        )
 
     def silent(self, now_ms: int) -> tuple[NodeImage, ...]:
         """Return the nodes whose process is to be looked for; each is due again after a heartbeat

@@ -11,7 +11,9 @@ from typing import Final
 
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.records import (
+    BASE_VERSION,
     ClusterFormed,
+    LevelRaised,
     MetadataRecord,
     PartitionsAdded,
     ProducerIdsAllocated,
@@ -33,6 +35,8 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     if image.cluster_id is None:
         return
     yield ClusterFormed(image.cluster_id)
+    if image.level > BASE_VERSION:
+        yield LevelRaised(image.level)
     # Before the nodes: the id of a removed node may be in use again.
     yield from image.removed.values()
     yield from image.nodes.values()

@@ -72,6 +72,7 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "AddNode": UnaryMethod(admin_pb2.AddNodeRequest, quorum.add_node),
         "RemoveNode": UnaryMethod(admin_pb2.RemoveNodeRequest, quorum.remove_node),
         "ReplaceNode": UnaryMethod(admin_pb2.ReplaceNodeRequest, quorum.replace_node),
+        "RaiseLevel": UnaryMethod(admin_pb2.RaiseLevelRequest, quorum.raise_level),
         "DescribeConfig": UnaryMethod(admin_pb2.DescribeConfigRequest, admin.describe_config),
     }
 

@@ -312,6 +312,7 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 node_id=call.node_id,
                 incarnation_id=call.incarnation_id,
                 applied_index=call.applied_index,
+                metadata_version=call.metadata_version,
             )
         case SnapshotChunk():
             return SNAPSHOT_CHUNK, pb.SnapshotChunkRequest(
@@ -348,6 +349,7 @@ def decode_call(request: CallRequest) -> PeerCall:
                 values.node_id(request.node_id),
                 values.id_bytes("incarnation_id", request.incarnation_id),
                 values.index("applied_index", request.applied_index),
+                values.number("metadata_version", request.metadata_version),
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)

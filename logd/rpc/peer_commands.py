@@ -25,12 +25,14 @@ from logd.metadata import (
     FormCluster,
     Member,
     PartitionEnd,
+    RaiseLevel,
     ReassignPartition,
     RegisterNode,
     RemoveNode,
     ReplaceNode,
     ReportDamage,
     ReportEnds,
+    ReportVersion,
     TransferLeader,
     UnfenceNode,
     UpdateVoter,
@@ -45,6 +47,7 @@ from logd.model.ids import (
 )
 from logd.rpc import peer_values as values
 from logd.rpc.checks import INT32_MAX
+from logd.runtime.peers import UNKNOWN_COMMAND
 
 
 def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dispatch
@@ -58,8 +61,9 @@ def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dis
         case CreateTopic():
             message.create_topic.CopyFrom(_create_message(command))
         case DeleteTopic():
-            message.delete_topic.name = command.name
-            message.delete_topic.request_id = command.request_id
+            message.delete_topic.CopyFrom(
+                pb.DeleteTopicCommand(name=command.name, request_id=command.request_id)
+            )
         case AlterTopic():
             message.alter_topic.CopyFrom(_alter_message(command))
         case AllocateProducerIds():
@@ -76,10 +80,9 @@ def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dis
         case UpdateVoter():
             message.update_voter.CopyFrom(pb.UpdateVoterCommand(node_id=command.node_id))
         case RemoveNode():
-            removed = pb.RemoveNodeCommand(
-                node_id=command.node_id, directory_id=command.directory_id
+            message.remove_node.CopyFrom(
+                pb.RemoveNodeCommand(node_id=command.node_id, directory_id=command.directory_id)
             )
-            message.remove_node.CopyFrom(removed)
         case ReplaceNode():
             message.replace_node.CopyFrom(_replace_message(command))
         case FenceNode():
@@ -96,6 +99,10 @@ def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dis
             message.elect_leaders.SetInParent()
         case BalanceLeaders():
             message.balance_leaders.SetInParent()
+        case RaiseLevel():
+            message.raise_level.level = command.level
+        case ReportVersion():
+            message.report_version.CopyFrom(_version_message(command))
         case _:
             assert_never(command)
     return message
@@ -145,8 +152,12 @@ def decode_command(message: pb.Command) -> Command:  # noqa: C901, PLR0912 - dis
             command = ElectLeaders()
         case "balance_leaders":
             command = BalanceLeaders()
+        case "raise_level":
+            command = RaiseLevel(values.number("level", message.raise_level.level))
+        case "report_version":
+            command = _version(message.report_version)
         case _:
-            values.malformed("a command of no kind that this version knows")
+            values.malformed(UNKNOWN_COMMAND)
     return command
 
 
@@ -161,6 +172,7 @@ def _register_message(command: RegisterNode) -> pb.RegisterNodeCommand:
         address=command.address,
         rack=command.rack,
         peer_address=command.peer_address,
+        metadata_version=command.metadata_version,
     )
 
 
@@ -172,7 +184,21 @@ def _register(message: pb.RegisterNodeCommand) -> RegisterNode:
         values.address(message.address),
         message.rack,
         values.address(message.peer_address, what="peer_address"),
+        values.number("metadata_version", message.metadata_version),
     )
+
+
+def _version_message(command: ReportVersion) -> pb.ReportVersionCommand:
+    return pb.ReportVersionCommand(
+        node_id=command.node_id,
+        incarnation_id=command.incarnation_id,
+        metadata_version=command.metadata_version,
+    )
+
+
+def _version(message: pb.ReportVersionCommand) -> ReportVersion:
+    version = values.number("metadata_version", message.metadata_version)
+    return ReportVersion(*_process(message), version)
 
 
 def _replace_message(command: ReplaceNode) -> pb.ReplaceNodeCommand:
@@ -193,7 +219,9 @@ def _directory(value: bytes) -> DirectoryId:
     return DirectoryId(values.id_bytes("directory_id", value)) if value else ANY_DIRECTORY
 
 
-def _process(message: pb.FenceNodeCommand | pb.UnfenceNodeCommand) -> tuple[NodeId, bytes]:
+def _process(
+    message: pb.FenceNodeCommand | pb.UnfenceNodeCommand | pb.ReportVersionCommand,
+) -> tuple[NodeId, bytes]:
     node_id = values.node_id(message.node_id)
     return node_id, values.id_bytes("incarnation_id", message.incarnation_id)
 

@@ -12,6 +12,7 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_proto.v1 import record_pb2
 
 from logd.metadata import (
+    ClusterLevel,
     LogEnd,
     NodeImage,
     NodeRemoval,
@@ -50,6 +51,8 @@ def encode_reply(reply: Reply) -> pb.Reply:
         case PartitionChanges():
             changes = pb.PartitionChangesReply(count=reply.count, more=reply.more)
             return pb.Reply(partition_changes=changes)
+        case ClusterLevel():
+            return pb.Reply(level=reply.level)
         case _:
             assert_never(reply)
 
@@ -78,6 +81,8 @@ def decode_reply(message: pb.Reply) -> Reply:
         case "partition_changes":
             changes = message.partition_changes
             reply = PartitionChanges(values.number("count", changes.count), changes.more)
+        case "level":
+            reply = ClusterLevel(values.number("level", message.level))
         case _:
             values.malformed("a reply of no kind that this version knows")
     return reply
@@ -94,6 +99,7 @@ def _node(message: record_pb2.NodeRegistered) -> NodeImage:
         values.number("node_epoch", message.node_epoch),
         message.fenced,
         message.vote_withdrawn,
+        values.number("metadata_version", message.metadata_version),
     )
 
 

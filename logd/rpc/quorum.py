@@ -10,7 +10,7 @@ from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import MIB
 
 from logd.consensus.log_types import Role
-from logd.metadata import AddVoter, RemoveNode, ReplaceNode
+from logd.metadata import AddVoter, RaiseLevel, RemoveNode, ReplaceNode
 from logd.metadata.image import ClusterImage
 from logd.model.ids import ID_BYTES, DirectoryId, LogIndex, NodeId, format_id
 from logd.rpc.api import Connection
@@ -59,6 +59,7 @@ class QuorumHandlers:
             members=_members(self._edge, image, status),
             metadata_index=status.applied_index,
             controller_epoch=status.term,
+            level=image.level,
         )
 
     async def describe_quorum(
@@ -158,6 +159,15 @@ class QuorumHandlers:
         await submit_in_steps(self._edge.broker.submit, command)
         return admin_pb2.ReplaceNodeResponse(voters=_voter_ids(self._edge.image))
 
+    async def raise_level(
+        self, request: admin_pb2.RaiseLevelRequest, connection: Connection
+    ) -> admin_pb2.RaiseLevelResponse:
+        """Bring the cluster's level to at least the one that is asked for."""
+        self._edge.authorize_cluster(connection, Operation.ALTER)
+        check_range("level", request.level, 1, INT32_MAX)
+        await self._edge.broker.submit(RaiseLevel(request.level))
+        return admin_pb2.RaiseLevelResponse(level=self._edge.image.level)
+
     def _directory(self, node_id: NodeId, asked: bytes) -> DirectoryId:
         """The directory that is meant, named now, so that later steps mean the same one."""
         if asked:
@@ -205,6 +215,7 @@ def _members(
             described.fenced = node.fenced
             described.directory_id = node.directory_id
             described.incarnation_id = node.incarnation_id
+            described.metadata_version = node.reads
         else:
             described.fenced = True
             if node_id in voters:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final, Protocol
 
 from logd_wire.errors import LogdError
 
@@ -17,6 +17,9 @@ from logd.consensus.messages import Message
 from logd.metadata import Command, Reply
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.runtime.replica_frames import ReplicaSource, ReplicaStream
+
+#: Every release refuses a command of a later one with these words: they are part of the protocol.
+UNKNOWN_COMMAND: Final = "a command of no kind that this version knows"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +68,8 @@ class NodeHeartbeat:
     incarnation_id: bytes
     #: How far the node has followed the metadata log; end index.
     applied_index: LogIndex
+    #: The highest version of metadata records that it reads; 0: its release does not say.
+    metadata_version: int = 0
 
 
 @dataclass(frozen=True, slots=True)

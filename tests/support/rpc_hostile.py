@@ -47,6 +47,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "AddNode": admin_pb2.AddNodeRequest,
     ADMIN + "RemoveNode": admin_pb2.RemoveNodeRequest,
     ADMIN + "ReplaceNode": admin_pb2.ReplaceNodeRequest,
+    ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest,
     **GROUP_UNARY,
 }
 #: Methods that take more values than others.

@@ -411,6 +411,11 @@ class AdminEngine:
 
     # ---- members ---------------------------------------------------------------------------
 
+    async def raise_level(self, level: int) -> int:
+        """Bring the cluster's level to at least `level`; returns the level."""
+        request = admin_pb2.RaiseLevelRequest(level=level)
+        return int((await self._calls.change_members(methods.RAISE_LEVEL, request)).level)
+
     async def add_node(self, node_id: int) -> list[int]:
         """Make a registered node a voter; returns the voters."""
         request = admin_pb2.AddNodeRequest(node_id=node_id)

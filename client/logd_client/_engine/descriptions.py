@@ -167,6 +167,7 @@ def cluster_info(answer: admin_pb2.DescribeClusterResponse) -> ClusterInfo:
         members=tuple(_member(each) for each in answer.members),
         metadata_index=answer.metadata_index,
         controller_epoch=answer.controller_epoch,
+        level=answer.level or None,
     )
 
 
@@ -183,6 +184,7 @@ def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
         controller=node.controller,
         lag=_known(node.lag),
         heard=node.heard if node.HasField("heard") else None,
+        metadata_version=node.metadata_version or None,
     )
 
 

@@ -28,6 +28,7 @@ READ_RAFT_LOG: Final = "/logd.v1.Admin/ReadRaftLog"
 ADD_NODE: Final = "/logd.v1.Admin/AddNode"
 REMOVE_NODE: Final = "/logd.v1.Admin/RemoveNode"
 REPLACE_NODE: Final = "/logd.v1.Admin/ReplaceNode"
+RAISE_LEVEL: Final = "/logd.v1.Admin/RaiseLevel"
 FIND_COORDINATOR: Final = "/logd.v1.Group/FindCoordinator"
 GROUP_HEARTBEAT: Final = "/logd.v1.Group/Heartbeat"
 COMMIT_OFFSETS: Final = "/logd.v1.Group/CommitOffsets"
@@ -60,6 +61,7 @@ RESPONSES: Final[dict[str, type[Message]]] = {
     ADD_NODE: admin_pb2.AddNodeResponse,
     REMOVE_NODE: admin_pb2.RemoveNodeResponse,
     REPLACE_NODE: admin_pb2.ReplaceNodeResponse,
+    RAISE_LEVEL: admin_pb2.RaiseLevelResponse,
     FIND_COORDINATOR: group_pb2.FindCoordinatorResponse,
     GROUP_HEARTBEAT: group_pb2.GroupHeartbeatResponse,
     COMMIT_OFFSETS: group_pb2.CommitOffsetsResponse,

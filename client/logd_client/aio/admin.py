@@ -159,6 +159,14 @@ class Admin:
         call = self._life.use().read_raft_log(start, max_entries, node_id)
         return await self._life.arun(call)
 
+    async def raise_level(self, level: int) -> int:
+        """Bring the cluster's level to at least `level`; returns the level. May be repeated.
+
+        Releases that do not read this metadata version can never join again. Refused, with their
+        ids, while nodes run such a release or are out of service."""
+        call = self._life.use().raise_level(level)
+        return await self._life.arun(call)
+
     async def add_node(self, node_id: int) -> list[int]:
         """Make a registered node a voter; returns the voters. May be repeated. A retriable error
         says that it has to catch up first."""

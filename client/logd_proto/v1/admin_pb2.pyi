@@ -334,7 +334,7 @@ class DescribeClusterRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
-    __slots__ = ("cluster_id", "controller_id", "node_id", "version", "nodes", "members", "metadata_index", "controller_epoch")
+    __slots__ = ("cluster_id", "controller_id", "node_id", "version", "nodes", "members", "metadata_index", "controller_epoch", "level")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -343,6 +343,7 @@ class DescribeClusterResponse(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     METADATA_INDEX_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     controller_id: int
     node_id: int
@@ -351,10 +352,11 @@ class DescribeClusterResponse(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[NodeDescription]
     metadata_index: int
     controller_epoch: int
-    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., node_id: _Optional[int] = ..., version: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[_common_pb2.Node, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[NodeDescription, _Mapping]]] = ..., metadata_index: _Optional[int] = ..., controller_epoch: _Optional[int] = ...) -> None: ...
+    level: int
+    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., node_id: _Optional[int] = ..., version: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[_common_pb2.Node, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[NodeDescription, _Mapping]]] = ..., metadata_index: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., level: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("id", "address", "peer_address", "rack", "fenced", "directory_id", "incarnation_id", "voter", "controller", "lag", "heard")
+    __slots__ = ("id", "address", "peer_address", "rack", "fenced", "directory_id", "incarnation_id", "voter", "controller", "lag", "heard", "metadata_version")
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -366,6 +368,7 @@ class NodeDescription(_message.Message):
     CONTROLLER_FIELD_NUMBER: _ClassVar[int]
     LAG_FIELD_NUMBER: _ClassVar[int]
     HEARD_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     id: int
     address: str
     peer_address: str
@@ -377,7 +380,8 @@ class NodeDescription(_message.Message):
     controller: bool
     lag: int
     heard: bool
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., fenced: bool = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., voter: bool = ..., controller: bool = ..., lag: _Optional[int] = ..., heard: bool = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., fenced: bool = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., voter: bool = ..., controller: bool = ..., lag: _Optional[int] = ..., heard: bool = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class DescribeQuorumRequest(_message.Message):
     __slots__ = ()
@@ -526,6 +530,18 @@ class ReplaceNodeResponse(_message.Message):
     VOTERS_FIELD_NUMBER: _ClassVar[int]
     voters: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, voters: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class RaiseLevelRequest(_message.Message):
+    __slots__ = ("level",)
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    level: int
+    def __init__(self, level: _Optional[int] = ...) -> None: ...
+
+class RaiseLevelResponse(_message.Message):
+    __slots__ = ("level",)
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    level: int
+    def __init__(self, level: _Optional[int] = ...) -> None: ...
 
 class DescribeConfigRequest(_message.Message):
     __slots__ = ()

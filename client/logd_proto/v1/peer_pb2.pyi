@@ -211,16 +211,18 @@ class SubmitResponse(_message.Message):
     def __init__(self, reply: _Optional[_Union[Reply, _Mapping]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index")
+    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version")
     SENDER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
     node_id: int
     incarnation_id: bytes
     applied_index: int
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
     __slots__ = ("fenced",)
@@ -325,7 +327,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -345,6 +347,8 @@ class Command(_message.Message):
     REASSIGN_PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPORT_DAMAGE_FIELD_NUMBER: _ClassVar[int]
     REPORT_ENDS_FIELD_NUMBER: _ClassVar[int]
+    RAISE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    REPORT_VERSION_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -364,10 +368,12 @@ class Command(_message.Message):
     reassign_partition: ReassignPartitionCommand
     report_damage: ReportDamageCommand
     report_ends: ReportEndsCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ...) -> None: ...
+    raise_level: RaiseLevelCommand
+    report_version: ReportVersionCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes")
+    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -376,6 +382,7 @@ class Reply(_message.Message):
     VOTERS_FIELD_NUMBER: _ClassVar[int]
     NODE_REMOVAL_FIELD_NUMBER: _ClassVar[int]
     PARTITION_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     node: _record_pb2.NodeRegistered
     topic: TopicReply
@@ -384,7 +391,8 @@ class Reply(_message.Message):
     voters: _record_pb2.VotersChanged
     node_removal: NodeRemovalReply
     partition_changes: PartitionChangesReply
-    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ...) -> None: ...
+    level: int
+    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ..., level: _Optional[int] = ...) -> None: ...
 
 class FormClusterCommand(_message.Message):
     __slots__ = ("cluster_id",)
@@ -393,20 +401,22 @@ class FormClusterCommand(_message.Message):
     def __init__(self, cluster_id: _Optional[bytes] = ...) -> None: ...
 
 class RegisterNodeCommand(_message.Message):
-    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address")
+    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "metadata_version")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     RACK_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     incarnation_id: bytes
     address: str
     rack: str
     peer_address: str
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class CreateTopicCommand(_message.Message):
     __slots__ = ("topic_id", "name", "partitions", "replication_factor", "config", "validate_only", "internal")
@@ -615,6 +625,22 @@ class ElectLeadersCommand(_message.Message):
 class BalanceLeadersCommand(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class RaiseLevelCommand(_message.Message):
+    __slots__ = ("level",)
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    level: int
+    def __init__(self, level: _Optional[int] = ...) -> None: ...
+
+class ReportVersionCommand(_message.Message):
+    __slots__ = ("node_id", "incarnation_id", "metadata_version")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    incarnation_id: bytes
+    metadata_version: int
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class TopicReply(_message.Message):
     __slots__ = ("topic_id", "name", "partitions", "config")

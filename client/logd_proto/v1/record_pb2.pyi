@@ -25,7 +25,7 @@ GROUP_LOG_KIND_CURRENT: GroupLogKind
 GROUP_LOG_KIND_OFFSET: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -40,6 +40,7 @@ class MetadataRecord(_message.Message):
     NODE_REMOVED_FIELD_NUMBER: _ClassVar[int]
     VOTERS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     REQUEST_DONE_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_RAISED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -54,7 +55,8 @@ class MetadataRecord(_message.Message):
     node_removed: NodeRemoved
     voters_changed: VotersChanged
     request_done: RequestDone
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ...) -> None: ...
+    level_raised: LevelRaised
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -62,8 +64,12 @@ class ClusterFormed(_message.Message):
     cluster_id: bytes
     def __init__(self, cluster_id: _Optional[bytes] = ...) -> None: ...
 
+class LevelRaised(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class NodeRegistered(_message.Message):
-    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn")
+    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn", "metadata_version")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +79,7 @@ class NodeRegistered(_message.Message):
     FENCED_FIELD_NUMBER: _ClassVar[int]
     NODE_EPOCH_FIELD_NUMBER: _ClassVar[int]
     VOTE_WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     incarnation_id: bytes
@@ -82,7 +89,8 @@ class NodeRegistered(_message.Message):
     fenced: bool
     node_epoch: int
     vote_withdrawn: bool
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class NodeFenced(_message.Message):
     __slots__ = ("node_id", "incarnation_id")
@@ -93,12 +101,14 @@ class NodeFenced(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ...) -> None: ...
 
 class NodeUnfenced(_message.Message):
-    __slots__ = ("node_id", "incarnation_id")
+    __slots__ = ("node_id", "incarnation_id", "metadata_version")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     incarnation_id: bytes
-    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class NodeRemoved(_message.Message):
     __slots__ = ("node_id", "directory_id", "node_epoch")

@@ -18,6 +18,7 @@ from logd_wire.errors import ConfigError, LogdError, NotLeaderError, StorageFail
 from logd.consensus import Identity, RaftTiming, Role
 from logd.consensus.log_types import HardState, Voters
 from logd.metadata import (
+    METADATA_VERSION,
     ClusterImage,
     FenceNode,
     FormCluster,
@@ -257,6 +258,7 @@ class Membership:
         self.metadata.start(
             self.consensus,
             LeaderCalls(self._ports.transport, self._leader_address, self._ports.clock),
+            self.controller.roll_call,
         )
         self.controller.start()
         peers.join(
@@ -318,6 +320,7 @@ class Membership:
             address=config.listeners.advertised,
             rack=config.node.rack,
             peer_address=config.listeners.peer_advertised,
+            metadata_version=METADATA_VERSION,
         )
 
     async def _stay_registered(self) -> None:

@@ -13,7 +13,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
-from logd.metadata import ClusterImage, NodeSession, SessionTiming
+from logd.metadata import METADATA_VERSION, ClusterImage, NodeSession, SessionTiming
 from logd.model.ids import NodeId
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
@@ -125,7 +125,7 @@ class SessionKeeper:
     def _beat(self, now_ms: int) -> None:
         """Send one heartbeat, to this node itself where it leads."""
         index = self._consensus.applied_index
-        call = NodeHeartbeat(self._node_id, self._incarnation_id, index)
+        call = NodeHeartbeat(self._node_id, self._incarnation_id, index, METADATA_VERSION)
         number = self._session.begin_heartbeat(now_ms)
         if self._consensus.leads and self._consensus.is_sole_voter:
             # Nobody else can lead: what it says is so at once.

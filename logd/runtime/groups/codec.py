@@ -38,9 +38,6 @@ from logd.groups.records import (
 )
 from logd.model.ids import ID_BYTES, TopicId, TopicPartitionId
 
-#: Version of the records this software writes, and the newest it reads.
-GROUP_VERSION: Final = 1
-
 M = TypeVar("M", bound=Message)
 
 _EPOCH: Final = pb.GROUP_LOG_KIND_EPOCH
@@ -60,6 +57,13 @@ _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
         _OFFSET: "offset",
     }
 )
+#: The least version that can express each kind. Any node may come to coordinate a group, so a kind
+#: above 1 is written only at a cluster level that implies it (`RaiseLevel`, decision 25).
+_VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
+    {"epoch": 1, "member": 1, "target_epoch": 1, "target": 1, "current": 1, "offset": 1}
+)
+#: The highest version that this release reads.
+GROUP_VERSION: Final = max(_VERSIONS.values())
 
 
 class EncodedRecord(NamedTuple):
@@ -129,7 +133,7 @@ def encode_group_record(record: GroupRecord) -> EncodedRecord:
 def _value_of(
     record: GroupEpoch | MemberKept | TargetEpoch | TargetMember | CurrentMember | OffsetCommitted,
 ) -> pb.GroupLogRecord:
-    message = pb.GroupLogRecord(version=GROUP_VERSION)
+    message = pb.GroupLogRecord()
     match record:
         case GroupEpoch():
             message.epoch.epoch = record.epoch
@@ -152,6 +156,7 @@ def _value_of(
             message.offset.CopyFrom(_offset_message(record))
         case _:
             assert_never(record)
+    message.version = _VERSIONS[message.WhichOneof("kind")]
     return message
 
 

@@ -14,6 +14,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import (
+    METADATA_VERSION,
     AddVoter,
     BalanceLeaders,
     ClusterImage,
@@ -22,6 +23,7 @@ from logd.metadata import (
     NodeImage,
     NodeSessions,
     PartitionChanges,
+    ReportVersion,
     SessionTiming,
     UnfenceNode,
     UpdateVoter,
@@ -77,8 +79,8 @@ class Controller:
         self._news = Signal()
         self._sessions: NodeSessions | None = None
         self._led_term = Term(-1)
-        #: Nodes that are being unfenced. A dict keeps the order.
-        self._unfencing: dict[NodeId, None] = {}
+        #: Nodes whose heartbeat led to a decision that is under way. A dict keeps the order.
+        self._deciding: dict[NodeId, None] = {}
         #: The nodes when partitions were settled last.
         self._settled_nodes: dict[NodeId, NodeImage] = {}
         self._balance_ms = 0
@@ -133,10 +135,39 @@ class Controller:
             call.applied_index,
             now_ms if arrived_ms is None else arrived_ms,
         )
-        if answer.unfence is not None and call.node_id not in self._unfencing:
-            self._unfencing[call.node_id] = None
-            self._spawn(self._unfence(answer.unfence), f"unfence {call.node_id}")
+        due = answer.unfence if answer.fenced else self._missing_version(call)
+        if due is not None and call.node_id not in self._deciding:
+            self._deciding[call.node_id] = None
+            self._spawn(self._decide_for_node(due), f"unfence {call.node_id}")
         return answer.fenced
+
+    def _missing_version(self, call: NodeHeartbeat) -> ReportVersion | None:
+        """An older release drops the version from registrations that it decides or snapshots."""
+        node = self._metadata.image.nodes.get(call.node_id)
+        if node is None or call.metadata_version <= node.metadata_version:
+            return None
+        return ReportVersion(call.node_id, call.incarnation_id, call.metadata_version)
+
+    async def roll_call(self) -> None:
+        """Wait until every other process in service has sent another heartbeat, or is fenced.
+
+        A registration outlives a killed process by up to a session, and an older release may be
+        starting in its place. Raises NotLeaderError, also when the fence does not come in time.
+        """
+        began_ms = now_ms = self._clock.monotonic_ms()
+        while missing := [
+            node.node_id
+            for node in self._lead(now_ms).unheard_since(began_ms)
+            if node.incarnation_id != self._incarnation_id
+        ]:
+            if now_ms > began_ms + 2 * self._timing.session_ms:
+                raise NotLeaderError(
+                    f"node {missing[0]} is silent, and the controller could not fence it yet",
+                    hint="try again in a moment",
+                    code=ErrorCode.NOT_CONTROLLER,
+                )
+            await self._clock.sleep_ms(self._timing.fenced_heartbeat_ms)
+            now_ms = self._clock.monotonic_ms()
 
     def _lead(self, now_ms: int) -> NodeSessions:
         """The sessions of this leadership. Raises NotLeaderError."""
@@ -156,14 +187,19 @@ class Controller:
             self._sessions = NodeSessions(self._timing, image, index, now_ms)
         return self._sessions
 
-    async def _unfence(self, command: UnfenceNode) -> None:
+    async def _decide_for_node(self, command: UnfenceNode | ReportVersion) -> None:
         try:
             await self._decide(command)
         except LogdError as error:
             # It asks again with its next heartbeat.
-            _logger.info("node %d is not unfenced yet: %s", command.node_id, error)
+            _logger.info(
+                "%s of node %d is not decided yet: %s",
+                type(command).__name__,
+                command.node_id,
+                error,
+            )
         finally:
-            del self._unfencing[command.node_id]
+            del self._deciding[command.node_id]
 
     # --- the loop ----------------------------------------------------------------------------
 
@@ -188,7 +224,7 @@ class Controller:
         if own is not None and ours and self._may_serve:
             # A leader is in touch with itself.
             index = self._consensus.applied_index
-            self.heartbeat(NodeHeartbeat(own.node_id, own.incarnation_id, index))
+            self.heartbeat(NodeHeartbeat(own.node_id, own.incarnation_id, index, METADATA_VERSION))
         for node in sessions.silent(now_ms):
             self._spawn(self._look_for(node, sessions), f"look for {node.node_id}")
         for fence in sessions.due(now_ms):

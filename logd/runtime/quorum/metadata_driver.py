@@ -47,11 +47,13 @@ from logd.metadata import (
     ElectLeaders,
     FenceNode,
     FormCluster,
+    LevelRaised,
     MetadataMachine,
     MetadataRecord,
     NodeImage,
     NodeRemoval,
     ProducerIdBlock,
+    RaiseLevel,
     ReassignPartition,
     RegisterNode,
     RemoveNode,
@@ -64,8 +66,9 @@ from logd.metadata import (
     VotersChanged,
     replay,
 )
+from logd.metadata.levels import controller_too_old
 from logd.model.ids import ClusterId, LogIndex, NodeId, Term
-from logd.runtime.peers import Submitted
+from logd.runtime.peers import UNKNOWN_COMMAND, Submitted
 from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
@@ -97,12 +100,15 @@ ONCE: Final = (
     FenceNode,
     UnfenceNode,
     ElectLeaders,
+    RaiseLevel,
 )
 
 #: Brings the node from one committed image to the next; raises LogdError to be called again.
 Follow = Callable[[ClusterImage, ClusterImage], Awaitable[None]]
 #: Called with every committed image, in between two pieces of work of the node.
 OnImage = Callable[[ClusterImage, LogIndex], None]
+#: Returns once every node in service has shown that its registered process still runs.
+RollCall = Callable[[], Awaitable[None]]
 
 
 def _is_once(command: Command) -> bool:
@@ -199,10 +205,11 @@ class MetadataDriver:
         """The cluster as far as it is committed and applied here."""
         return self._image
 
-    def start(self, consensus: MetadataLog, leader: Leader) -> None:
+    def start(self, consensus: MetadataLog, leader: Leader, roll_call: RollCall) -> None:
         """Begin to take commands."""
         self._consensus = consensus
         self._leader = leader
+        self._roll_call = roll_call
 
     def begin_to_follow(self, spawn: Spawn) -> None:
         """From now on, apply each new image to this node. Call it once the image is up to date."""
@@ -336,7 +343,12 @@ class MetadataDriver:
     async def _submit_once(self, command: Command, timeout_ms: int) -> Submitted:
         if self._consensus.role is Role.LEADER:
             return await self.decide(command, timeout_ms=timeout_ms)
-        return await self._leader.submit(command, once=_is_once(command), timeout_ms=timeout_ms)
+        try:
+            return await self._leader.submit(command, once=_is_once(command), timeout_ms=timeout_ms)
+        except InvalidRequestError as error:
+            if UNKNOWN_COMMAND in error.message:
+                raise controller_too_old(self._image, self._consensus.leader_id) from error
+            raise
 
     async def decide(self, command: Command, *, timeout_ms: int = SUBMIT_TIMEOUT_MS) -> Submitted:
         """Decide on a command here; answers once the decision is committed.
@@ -348,6 +360,9 @@ class MetadataDriver:
             raise self._not_leader()
         try:
             outcome = self._machine.handle(command, self._clock.wall_ms())
+            if outcome.records and isinstance(outcome.records[0], LevelRaised):
+                await self._roll_call()
+                outcome = self._machine.handle(command, self._clock.wall_ms())
         except LogdError:
             await self._confirm(timeout_ms)
             raise

@@ -8,14 +8,16 @@ to run on another history than the one that was agreed on.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, assert_never
+from typing import assert_never
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.records import (
+    METADATA_VERSION,
     ClusterFormed,
+    LevelRaised,
     LogEnd,
     MetadataRecord,
     NodeFenced,
@@ -37,17 +39,10 @@ from logd.metadata.records import (
 from logd.metadata.replay import InconsistentLogError
 from logd.model.ids import ID_BYTES, NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 
-#: Version of the metadata records this software writes, and the newest it reads.
-#:
-#: 1: one node. 2: nodes are fenced and unfenced, voters, eligible replicas. 3: replicas move, and
-#: are damaged. 4: votes that were taken away, deletions with a request id. 5: requests that are
-#: remembered. 6: elections by where logs end.
-METADATA_VERSION: Final = 6
-
 
 def encode_metadata_record(record: MetadataRecord) -> bytes:  # noqa: C901, PLR0912 - dispatch
     """Return the bytes of a record; equal records have equal bytes."""
-    message = pb.MetadataRecord(version=METADATA_VERSION)
+    message = pb.MetadataRecord(version=record.version)
     match record:
         case ClusterFormed():
             message.cluster_formed.cluster_id = record.cluster_id
@@ -75,6 +70,7 @@ def encode_metadata_record(record: MetadataRecord) -> bytes:  # noqa: C901, PLR0
         case NodeUnfenced():
             message.node_unfenced.node_id = record.node_id
             message.node_unfenced.incarnation_id = record.incarnation_id
+            message.node_unfenced.metadata_version = record.metadata_version
         case NodeRemoved():
             message.node_removed.CopyFrom(_removed_message(record))
         case VotersChanged():
@@ -82,6 +78,8 @@ def encode_metadata_record(record: MetadataRecord) -> bytes:  # noqa: C901, PLR0
         case RequestDone():
             message.request_done.request_id = record.request_id
             message.request_done.topic_id = record.topic_id
+        case LevelRaised():
+            message.level_raised.SetInParent()
         case _:
             assert_never(record)
     return message.SerializeToString(deterministic=True)
@@ -131,7 +129,9 @@ def _from_message(message: pb.MetadataRecord) -> MetadataRecord:  # noqa: C901, 
             record = NodeFenced(NodeId(fenced.node_id), _id(fenced.incarnation_id))
         case "node_unfenced":
             unfenced = message.node_unfenced
-            record = NodeUnfenced(NodeId(unfenced.node_id), _id(unfenced.incarnation_id))
+            record = NodeUnfenced(
+                NodeId(unfenced.node_id), _id(unfenced.incarnation_id), unfenced.metadata_version
+            )
         case "node_removed":
             record = _removed(message.node_removed)
         case "voters_changed":
@@ -139,6 +139,8 @@ def _from_message(message: pb.MetadataRecord) -> MetadataRecord:  # noqa: C901, 
         case "request_done":
             request = message.request_done
             record = RequestDone(_id(request.request_id), _topic_id(request))
+        case "level_raised":
+            record = LevelRaised(message.version)
         case _:
             raise _unsupported("is of a kind that did not exist yet")
     return record
@@ -166,6 +168,7 @@ def node_message(node: NodeRegistered) -> pb.NodeRegistered:
         fenced=node.fenced,
         node_epoch=node.node_epoch,
         vote_withdrawn=node.vote_withdrawn,
+        metadata_version=node.metadata_version,
     )
 
 
@@ -180,6 +183,7 @@ def _node(message: pb.NodeRegistered) -> NodeRegistered:
         message.node_epoch,
         message.fenced,
         message.vote_withdrawn,
+        message.metadata_version,
     )
 
 

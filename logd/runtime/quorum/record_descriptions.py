@@ -17,6 +17,7 @@ from logd.consensus.log_types import NO_OP
 from logd.metadata import PartitionImage
 from logd.metadata.records import (
     ClusterFormed,
+    LevelRaised,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -91,7 +92,7 @@ def _node_registered(record: NodeRegistered) -> str:
     fenced = ", fenced" if record.fenced else ""
     return (
         f"node {record.node_id} started: clients at {record.address}{peer}{rack},"
-        f" directory {format_id(record.directory_id)}{fenced}"
+        f" directory {format_id(record.directory_id)}{fenced}{_reads(record)}"
     )
 
 
@@ -100,7 +101,16 @@ def _node_fenced(record: NodeFenced) -> str:
 
 
 def _node_unfenced(record: NodeUnfenced) -> str:
-    return f"node {record.node_id} is in service"
+    return f"node {record.node_id} is in service{_reads(record)}"
+
+
+def _reads(record: NodeRegistered | NodeUnfenced) -> str:
+    version = record.metadata_version
+    return f", reads metadata versions up to {version}" if version else ""
+
+
+def _level_raised(record: LevelRaised) -> str:
+    return f"the cluster is at level {record.level}"
 
 
 def _node_removed(record: NodeRemoved) -> str:
@@ -193,4 +203,5 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     ProducerIdsAllocated: _producer_ids_allocated,
     PartitionChanged: _partition_changed,
     RequestDone: _request_done,
+    LevelRaised: _level_raised,
 }

@@ -1,8 +1,9 @@
 """Bytes that earlier versions wrote: they stay what they are, and they stay readable.
 
-`golden_v1.txt` to `golden_v6.txt` hold one record of each kind of that version, every field with
+`golden_v1.txt` to `golden_v7.txt` hold one record of each kind of that version, every field with
 a value of its own. Versions 1 to 5 are only read by now. A new kind gets a new line; a line is
-never changed. With LOGD_REWRITE=1 missing lines are added to the newest.
+never changed. With LOGD_REWRITE=1 missing lines are added to the newest. In
+`golden_v7.txt`, only `LevelRaised` says 7: the other records need no more than 6.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import pytest
 from logd.metadata import MetadataRecord, PartitionImage
 from logd.metadata.records import (
     ClusterFormed,
+    LevelRaised,
     LogEnd,
     NodeFenced,
     NodeRegistered,
@@ -154,6 +156,14 @@ V4: list[MetadataRecord] = [
 ]
 V5: list[MetadataRecord] = [*V4, RequestDone(numbered(0x60), TOPIC)]
 V6: list[MetadataRecord] = [*V5[:7], PartitionChanged(TOPIC, state_of_v6(3)), *V5[8:]]
+V7: list[MetadataRecord] = [
+    V6[0],
+    replace(NODE, node_epoch=2**33, metadata_version=7),
+    *V6[2:9],
+    NodeUnfenced(NodeId(8), numbered(0x31), 7),
+    *V6[10:],
+    LevelRaised(7),
+]
 
 
 def named(record: MetadataRecord) -> str:
@@ -168,14 +178,15 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V6] == kinds
-    golden = read_golden(6)
+    assert [named(record) for record in V7] == kinds
+    golden = read_golden(7)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V6:
+        for record in V7:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v6.txt"
+        path = HERE / "golden_v7.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
     assert list(golden) == kinds
+    assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
     assert list(read_golden(3)) == kinds[: len(V3)]
@@ -211,5 +222,12 @@ def test_version_5_is_read(record: MetadataRecord) -> None:
 @pytest.mark.parametrize("record", V6, ids=named)
 def test_golden_bytes(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(6)[named(record)])
+    assert decode_metadata_record(golden) == record
+    assert encode_metadata_record(record) == golden
+
+
+@pytest.mark.parametrize("record", V7, ids=named)
+def test_golden_bytes_of_version_7(record: MetadataRecord) -> None:
+    golden = bytes.fromhex(read_golden(7)[named(record)])
     assert decode_metadata_record(golden) == record
     assert encode_metadata_record(record) == golden

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import pytest
 
 from logd.consensus.log_types import Entry, HardState, Identity, Voters
-from logd.metadata import AddVoter
+from logd.metadata import AddVoter, ReportVersion
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.runtime.quorum.raft_store import RaftStore
 from logd.storage import RealFiles
@@ -107,6 +107,24 @@ def test_cluster_info_is_what_the_controller_knows(logd: Shell) -> None:
     assert found["metadata_index"] > 0 and found["controller_epoch"] == 3
     assert {"id", "address", "rack"} <= found["nodes"][0].keys()
     assert "voters\t1,2" in logd.out("cluster", "info").decode()
+
+
+def test_cluster_level(cluster: Cluster, logd: Shell) -> None:
+    def upgrade(number: int) -> None:
+        report = ReportVersion(NodeId(number), number.to_bytes(16, "big"), 7)
+        asyncio.run_coroutine_threadsafe(cluster.controller.submit(report), cluster.loop).result(20)
+
+    logd.environ["LOGD_BOOTSTRAP"] = f"127.0.0.1:{cluster.nodes[0].port}"
+    upgrade(1)
+    upgrade(2)
+    lines = logd.out("cluster", "level").decode().splitlines()
+    assert {"level\t6", "2\tvoter\tin service\t7", "3\tobserver\tfenced\t6"} <= set(lines)
+    refused = logd.run("cluster", "level", "--raise-to", "7")
+    assert refused.returncode != 0 and "at 6: node 3 reads" in said(refused)
+    cluster.do(lambda: cluster.controller.register(3, "127.0.0.1:9"))
+    upgrade(3)
+    assert document(logd, "cluster", "level", "--raise-to", "7")["level"] == 7
+    assert "cannot be lowered" in said(logd.run("cluster", "level", "--raise-to", "6"))
 
 
 def test_cluster_nodes(cluster: Cluster, logd: Shell) -> None:

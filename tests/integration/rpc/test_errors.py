@@ -189,6 +189,7 @@ REQUESTS: dict[str, Message] = {
     ADMIN + "DescribeConfig": admin_pb2.DescribeConfigRequest(),
     ADMIN + "DescribeQuorum": admin_pb2.DescribeQuorumRequest(),
     ADMIN + "ReadRaftLog": admin_pb2.ReadRaftLogRequest(),
+    ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest(level=6),
     ADMIN + "AddNode": admin_pb2.AddNodeRequest(node_id=1),
     ADMIN + "RemoveNode": admin_pb2.RemoveNodeRequest(node_id=1),
     ADMIN + "ReplaceNode": admin_pb2.ReplaceNodeRequest(node_id=1),

@@ -25,12 +25,14 @@ from logd.metadata import (
     BalanceLeaders,
     ChangePartition,
     ClusterImage,
+    ClusterLevel,
     Command,
     CreateTopic,
     DeleteTopic,
     ElectLeaders,
     FenceNode,
     FormCluster,
+    LevelRaised,
     Member,
     MetadataMachine,
     MetadataRecord,
@@ -336,6 +338,8 @@ def _record(record: MetadataRecord) -> list[str]:  # noqa: C901, PLR0912 - dispa
             return [_voters(record.voters)]
         case RequestDone():
             return [f"{_text(record.request_id)} {_text(record.topic_id)}"]
+        case LevelRaised():
+            return [f"level {record.level}"]
         case _:
             assert_never(record)
 
@@ -359,6 +363,8 @@ def _reply(reply: Reply) -> list[str]:
             return [f"{reply.node_id} {'done' if reply.done else 'ask again'}"]
         case PartitionChanges():
             return [f"{reply.count} changed{', ask again' if reply.more else ''}"]
+        case ClusterLevel():
+            return [f"level {reply.level}"]
         case _:
             assert_never(reply)
 

@@ -100,6 +100,7 @@ def answering(nodes: int = 1) -> Facades:
         methods.DESCRIBE_QUORUM: QUORUM,
         methods.READ_RAFT_LOG: PAGE,
         methods.DESCRIBE_CLUSTER: CLUSTER,
+        methods.RAISE_LEVEL: admin_pb2.RaiseLevelResponse(level=8),
         methods.ADD_NODE: admin_pb2.AddNodeResponse(voters=[1, 2]),
         methods.REMOVE_NODE: admin_pb2.RemoveNodeResponse(voters=[1]),
         methods.REPLACE_NODE: admin_pb2.ReplaceNodeResponse(voters=[1]),
@@ -144,8 +145,15 @@ async def test_looking(facade: str) -> None:
 
 def changes(logd: Facades) -> list[Any]:
     """What was asked for of members."""
-    asked = (methods.ADD_NODE, methods.REMOVE_NODE, methods.REPLACE_NODE)
+    asked = (methods.ADD_NODE, methods.REMOVE_NODE, methods.REPLACE_NODE, methods.RAISE_LEVEL)
     return [request for _, method, request in logd.cluster.calls if method in asked]
+
+
+@FACADES
+async def test_raising_the_level_returns_the_one_in_force(facade: str) -> None:
+    logd = answering()
+    assert await ask(logd, facade, "raise_level", 7) == 8
+    assert changes(logd)[-1] == admin_pb2.RaiseLevelRequest(level=7)
 
 
 @FACADES

@@ -167,7 +167,7 @@ _directory_ids = ids.map(DirectoryId)
 _epochs = st.integers(0, INT64_MAX)
 _voters = st.builds(VoterImage, _node_ids, _directory_ids, _texts)
 
-#: Any record that fits its types, whether it makes sense or not.
+#: Any record of the base version that fits its types, whether it makes sense or not.
 records: st.SearchStrategy[MetadataRecord] = st.one_of(
     st.builds(ClusterFormed, ids.map(ClusterId)),
     st.builds(
@@ -181,6 +181,7 @@ records: st.SearchStrategy[MetadataRecord] = st.one_of(
         _epochs,
         st.booleans(),
         st.booleans(),
+        _counts,
     ),
     st.builds(TopicCreated, _topic_ids, _texts, _partitions, _overrides),
     st.builds(TopicConfigured, _topic_ids, _overrides),
@@ -189,7 +190,7 @@ records: st.SearchStrategy[MetadataRecord] = st.one_of(
     st.builds(ProducerIdsAllocated, _node_ids, st.integers(0, INT64_MAX), _counts),
     st.builds(PartitionChanged, _topic_ids, _states),
     st.builds(NodeFenced, _node_ids, ids),
-    st.builds(NodeUnfenced, _node_ids, ids),
+    st.builds(NodeUnfenced, _node_ids, ids, _counts),
     st.builds(NodeRemoved, _node_ids, _directory_ids, _epochs),
     st.builds(VotersChanged, st.lists(_voters, max_size=4).map(tuple)),
 )

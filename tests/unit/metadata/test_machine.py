@@ -31,11 +31,13 @@ from logd.metadata import (
     MetadataMachine,
     MetadataSettings,
     ProducerIdBlock,
+    RaiseLevel,
     ReassignPartition,
     RemoveNode,
     ReplaceNode,
     ReportDamage,
     ReportEnds,
+    ReportVersion,
     TopicImage,
     TransferLeader,
     UnfenceNode,
@@ -108,6 +110,8 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         UnfenceNode(NodeId(1), id_of("inc-1")),
         ElectLeaders(),
         BalanceLeaders(),
+        RaiseLevel(7),
+        ReportVersion(NodeId(1), b"i" * 16, 7),
     ]
     assert {type(command) for command in commands} == set(get_args(Command)) - {FormCluster}
     for command in commands:

@@ -53,6 +53,11 @@ def test_every_record_comes_back(record: GroupRecord) -> None:
     assert decode_group_record(*encode_group_record(record)) == record
 
 
+@given(kept)
+def test_kinds_that_every_release_has_are_written_as_version_1(record: GroupRecord) -> None:
+    assert pb.GroupLogRecord.FromString(encode_group_record(record).value or b"").version == 1
+
+
 @given(records, records)
 def test_keys_are_equal_when_they_name_the_same(one: GroupRecord, other: GroupRecord) -> None:
     same = key_of(one) == key_of(other)

@@ -133,7 +133,7 @@ class World:
         )
         self.spawn = TaskSpawn(self.fatal.append)
         consensus: Any = self.consensus
-        self.driver.start(consensus, self.other)
+        self.driver.start(consensus, self.other, roll_call=settle)
         self.driver.begin_to_follow(self.spawn)
 
     async def _follow(self, _before: ClusterImage, after: ClusterImage) -> None:

@@ -10,6 +10,7 @@ from logd.consensus.log_types import NO_OP
 from logd.metadata import MetadataRecord, PartitionImage, VoterImage
 from logd.metadata.records import (
     ClusterFormed,
+    LevelRaised,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -46,6 +47,12 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
     ),
     (NodeFenced(TWO, ID), "node-fenced", "node 2 is not counted on any more"),
     (NodeUnfenced(TWO, ID), "node-unfenced", "node 2 is in service"),
+    (
+        NodeUnfenced(TWO, ID, 7),
+        "node-unfenced",
+        "node 2 is in service, reads metadata versions up to 7",
+    ),
+    (LevelRaised(7), "level-raised", "the cluster is at level 7"),
     (
         NodeRemoved(TWO, DirectoryId(ID), 7),
         "node-removed",

@@ -1,0 +1,84 @@
+"""Decisions about the cluster's level: the highest version that its records may have.
+
+Every decision passes `within_level`, so a record type only declares its `version`. The first
+decision that needs more than the level raises it, or is refused. See decision 25.
+"""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from logd_wire.errors import ErrorCode, LogdError
+
+from logd.metadata.commands import ClusterLevel, Outcome, RaiseLevel
+from logd.metadata.image import ClusterImage, NodeImage
+from logd.metadata.records import METADATA_VERSION, LevelRaised, VotersChanged
+from logd.model.ids import NodeId
+
+R = TypeVar("R")
+
+
+def raise_level(image: ClusterImage, command: RaiseLevel) -> Outcome[ClusterLevel]:
+    """Ask for a level; `within_level` checks the nodes."""
+    if command.level <= image.level:
+        return Outcome((), ClusterLevel(image.level))
+    return Outcome((LevelRaised(command.level),), ClusterLevel(command.level))
+
+
+def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
+    """Return the outcome, beginning with `LevelRaised` if its records need a higher level.
+
+    Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that may not read them.
+    """
+    needed = max((record.version for record in outcome.records), default=image.level)
+    if needed <= image.level:
+        return outcome
+    obstacles = [
+        obstacle for _, node in sorted(image.nodes.items()) if (obstacle := _obstacle(node, needed))
+    ]
+    if obstacles:
+        raise _unsupported(
+            f"this needs cluster level {needed}, and the cluster is at {image.level}: "
+            + "; ".join(obstacles),
+            f"run a release that reads metadata version {needed} on these nodes, or remove them; "
+            "`logd cluster level` lists all nodes",
+        )
+    first, raised = outcome.records[0], LevelRaised(needed)
+    assert not isinstance(first, VotersChanged), "it is alone in its entry: RaiseLevel comes first"
+    return outcome if first == raised else Outcome((raised, *outcome.records), outcome.reply)
+
+
+def _obstacle(node: NodeImage, level: int) -> str | None:
+    if node.reads < level:
+        return f"node {node.node_id} reads metadata versions up to {node.reads}"
+    if node.fenced:
+        return f"node {node.node_id} is out of service and may come back with an older release"
+    return None
+
+
+def check_reads_level(image: ClusterImage, node: NodeImage) -> None:
+    """Raise LogdError (UNSUPPORTED_VERSION) for a node that is too old to register."""
+    if node.reads < image.level:
+        raise _unsupported(
+            f"node {node.node_id} reads metadata versions up to {node.reads}, and the cluster is "
+            f"at level {image.level}",
+            "upgrade logd on this node; the level of a cluster cannot be lowered",
+        )
+
+
+def controller_too_old(image: ClusterImage, controller_id: NodeId | None) -> LogdError:
+    """Return the refusal of a command that the controller's release does not have."""
+    who = "the controller" if controller_id is None else f"the controller, node {controller_id},"
+    lacking = "".join(
+        f"; node {node_id} has not registered metadata version {METADATA_VERSION}"
+        for node_id, node in sorted(image.nodes.items())
+        if node.reads < METADATA_VERSION and node_id != controller_id
+    )
+    return _unsupported(
+        f"{who} runs an older release that does not have this command{lacking}",
+        "upgrade all nodes; upgraded nodes register their version once the controller is upgraded",
+    )
+
+
+def _unsupported(message: str, hint: str) -> LogdError:
+    return LogdError(message, hint=hint, code=ErrorCode.UNSUPPORTED_VERSION, retriable=False)
