@@ -252,6 +252,12 @@ PROOFS: tuple[Proof, ...] = (
         "skipped, nobody waits for long",
         "test_groups.py",
     ),
+    of_nodes(
+        "upgrade",
+        "three nodes of 6619831 upgraded one by one under load and taken back, five times: no send "
+        "fails, nothing is lost; snapshots cross releases; a raised level keeps old nodes out",
+        "test_upgrade.py",
+    ),
     Proof(
         "cluster",
         "the demo on the three containers of cluster/docker-compose.yml, one of them killed",

@@ -50,6 +50,11 @@ def environment(**extra: str) -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": path.rstrip(os.pathsep), **extra}
 
 
+def installed_environment(**extra: str) -> dict[str, str]:
+    """The environment of a child that must not import this checkout."""
+    return {name: value for name, value in environment(**extra).items() if name != "PYTHONPATH"}
+
+
 class RealNode:
     """`logd serve` on a folder and a port; both stay the same over restarts."""
 
@@ -70,6 +75,8 @@ class RealNode:
         self.host = host
         self.address = f"{host}:{self.port}"
         self.log_path = (log_folder or data_dir.parent) / f"{data_dir.name}.log"
+        #: The Python of an installed release to run at the next start; None: this checkout.
+        self.installation: Path | None = None
         self._flags = flags
         self._settings = {"LOGD__LISTENERS__GRPC": self.address, **(settings or {})}
         self._prefix: tuple[str, ...] = ()
@@ -106,7 +113,8 @@ class RealNode:
 
     def launch(self) -> None:
         """Start, without waiting for anything."""
-        command = [*self._prefix, sys.executable, "-m", "logd", "serve"]
+        installed = self.installation
+        command = [*self._prefix, str(installed or sys.executable), "-m", "logd", "serve"]
         command += ["--data-dir", str(self.data_dir), "--port", str(self.port), *self._flags]
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
@@ -114,8 +122,8 @@ class RealNode:
                 stdout=log,
                 stderr=log,
                 stdin=subprocess.DEVNULL,
-                cwd=ROOT,
-                env=environment(**self._settings),
+                cwd=installed.parent if installed else ROOT,
+                env=(installed_environment if installed else environment)(**self._settings),
                 start_new_session=True,
             )
 

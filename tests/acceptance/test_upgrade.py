@@ -1,0 +1,188 @@
+"""Clusters of this checkout and of the oldest release: upgraded, mixed, and taken back."""
+
+from __future__ import annotations
+
+import itertools
+import subprocess
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from logd_client import LogdError
+
+from logd.metadata import METADATA_VERSION
+from tests.acceptance.upgrade_load import KeyedLoad
+from tests.support.nodes import START_S, RealNode, free_port, installed_environment
+from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
+from tests.support.releases import install_release
+
+pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+
+OLDEST_RELEASE = "6619831"
+NEW = METADATA_VERSION
+#: Node 1 is the first controller, so these change it first, second and last.
+ORDERS = ["123", "321", "213", "231", "132"]
+_RETENTIONS_MS = itertools.count(10**9)
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_release(OLDEST_RELEASE, tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture
+def cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
+    made = RealCluster(tmp_path, settings={"LOGD__DISK__FREE_BYTES_MIN": "0"})
+    for node in made.nodes.values():
+        node.installation = old
+    with made:
+        assert versions(made) == (None, None, None, None), "the old release keeps no versions"
+        yield made
+
+
+def versions(cluster: RealCluster) -> tuple[int | None, ...]:
+    """The level, then what each node reads."""
+    found = cluster.ask(lambda admin: admin.describe_cluster())
+    return found.level, *(member.metadata_version for member in found.members)
+
+
+def old_cli(old: Path, cluster: RealCluster, *arguments: str, stdin: str = "") -> str:
+    done = subprocess.run(
+        [old.with_name("logd"), *arguments, "-b", cluster.bootstrap],
+        input=stdin,
+        env=installed_environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=90,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def restart(cluster: RealCluster, number: int, installation: Path | None) -> None:
+    node = cluster.nodes[number]
+    if node.running:
+        assert node.stop() == 0, node.log_tail()
+    node.installation = installation
+    node.start()
+    cluster.wait_complete()
+
+
+@pytest.mark.parametrize("order", ORDERS)
+def test_up_and_back_under_load(
+    cluster: RealCluster, old: Path, order: str, record_figure: Callable[[str, float], None]
+) -> None:
+    load = KeyedLoad(cluster.bootstrap)
+
+    def roll(installation: Path | None) -> None:
+        for number in map(int, order):
+            restart(cluster, number, installation)
+            old_cli(old, cluster, "cluster", "health", "--exit-when-healthy", "--timeout", "60s")
+            load.wait_for_progress()
+
+    with load.running():
+        roll(None)
+        wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
+        old_cli(old, cluster, "topic", "create", "later")
+        old_cli(old, cluster, "produce", "later", stdin="kept\n")
+        roll(old)
+    assert versions(cluster) == (None, None, None, None)
+    assert old_cli(old, cluster, "consume", "later", "-o", "start", "-e") == "kept\n"
+    cluster.stop()
+    record_figure("records sent, stored and read", len(load.acknowledged))
+    record_figure("records read twice", len(load.delivered) - len(load.acknowledged))
+    record_figure("slowest send, seconds", load.slowest_send_s)
+
+
+def snapshot_index(cluster: RealCluster, number: int) -> int:
+    return cluster.ask(lambda admin: admin.describe_quorum(number).snapshot_index)
+
+
+def force_snapshot(cluster: RealCluster, number: int) -> int:
+    """Alter a topic until a node has written another snapshot; returns its index."""
+    before = snapshot_index(cluster, number)
+    with cluster.admin() as admin, ThreadPoolExecutor(32) as pool:
+        admin.create_topic("altered", replication_factor=1, exist_ok=True)
+
+        def has_written() -> bool:
+            configs = [{"retention.ms": next(_RETENTIONS_MS)} for _ in range(512)]
+            list(pool.map(lambda config: admin.alter_topic_config("altered", config), configs))
+            return snapshot_index(cluster, number) > before
+
+        wait_for("a snapshot is written", has_written, 300)
+    return snapshot_index(cluster, number)
+
+
+def restart_from_snapshot(cluster: RealCluster, number: int, installation: Path | None) -> None:
+    """Keep a node down until it needs the controller's snapshot."""
+    assert cluster.nodes[number].stop() == 0
+    index = force_snapshot(cluster, cluster.controller())
+    restart(cluster, number, installation)
+    page = cluster.ask(lambda admin: admin.read_raft_log(node_id=number))
+    assert page.first_index == snapshot_index(cluster, number) == index
+
+
+def refusal(cluster: RealCluster, through: int) -> str:
+    with pytest.raises(LogdError) as caught:
+        cluster.ask(lambda admin: admin.raise_level(7), through)
+    return caught.value.message
+
+
+def test_each_release_reads_the_snapshots_of_the_other(cluster: RealCluster, old: Path) -> None:
+    last = cluster.controller()
+    first, second = set(cluster.nodes) - {last}
+    restart_from_snapshot(cluster, first, None)
+    restart(cluster, second, None)
+    assert f"node {last}, runs an older release" in refusal(cluster, first)
+    restart_from_snapshot(cluster, last, old)
+    assert refusal(cluster, first).endswith(f"at 6: node {last} reads metadata versions up to 6")
+    # This snapshot drops the versions of the other two, and its node goes on to be the controller.
+    force_snapshot(cluster, last)
+    restart(cluster, last, None)
+
+    def is_controller() -> bool:
+        restart(cluster, cluster.controller(), None)
+        return cluster.controller() == last
+
+    wait_for("the node that was upgraded last is the controller", is_controller, 300)
+    wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
+    for number in cluster.nodes:
+        restart(cluster, number, old)
+    assert "altered" in old_cli(old, cluster, "topic", "list")
+
+
+def last_words(node: RealNode, installation: Path) -> str:
+    node.installation = installation
+    node.launch()
+    assert node.wait(START_S) != 0
+    return node.log_tail()
+
+
+def test_the_level_waits_for_old_nodes_and_then_keeps_them_out(
+    cluster: RealCluster, old: Path
+) -> None:
+    for number in cluster.nodes:
+        restart(cluster, number, None)
+    wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
+    back, other = set(cluster.nodes) - {cluster.controller()}
+    cluster.nodes[back].kill()
+    assert f"node {back} is out of service" in refusal(cluster, other)
+    restart(cluster, back, old)
+    assert f"node {back} reads metadata versions up to 6" in refusal(cluster, other)
+    restart(cluster, back, None)
+    assert cluster.ask(lambda admin: admin.raise_level(7), back) == 7
+
+    assert cluster.nodes[back].stop() == 0
+    assert "written by a newer version" in last_words(cluster.nodes[back], old)
+    restart(cluster, back, None)
+    assert versions(cluster) == (7, NEW, NEW, NEW)
+
+    members = cluster.ask(lambda admin: admin.describe_cluster().members)
+    peer = f"{LOOPBACK}:{free_port()}"
+    peers = ",".join([*(f"{each.id}@{each.peer_address}" for each in members), f"4@{peer}"])
+    cluster.nodes[4] = real_node(
+        cluster.folder, 4, peer=peer, settings={"LOGD__CLUSTER__PEERS": peers}
+    )
+    assert "up to 6, and the cluster is at level 7" in last_words(cluster.nodes[4], old)

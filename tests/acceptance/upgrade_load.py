@@ -1,0 +1,124 @@
+"""Keyed producers and a consumer group that run through an upgrade, and the check of both."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+
+from logd_client import Admin, Consumer, LogdError, Producer, RecordMetadata
+
+from tests.support.load import read_all, value_of
+from tests.support.quorum import wait_for
+
+TOPIC, GROUP = "orders", "billing"
+PARTITIONS, KEYS, PRODUCERS, MEMBERS = 6, 101, 2, 2
+
+#: Partition, offset, key and value.
+Placed = tuple[int, int, bytes | None, bytes | None]
+
+
+class KeyedLoad:
+    """Clients with default settings, each on a thread of its own."""
+
+    def __init__(self, bootstrap: str) -> None:
+        self.acknowledged: list[Placed] = []
+        self.delivered: list[Placed] = []
+        self.failed: list[LogdError | None] = []
+        self.slowest_send_s = 0.0
+        self._bootstrap = bootstrap
+        self._stop_producing, self._stop_consuming = threading.Event(), threading.Event()
+        self._clients: list[Future[int] | Future[None]] = []
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Create the topic and run the clients; at the end, check every record."""
+        with Admin(self._bootstrap) as admin:
+            admin.create_topic(TOPIC, partitions=PARTITIONS, replication_factor=3)
+        with ThreadPoolExecutor(PRODUCERS + MEMBERS) as pool:
+            producers = [pool.submit(self._produce, number) for number in range(PRODUCERS)]
+            self._clients = [*producers, *(pool.submit(self._consume) for _ in range(MEMBERS))]
+            try:
+                self.wait_for_progress()
+                yield
+                self._stop_producing.set()
+                sent = sum(each.result() for each in producers)
+                assert (self.failed, len(self.acknowledged)) == ([], sent)
+                self._check_log()
+            finally:
+                self._stop_producing.set()
+                self._stop_consuming.set()
+        self._raise_failures()
+        assert set(self.delivered) == set(self.acknowledged)
+
+    def wait_for_progress(self) -> None:
+        """Wait until 2 000 more records are acknowledged, and the group has read as many."""
+        wanted = len(self.acknowledged) + 2_000
+
+        def reached() -> bool:
+            self._raise_failures()
+            return min(len(self.acknowledged), len(self.delivered)) >= wanted
+
+        wait_for("records are written and read", reached)
+
+    def _raise_failures(self) -> None:
+        for client in self._clients:
+            if client.done():
+                client.result()
+
+    def _check_log(self) -> None:
+        found = read_all(self._bootstrap, TOPIC, PARTITIONS)
+        stored = [
+            (each.partition, each.offset, each.key, each.value)
+            for records in found.values()
+            for each in records
+        ]
+        assert stored == sorted(self.acknowledged), "each record once, where it was acknowledged"
+        last: dict[bytes | None, tuple[int, int]] = {}
+        for partition, _, key, value in stored:
+            number = int((value or b"").split(b":")[1])
+            assert number < KEYS or last[key] == (partition, number - KEYS), f"order of {key!r}"
+            last[key] = partition, number
+        ends = {place: len(records) for place, records in found.items()}
+        with Admin(self._bootstrap) as admin:
+            wait_for(
+                "the group has committed everything", lambda: admin.group_offsets(GROUP) == ends
+            )
+
+    def _produce(self, number: int) -> int:
+        sent = 0
+        with Producer(self._bootstrap) as producer:
+            while not self._stop_producing.wait(0.02):
+                for _ in range(20):
+                    key, value = b"%d-%d" % (number, sent % KEYS), value_of(number, sent)
+                    done = partial(self._on_delivery, key, value, time.monotonic())
+                    producer.send(TOPIC, value, key=key, on_delivery=done)
+                    sent += 1
+        return sent
+
+    def _on_delivery(
+        self,
+        key: bytes,
+        value: bytes,
+        sent_s: float,
+        error: LogdError | None,
+        at: RecordMetadata | None,
+    ) -> None:
+        if at is None:
+            self.failed.append(error)
+        else:
+            self.acknowledged.append((at.partition, at.offset, key, value))
+            self.slowest_send_s = max(self.slowest_send_s, time.monotonic() - sent_s)
+
+    def _consume(self) -> None:
+        with Consumer(
+            TOPIC, bootstrap_servers=self._bootstrap, group_id=GROUP, auto_offset_reset="earliest"
+        ) as consumer:
+            while not self._stop_consuming.is_set():
+                for records in consumer.getmany(timeout=0.2).values():
+                    self.delivered.extend(
+                        [(each.partition, each.offset, each.key, each.value) for each in records]
+                    )

@@ -1,0 +1,29 @@
+"""Earlier releases, installed from the history of this repository."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.support.nodes import ROOT, installed_environment
+
+
+def install_release(commit: str, folder: Path) -> Path:
+    """Install a commit into a new virtual environment in `folder`; returns its Python."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    assert archive.returncode == 0, (
+        f"commit {commit} is not in this checkout ({archive.stderr.decode().strip()}): "
+        "use a full clone, or run `git fetch --unshallow`"
+    )
+    source, python = folder / "source", folder / "venv" / "bin" / "python"
+    source.mkdir()
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=source, check=True)
+    subprocess.run([sys.executable, "-m", "venv", folder / "venv"], check=True)
+    subprocess.run(
+        [python, "-m", "pip", "install", "--quiet", "-c", "constraints.txt", "./client", "."],
+        cwd=source,
+        env=installed_environment(),
+        check=True,
+    )
+    return python
