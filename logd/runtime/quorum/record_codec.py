@@ -68,9 +68,7 @@ def encode_metadata_record(record: MetadataRecord) -> bytes:  # noqa: C901, PLR0
             message.node_fenced.node_id = record.node_id
             message.node_fenced.incarnation_id = record.incarnation_id
         case NodeUnfenced():
-            message.node_unfenced.node_id = record.node_id
-            message.node_unfenced.incarnation_id = record.incarnation_id
-            message.node_unfenced.metadata_version = record.metadata_version
+            message.node_unfenced.CopyFrom(_unfenced_message(record))
         case NodeRemoved():
             message.node_removed.CopyFrom(_removed_message(record))
         case VotersChanged():
@@ -184,6 +182,14 @@ def _node(message: pb.NodeRegistered) -> NodeRegistered:
         message.fenced,
         message.vote_withdrawn,
         message.metadata_version,
+    )
+
+
+def _unfenced_message(node: NodeUnfenced) -> pb.NodeUnfenced:
+    return pb.NodeUnfenced(
+        node_id=node.node_id,
+        incarnation_id=node.incarnation_id,
+        metadata_version=node.metadata_version,
     )
 
 
