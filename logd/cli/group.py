@@ -216,7 +216,9 @@ def seek(
                 raise UsageProblem(f"--to-group: {to_group} has committed nothing")
         changes = admin.alter_group_offsets(group_id, **place, topics=topics or (), dry_run=dry_run)
     group_view.emit_changes(invocation, changes, dry_run=dry_run)
-    if not changes:
+    if to_file is not None and not place["to"]:
+        invocation.say(f"nothing to move: {to_file} has no offsets")
+    elif not changes:
         invocation.say(f"nothing to move: {group_id} has committed nothing there")
     elif dry_run:
         invocation.say("nothing was changed: -y does it")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import gc
 import sys
 import time
@@ -13,14 +14,15 @@ from typing import TYPE_CHECKING, Annotated, Any, BinaryIO
 import typer
 
 from logd.cli.complete import topic_names
-from logd.cli.exits import UsageProblem
-from logd.cli.options import Format, Invocation, command, invocation_of
+from logd.cli.exits import TimeLimitPassed, UsageProblem, complain, one_line
+from logd.cli.options import Invocation, command, invocation_of
 from logd.cli.output import refuse_list_formats
 
 if TYPE_CHECKING:
-    from logd.cli.producing import Recipe, Sent
+    from logd.cli.input_records import Parser, Recipe
 
 _LAST_WAIT_SECONDS = 5.0
+_REFUSALS_SHOWN = 5
 _YOUNG_OBJECTS_MAX = 50_000
 
 HELP = """Append records read from standard input, one a line.
@@ -28,12 +30,16 @@ HELP = """Append records read from standard input, one a line.
 Each line's bytes become a record's value unchanged, without the newline. The summary goes to
 stderr; -F json prints it to stdout instead.
 
+-K, -f and -J read text: a byte-order mark, CRLF, UTF-16 and empty lines make no difference.
+A line that cannot be read ends the command, after the lines before it have been sent.
+
 \b
 Examples:
   echo hello | logd produce greetings
   logd produce orders -K : < lines.txt             customer7:{"total":3} has key customer7
   logd produce orders -k customer7 -H source=shop -z zstd
   logd produce orders -f '%k\\t%v\\n' -l export.tsv  key and value, tab-separated
+  logd produce orders -K , --skip 1 -l export.csv  # without the header line
   printf 'a\\0b\\0' | logd produce blobs -D '\\0'     any delimiter
   logd produce orders -J < orders.json             what consume -J has printed
 """
@@ -66,6 +72,28 @@ KeyDelimiter = Annotated[
     ),
 ]
 
+Delimiter = Annotated[
+    str | None,
+    typer.Option(
+        "--delimiter",
+        "-D",
+        metavar="TEXT",
+        help="What ends a record of input, instead of a newline; implies --raw.",
+    ),
+]
+
+Raw = Annotated[
+    bool,
+    typer.Option("--raw", help="Keep every byte: byte-order mark, CR, UTF-16 and empty lines."),
+]
+
+Skip = Annotated[
+    int,
+    typer.Option(
+        "--skip", min=0, metavar="N", help="Leave out the first N lines: a header, or those sent."
+    ),
+]
+
 JsonLines = Annotated[
     bool,
     typer.Option(
@@ -95,10 +123,9 @@ def produce(
     codec: Annotated[
         Codec | None, typer.Option("--compression", "-z", help="How batches are compressed.")
     ] = None,
-    delimiter: Annotated[
-        str,
-        typer.Option("--delimiter", "-D", metavar="TEXT", help=r"What ends a record of input."),
-    ] = "\\n",
+    delimiter: Delimiter = None,
+    raw: Raw = False,
+    skip: Skip = 0,
     template: Annotated[
         str | None,
         typer.Option(
@@ -129,16 +156,14 @@ def produce(
     invocation = invocation_of(ctx)
     refuse_list_formats(invocation, "produce knows -F json")
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
-    ends = _bytes_of("-D", delimiter)
-    if not ends:
-        raise UsageProblem("-D: the delimiter must not be empty")
+    parser = _parser(invocation, recipe, delimiter, raw, skip)
     options = {
         "compression_type": codec.value if codec else None,
         "acks": None if acks is None else (0 if acks is Acks.NONE else _acks(acks)),
         "enable_idempotence": False if acks in (Acks.NONE, Acks.LEADER) else None,
     }
     with _input(file, invocation) as stream:
-        _send(invocation, topic, recipe, stream, ends, options, rate)
+        _send(invocation, topic, parser, stream, options, rate)
 
 
 def _acks(acks: Acks) -> int | str:
@@ -154,7 +179,7 @@ def _recipe(
     empty_is_null: bool,
     json_lines: bool,
 ) -> Recipe:
-    from logd.cli.producing import Recipe, parse_header
+    from logd.cli.input_records import Recipe, parse_header
     from logd.cli.template import InputTemplate
 
     if json_lines and (key_delimiter is not None or template is not None):
@@ -201,79 +226,78 @@ def _input(file: str | None, invocation: Invocation) -> Iterator[BinaryIO]:
     yield sys.stdin.buffer
 
 
+def _parser(
+    invocation: Invocation, recipe: Recipe, delimiter: str | None, raw: bool, skip: int
+) -> Parser:
+    from logd.cli.input_records import Parser
+
+    @functools.cache
+    def warn_once(message: str) -> None:
+        invocation.say(f"logd: {message}")
+
+    ends = b"\n" if raw else None
+    if delimiter is not None and not (ends := _bytes_of("-D", delimiter)):
+        raise UsageProblem("-D: the delimiter must not be empty")
+    return Parser(recipe, warn_once, delimiter=ends, skip=skip)
+
+
 def _send(
     invocation: Invocation,
     topic: str,
-    recipe: Recipe,
+    parser: Parser,
     stream: BinaryIO,
-    delimiter: bytes,
     options: dict[str, Any],
     rate: float,
 ) -> None:
+    import logging
+
     from logd_wire.errors import LogdError
 
     from logd.cli.connect import open_producer, suggest_topic
+    from logd.cli.input_lines import read_chunks
+    from logd.cli.input_records import BadLine
     from logd.cli.output import Progress
-    from logd.cli.producing import Sender, read_pieces
+    from logd.cli.produce_view import extent, summarize
+    from logd.cli.producing import Sender
+    from logd.cli.signals import ended_in_order
     from logd.cli.waiting import WaitNotice
+
+    def refused(number: int, error: LogdError) -> None:
+        if len(sender.refused) <= _REFUSALS_SHOWN:
+            progress.clear()
+            complain(f"{parser.unit} {number}: {one_line(error)}")
 
     # A chunk's records die young. At Python's default the collector visits each of them first,
     # which doubles the cost of parsing.
     gc.set_threshold(_YOUNG_OBJECTS_MAX)
+    if not invocation.verbose:
+        # It would repeat the failures, without their line numbers.
+        logging.getLogger("logd.client.producer").addHandler(logging.NullHandler())
     progress = Progress(invocation, f"to {topic}")
     started = time.monotonic()
     producer = open_producer(invocation, **options)
-    sender = Sender(producer, topic, recipe, rate_per_second=rate, on_progress=progress.update)
-    notice = WaitNotice(invocation.say, sender.pending, sender.last_error)
-    try:
-        with notice:
-            sender.run(read_pieces(stream, delimiter, recipe.piece_bytes_max))
-    except (LogdError, KeyboardInterrupt) as error:
-        if sender.accepted:
-            sender.collect_quietly(_LAST_WAIT_SECONDS)
-            progress.clear()
-            _tell(invocation, topic, sender.sent, time.monotonic() - started, sender.accepted)
-        if isinstance(error, LogdError):
-            raise suggest_topic(error, topic, invocation) from None
-        raise
-    else:
+    sender = Sender(
+        producer, topic, rate_per_second=rate, on_progress=progress.update, on_refused=refused
+    )
+    failure: BaseException | None = None
+    with ended_in_order():
+        try:
+            with WaitNotice(invocation.say, sender.pending, sender.last_error):
+                sender.run(parser.chunks(read_chunks(stream)))
+        except BadLine as bad:
+            failure = bad.error
+            failure.message = f"{parser.unit} {bad.number}: {failure.message}"
+        except BaseException as error:
+            failure = error
+        sender.finish(0 if isinstance(failure, TimeLimitPassed) else _LAST_WAIT_SECONDS)
         progress.clear()
-        _tell(invocation, topic, sender.sent, time.monotonic() - started, sender.accepted)
-    finally:
-        # What was to be waited for has been waited for: never hang here for what cannot be sent.
-        with contextlib.suppress(LogdError):
-            producer.close(0)
-
-
-def _tell(invocation: Invocation, topic: str, sent: Sent, seconds: float, accepted: int) -> None:
-    places = sorted(sent.ranges.items())
-    if invocation.format is Format.JSON:
-        import json
-
-        document = {
-            "topic": topic,
-            "records": sent.records,
-            "bytes": sent.size_bytes,
-            "seconds": round(seconds, 6),
-            "durable": sent.durable and sent.located,
-            "partitions": [
-                {"partition": place[1], "first_offset": low, "last_offset": high, "records": count}
-                for place, (low, high, count) in places
-            ],
-        }
-        print(json.dumps(document))
-        return
-    from logd.cli.times import format_bytes
-
-    of = f" of {accepted:,}" if accepted != sent.records else ""
-    where = "; ".join(
-        f"partition {place[1]}: {count:,} at {low}..{high}"
-        for place, (low, high, count) in places[:8]
-    )
-    more = f"; and {len(places) - 8} partitions more" if len(places) > 8 else ""
-    kind = "" if not sent.located else (", durable" if sent.durable else ", not synced to disk")
-    records = "record" if accepted == 1 else "records"
-    invocation.say(
-        f"{sent.records:,}{of} {records}, {format_bytes(sent.size_bytes)} to {topic} "
-        f"in {seconds:.2f} s{kind if sent.records else ''}" + (f" ({where}{more})" if where else "")
-    )
+        if sender.accepted or failure is None:
+            parser.warn_of_missing_keys()
+            summarize(invocation, sender, time.monotonic() - started)
+        if failure is None:
+            return
+        if sender.accepted:
+            complain(extent(sender, parser.unit, parser.skip))
+        if isinstance(failure, LogdError):
+            failure = suggest_topic(failure, topic, invocation)
+        raise failure

@@ -1,128 +1,33 @@
-"""Input to records, and records to the cluster, independent of the command's arguments."""
+"""Sends the records of `logd produce`, and accounts for every line."""
 
 from __future__ import annotations
 
 import contextlib
 import time
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Any, BinaryIO
+from typing import NamedTuple
 
-from logd_client import Producer, ProducerRecord, RecordMetadata
-from logd_wire.errors import InvalidRecordError, LogdError, RecordTooLargeError
-from logd_wire.limits import RECORD_BYTES_MAX
+from logd_client import BulkDelivery, Producer, RecordMetadata
+from logd_wire.errors import (
+    ConfigError,
+    ErrorCode,
+    InvalidRecordError,
+    LogdError,
+    RecordTooLargeError,
+)
 
-from logd.cli.records import read_envelope
-from logd.cli.template import InputTemplate
+from logd.cli.exits import TimeLimitPassed
+from logd.cli.input_records import BadLine, Chunk
+from logd.cli.signals import deferred
 
-_READ_BYTES = 128 * 1024
 #: Records sent and not yet counted; the producer's own buffer bounds the bytes.
 _RECORDS_IN_FLIGHT = 100_000
 _RATE_SLICES_PER_SECOND = 20
-
-
-def read_pieces(
-    stream: BinaryIO, delimiter: bytes, bytes_max: int = RECORD_BYTES_MAX
-) -> Iterator[list[bytes]]:
-    """Yield what has arrived, cut at `delimiter`, without it; the last piece may lack it."""
-    read: Callable[[int], bytes] = getattr(stream, "read1", stream.read)
-    rest = b""
-    while chunk := read(_READ_BYTES):
-        *pieces, rest = (rest + chunk).split(delimiter)
-        if len(rest) > bytes_max:
-            raise RecordTooLargeError(
-                f"the input has a record of more than {bytes_max} bytes: "
-                f"{rest[:40]!r}… (no delimiter {delimiter!r} found)",
-                hint="name the input's delimiter with -D",
-            )
-        if pieces:
-            yield pieces
-    if rest:
-        yield [rest]
-
-
-@dataclass(frozen=True)
-class Recipe:
-    """What is made of each piece of input."""
-
-    key: bytes | None = None
-    key_delimiter: bytes | None = None
-    template: InputTemplate | None = None
-    headers: tuple[tuple[str, bytes | None], ...] = ()
-    partition: int | None = None
-    empty_is_null: bool = False
-    #: Each piece is a JSON document, as `logd consume -J` prints it.
-    envelopes: bool = False
-
-    @property
-    def piece_bytes_max(self) -> int:
-        """JSON may take six characters for a byte."""
-        return RECORD_BYTES_MAX * (7 if self.envelopes else 1)
-
-    @property
-    def plain(self) -> bool:
-        """Whether a piece is the value and there is nothing else."""
-        return self == Recipe()
-
-
-def records_of(
-    pieces: Iterable[bytes], recipe: Recipe, topic: str, first_number: int
-) -> list[ProducerRecord[bytes, bytes]]:
-    """Records for pieces of input; raises InvalidRecordError with the piece's number (from 1)."""
-    records: list[ProducerRecord[bytes, bytes]] = []
-    try:
-        records.extend(_parsed(pieces, recipe))
-    except ValueError as error:
-        raise InvalidRecordError(f"input record {first_number + len(records)}: {error}") from None
-    return records
-
-
-def _parsed(pieces: Iterable[bytes], recipe: Recipe) -> Iterator[ProducerRecord[bytes, bytes]]:
-    key, headers, partition = recipe.key, recipe.headers, recipe.partition
-    empty = None if recipe.empty_is_null else b""
-    if recipe.envelopes:
-        for value, own_key, own_headers, timestamp in map(read_envelope, pieces):
-            chosen = key if own_key is None else own_key
-            yield ProducerRecord(value, chosen, own_headers + headers, partition, timestamp)
-    elif recipe.template is not None:
-        for found in map(recipe.template.read, pieces):
-            yield ProducerRecord(
-                found.get("v") or empty,
-                found.get("k", key),
-                headers + _parse_headers(found["h"]) if "h" in found else headers,
-                _number("partition", found["p"]) if "p" in found else partition,
-                _number("time in ms", found["T"]) if "T" in found else None,
-            )
-    elif (delimiter := recipe.key_delimiter) is not None:
-        for piece in pieces:
-            before, split, after = piece.partition(delimiter)
-            if split:
-                yield ProducerRecord(after or empty, before, headers, partition)
-            else:
-                yield ProducerRecord(piece or empty, key, headers, partition)
-    else:
-        for piece in pieces:
-            yield ProducerRecord(piece or empty, key, headers, partition)
-
-
-def _number(what: str, text: bytes) -> int:
-    if not text.isdigit():
-        raise ValueError(f"{text[:40]!r} is no {what}")
-    return int(text)
-
-
-def _parse_headers(text: bytes) -> tuple[tuple[str, bytes | None], ...]:
-    return tuple(parse_header(item) for item in text.split(b",") if item)
-
-
-def parse_header(item: bytes) -> tuple[str, bytes | None]:
-    """`k=v`; `k` alone is a header with a null value. Raises ValueError."""
-    name, equals, value = item.partition(b"=")
-    if not name:
-        raise ValueError(f"header {item!r} has no name; write k=v")
-    return name.decode(), value if equals else None
+#: With so many refused lines the fault is not that of single lines, and sending stops.
+_REFUSED_MAX = 100
 
 
 @dataclass
@@ -153,85 +58,155 @@ class Sent:
             self.ranges[place] = (min(first, low), max(last, high), count + len(offsets))
 
 
+class _Flight(NamedTuple):
+    delivery: BulkDelivery
+    numbers: Sequence[int]
+    sizes: Sequence[int]
+
+
 class Sender:
-    """Sends chunks of input in order and collects the answers."""
+    """Sends chunks of input in order and collects the answers.
+
+    A line that the node refuses does not stop it: the lines behind it are under way by then.
+    """
 
     def __init__(
         self,
         producer: Producer[bytes, bytes],
         topic: str,
-        recipe: Recipe,
         *,
         rate_per_second: float,
         on_progress: Callable[[int, int], None],
+        on_refused: Callable[[int, LogdError], None],
     ) -> None:
+        self.topic = topic
         self.sent = Sent()
+        #: Records that the producer has taken, and the line of the last one.
         self.accepted = 0
+        self.last_line = 0
+        self.reached_the_end = False
+        #: Lines that the node has refused.
+        self.refused: list[int] = []
+        #: Lines that failed otherwise: they may or may not be in the topic.
+        self.unacknowledged: list[int] = []
+        self._failure: LogdError | None = None
         self._producer = producer
-        self._topic = topic
-        self._recipe = recipe
         self._rate = rate_per_second
         self._on_progress = on_progress
-        self._flying: deque[tuple[Any, int]] = deque()
+        self._on_refused = on_refused
+        self._flying: deque[_Flight] = deque()
+        self._offered = 0
+        self._counted = 0
         self._next_send = time.monotonic()
 
-    def run(self, chunks: Iterable[list[bytes]]) -> None:
-        """Send everything and wait for every answer; raises the first error."""
-        for pieces in chunks:
-            for part in self._paced(pieces):
-                self._send(part)
-                self._collect(_RECORDS_IN_FLIGHT)
-        self._producer.flush()
+    def run(self, chunks: Iterable[Chunk]) -> None:
+        """Send everything up to a bad line and wait for the answers. Raises BadLine, LogdError."""
+        try:
+            for chunk in chunks:
+                for part in self._paced(chunk):
+                    self._send(part)
+                    self._collect(_RECORDS_IN_FLIGHT)
+        except BadLine:
+            self._collect(0)
+            raise
+        self.reached_the_end = True
         self._collect(0)
+        if self.refused:
+            raise self._refusal()
+
+    def finish(self, timeout_seconds: float) -> None:
+        """Wait a little for what is under way, close the producer, and count every answer."""
+        with contextlib.suppress(LogdError, KeyboardInterrupt, TimeLimitPassed):
+            self._producer.close(timeout_seconds)
+        with deferred():
+            while self._flying:
+                self._count_oldest()
 
     def pending(self) -> tuple[int, int]:
         """Records that wait for an answer, and those that have one; from any thread."""
-        answered = self.sent.records
-        return self.accepted - answered, answered
+        done = sum(len(each.numbers) for each in self._flying.copy() if each.delivery.done())
+        answered = self._counted + done
+        return self._offered - answered, answered
 
     def last_error(self) -> LogdError | None:
         """What the last try of the oldest chunk without an answer ended in; from any thread."""
-        with contextlib.suppress(IndexError):
-            error: LogdError | None = self._flying[0][0].last_error
-            return error
-        return None
+        return next(filter(None, (each.delivery.last_error for each in self._flying.copy())), None)
 
-    def collect_quietly(self, timeout_seconds: float) -> None:
-        """After an error: wait a little for what is under way and count what was acknowledged."""
-        with contextlib.suppress(LogdError):
-            self._producer.flush(timeout_seconds)
-        while self._flying:
-            delivery, size_bytes = self._flying.popleft()
+    def _send(self, chunk: Chunk) -> None:
+        taken: list[BulkDelivery] = []
+        self._offered += len(chunk.records)
+        with deferred():
             try:
-                self.sent.add(delivery.result(0), size_bytes)
-            except LogdError:
-                continue
+                whole = self._producer.send_many(self.topic, chunk.records, on_partial=taken.append)
+            except BaseException as error:
+                if taken:
+                    count = len(taken[0])
+                    self._track(_Flight(taken[0], chunk.numbers[:count], chunk.sizes[:count]))
+                    if isinstance(error, LogdError) and _is_about_the_line(error):
+                        raise BadLine(chunk.numbers[count], error) from None
+                raise
+            self._track(_Flight(whole, chunk.numbers, chunk.sizes))
 
-    def _send(self, pieces: list[bytes]) -> None:
-        values: list[Any] = pieces
-        if not self._recipe.plain:
-            values = records_of(pieces, self._recipe, self._topic, self.accepted + 1)
-        self.accepted += len(pieces)
-        delivery = self._producer.send_many(self._topic, values)
-        self._flying.append((delivery, sum(map(len, pieces))))
+    def _track(self, flight: _Flight) -> None:
+        self._offered = self.accepted = self.accepted + len(flight.numbers)
+        if flight.numbers:
+            self.last_line = flight.numbers[-1]
+            self._flying.append(flight)
 
     def _collect(self, leave: int) -> None:
-        while self._flying and (self.pending()[0] > leave or self._flying[0][0].done()):
-            delivery, size_bytes = self._flying[0]
-            metadata = delivery.result()
-            self._flying.popleft()
-            self.sent.add(metadata, size_bytes)
+        flying = self._flying
+        while flying and (self.accepted - self._counted > leave or flying[0].delivery.done()):
+            try:
+                metadata = flying[0].delivery.result()
+            except LogdError:
+                metadata = None
+            with deferred():
+                self._count_oldest(metadata)
             self._on_progress(self.sent.records, self.sent.size_bytes)
+            if self._failure is not None:
+                raise self._failure
+            if len(self.refused) >= _REFUSED_MAX:
+                raise self._refusal()
 
-    def _paced(self, pieces: list[bytes]) -> Iterator[list[bytes]]:
+    def _count_oldest(self, metadata: list[RecordMetadata] | None = None) -> None:
+        """`metadata`: of all its records, where they are known to be acknowledged."""
+        delivery, numbers, sizes = self._flying.popleft()
+        self._counted += len(numbers)
+        if metadata is not None:
+            self.sent.add(metadata, sum(sizes))
+            return
+        metadata, size_bytes = [], 0
+        for outcome, number, size in zip(delivery.outcomes(), numbers, sizes, strict=True):
+            if not isinstance(outcome, LogdError):
+                metadata.append(outcome)
+                size_bytes += size
+            elif isinstance(outcome, InvalidRecordError | RecordTooLargeError):
+                self.refused.append(number)
+                self._on_refused(number, outcome)
+            else:
+                self.unacknowledged.append(number)
+                self._failure = self._failure or outcome
+        self.sent.add(metadata, size_bytes)
+
+    def _refusal(self) -> LogdError:
+        return InvalidRecordError(f"the node refused records for {self.topic}")
+
+    def _paced(self, chunk: Chunk) -> Iterator[Chunk]:
         if not self._rate:
-            yield pieces
+            yield chunk
             return
         step = max(1, int(self._rate / _RATE_SLICES_PER_SECOND))
-        for position in range(0, len(pieces), step):
-            part = pieces[position : position + step]
+        for position in range(0, len(chunk.records), step):
+            span = slice(position, position + step)
+            part = Chunk(chunk.records[span], chunk.numbers[span], chunk.sizes[span])
             now = time.monotonic()
             if self._next_send > now:
                 time.sleep(self._next_send - now)
-            self._next_send = max(self._next_send, now - 1) + len(part) / self._rate
+            self._next_send = max(self._next_send, now - 1) + len(part.records) / self._rate
             yield part
+
+
+def _is_about_the_line(error: LogdError) -> bool:
+    """Whether the client refused a record for its size, time, headers or partition."""
+    is_malformed = isinstance(error, InvalidRecordError | RecordTooLargeError | ConfigError)
+    return is_malformed or error.code is ErrorCode.UNKNOWN_PARTITION

@@ -84,14 +84,38 @@ def _base64_of(value: bytes | None) -> str | None:
     return None if value is None else base64.b64encode(value).decode()
 
 
-def read_envelope(line: bytes) -> tuple[bytes | None, bytes | None, Headers, Any]:
-    """Value, key, headers and timestamp of a line that `as_json` made. Raises ValueError."""
+#: What `envelope` and kcat write.
+_ENVELOPE_FIELDS = frozenset(
+    {"topic", "partition", "offset", "tstype", "ts", "broker"}
+    | {name + form for name in ("headers", "key", "payload") for form in ("", "_base64")}
+)
+
+
+def read_envelope(
+    line: bytes, on_unknown: Callable[[str], None]
+) -> tuple[bytes | None, bytes | None, Headers, Any]:
+    """Value, key, headers and timestamp of a line that `as_json` made. Raises ValueError.
+
+    `on_unknown` is called with the name of each field that envelopes do not have.
+    """
     try:
         document = json.loads(line)
     except (ValueError, RecursionError) as error:
-        raise ValueError(f"{line[:40]!r} is not JSON: {error}") from None
+        why = str(error)
+        if line.strip() in (b"{", b"["):
+            why = "-J takes one object a line, as jq -c writes them"
+        elif isinstance(error, json.JSONDecodeError):
+            why = f"{error.msg}, column {error.colno}"
+        raise ValueError(f"{line[:40]!r} is not JSON: {why}") from None
     if not isinstance(document, dict) or "payload" not in document:
-        raise ValueError("it is no JSON object with a payload, as consume -J prints them")
+        split = "split an array with jq -c '.[]', or " if isinstance(document, list) else ""
+        raise ValueError(
+            "it is no JSON object with a payload, as consume -J prints them; "
+            f"{split}leave -J out to send each line as it is"
+        )
+    if not _ENVELOPE_FIELDS.issuperset(document):
+        for name in sorted(document.keys() - _ENVELOPE_FIELDS):
+            on_unknown(name)
     exact = document.get("headers_base64")
     items = document.get("headers", []) if exact is None else exact
     if not isinstance(items, list) or len(items) % 2:

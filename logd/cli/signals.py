@@ -50,7 +50,7 @@ def ended_in_order() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def deferred(wake: Callable[[], None]) -> Iterator[Callable[[], bool]]:
+def deferred(wake: Callable[[], None] = lambda: None) -> Iterator[Callable[[], bool]]:
     """Hold Ctrl-C, SIGTERM and --timeout back until the block ends, which gets a function that says
     whether one is pending. `wake` is called when one arrives.
 

@@ -145,10 +145,16 @@ class InputTemplate:
                 name = b"v" if piece == "s" else piece.encode()
                 pattern += b"(?P<" + name + (b">.*)" if last else b">.*?)")
         self._pattern = re.compile(pattern, re.DOTALL)
+        #: Everything between the fields.
+        self.literals = b"".join(piece for piece in pieces if isinstance(piece, bytes))
+
+    def fits(self, line: bytes) -> bool:
+        """Whether `read` takes the line."""
+        return self._pattern.fullmatch(line) is not None
 
     def read(self, line: bytes) -> dict[str, bytes]:
         """The fields found, by token. Raises ValueError when the line does not fit."""
         match = self._pattern.fullmatch(line)
         if match is None:
-            raise ValueError(f"{line[:80]!r} does not fit the format {self._text!r}")
+            raise ValueError(f"{line[:80]!r} does not fit the format '{self._text}'")
         return match.groupdict()

@@ -2,21 +2,42 @@
 
 from __future__ import annotations
 
+import gzip
 import io
+import os
+from typing import Any, cast
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_client import ProducerRecord
-from logd_wire.errors import InvalidRecordError, RecordTooLargeError
+from logd_wire.errors import RecordTooLargeError
 from logd_wire.limits import RECORD_BYTES_MAX
 
-from logd.cli.producing import Recipe, parse_header, read_pieces, records_of
+from logd.cli.input_lines import read_chunks, split
+from logd.cli.input_records import BadLine, Parser, Recipe, parse_header
 from logd.cli.template import InputTemplate
+
+KEYED = Recipe(key_delimiter=b":")
+JSON = Recipe(envelopes=True)
+KEY_LAST = Recipe(template=InputTemplate(r"%v\t%k\n"))
 
 
 def pieces_of(data: bytes, delimiter: bytes = b"\n") -> list[bytes]:
-    return [piece for chunk in read_pieces(io.BytesIO(data), delimiter) for piece in chunk]
+    chunks = split(read_chunks(io.BytesIO(data)), delimiter, RECORD_BYTES_MAX)
+    return [piece for chunk in chunks for piece in chunk]
+
+
+def parsed(
+    data: bytes, recipe: Recipe, step: int = 2**20, **options: Any
+) -> tuple[list[ProducerRecord[bytes, bytes]], set[str]]:
+    """Records and warnings of `data`, which arrives `step` bytes at a time."""
+    warnings: set[str] = set()
+    parser = Parser(recipe, warnings.add, **options)
+    chunks = parser.chunks(data[at : at + step] for at in range(0, len(data), step))
+    found = [each for chunk in chunks for each in chunk.records]
+    parser.warn_of_missing_keys()
+    return [ProducerRecord(each) if isinstance(each, bytes) else each for each in found], warnings
 
 
 def test_lines_are_taken_unchanged() -> None:
@@ -37,7 +58,7 @@ def test_input_without_a_delimiter_is_refused_before_it_fills_the_memory() -> No
 
 
 def only(piece: bytes, recipe: Recipe) -> ProducerRecord[bytes, bytes]:
-    [record] = records_of([piece], recipe, "t", 1)
+    [record], _ = parsed(piece + b"\n", recipe)
     return record
 
 
@@ -69,8 +90,10 @@ def test_a_template_fills_every_field() -> None:
 )
 def test_an_input_record_that_does_not_fit_is_named_by_its_number(line: bytes, said: str) -> None:
     recipe = Recipe(template=InputTemplate("%p %k"))
-    with pytest.raises(InvalidRecordError, match=f"input record 7: .*{said}"):
-        records_of([b"0 fits", line], recipe, "t", 6)
+    with pytest.raises(BadLine) as caught:
+        parsed(b"0 fits\n" * 6 + line, recipe)
+    assert caught.value.number == 7
+    assert said in str(caught.value.error)
 
 
 @pytest.mark.parametrize(
@@ -82,12 +105,17 @@ def test_an_input_record_that_does_not_fit_is_named_by_its_number(line: bytes, s
         (b'{"key": "k"}', "no JSON object with a payload"),
         (b'{"payload": {"a": 1}}', "is no text: write JSON in a payload as a text"),
         (b'{"payload": "p", "headers": ["a"]}', "no list of names and values"),
-        (b'{"payload_base64": "!", "payload": null}', "input record 1"),
+        (b'{"payload_base64": "!", "payload": null}', "base64"),
+        (b'{"user": "ann"}', "leave -J out"),
+        (b"{", "one object a line"),
+        (b"Export of May", "--skip 1"),
     ],
 )
 def test_a_document_that_is_no_record_is_named(line: bytes, said: str) -> None:
-    with pytest.raises(InvalidRecordError, match=f"input record 1: .*{said}|{said}"):
-        records_of([line], Recipe(envelopes=True), "t", 1)
+    with pytest.raises(BadLine) as caught:
+        parsed(line, JSON)
+    assert caught.value.number == 1
+    assert said in str(caught.value.error)
 
 
 def test_headers() -> None:
@@ -96,3 +124,120 @@ def test_headers() -> None:
     assert parse_header(b"a") == ("a", None)
     with pytest.raises(ValueError, match="no name"):
         parse_header(b"=x")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
+@pytest.mark.parametrize(
+    ("recipe", "form"),
+    [(KEYED, "{}:{}"), (KEY_LAST, "{1}\t{0}"), (JSON, '{{"key": "{}", "payload": "{}"}}')],
+)
+def test_text_gives_the_same_records_however_it_is_saved(
+    recipe: Recipe, form: str, encoding: str
+) -> None:
+    pairs = [("上", "tea"), ("zoë", "🍰"), ("bob", "")]
+    one, two, three = (form.format(*pair) for pair in pairs)
+    expected = [ProducerRecord(value.encode(), key.encode()) for key, value in pairs]
+    for end in ("\n", "\r\n", "\r\r\n"):
+        for lines in ([one, two, three], ["", one, "  ", "\ufeff" + two, three, "", ""]):
+            data = ("\ufeff" + end.join(lines)).encode(encoding)
+            for step in (1, 7, len(data)):
+                assert parsed(data, recipe, step) == (expected, set())
+
+
+@pytest.mark.parametrize(
+    ("data", "delimiter"),
+    [
+        (b"\xef\xbb\xbfa:1\r\nb:2\r\n", b"\n"),
+        (b"a:\x08\r\nb:x\r\n", None),
+        (b"a:1\nb:\xff\r\n", None),
+        (b"\xff\xfe:\0\x01\n", None),
+        (b"\xfe\xff:value\n", None),
+    ],
+)
+def test_binary_data_and_explicit_delimiters_keep_every_byte(
+    data: bytes, delimiter: bytes | None
+) -> None:
+    for step in (1, len(data)):
+        records, _ = parsed(data, KEYED, step, delimiter=delimiter)
+        assert [[r.key, r.value] for r in records] == [p.split(b":") for p in pieces_of(data)]
+
+
+def test_what_a_format_asks_for_is_not_removed() -> None:
+    with_cr = Recipe(template=InputTemplate(r"%k:%v\r\n"))
+    assert only(b"a:1\r", with_cr) == ProducerRecord(b"1", b"a")
+    assert only(b" \t", KEY_LAST) == ProducerRecord(b" ", b"")
+    deleting = Recipe(key=b"k", template=InputTemplate("%v"), empty_is_null=True)
+    assert only(b"", deleting) == ProducerRecord(None, b"k")
+
+
+@pytest.mark.parametrize(
+    ("data", "said"),
+    [
+        (b"a\r\nb\r\n", "CRLF"),
+        (b"a\n\n", "empty lines"),
+        (b"a\rb\r", r"-D '\r'"),
+        (b"\xef\xbb\xbfa\n", "byte-order mark"),
+        ("a\r\nb\r\n".encode("utf-16"), "UTF-16"),
+        ("hello\n".encode("utf-16-le"), "UTF-16 without"),
+        (gzip.compress(b"a\n", mtime=0), "compressed"),
+    ],
+)
+def test_plain_input_keeps_its_bytes_and_gets_one_warning(data: bytes, said: str) -> None:
+    records, [warning] = parsed(data, Recipe())
+    assert [each.value for each in records] == pieces_of(data)
+    assert said in warning
+    assert parsed(data, Recipe(), delimiter=b"\n") == (records, set())
+
+
+@pytest.mark.parametrize(
+    ("recipe", "data", "said"),
+    [
+        (KEYED, b"a:1\n\nb 2\nc 3\n", "2 lines had no ':' and went without a key, first line 3"),
+        (KEYED, b"Key:Value\na:1\n", "header and is sent as a record; --skip 1"),
+        (KEYED, b'"a":"1"\n"b":"2"\n', "quotes"),
+        (KEYED, b"a : 1\n", "blanks"),
+        (KEYED, b"a:1\n:\n", "line 2 (':') has an empty key"),
+        (KEYED, b"a:1:\n", "ends in its delimiter"),
+        (JSON, b'{"ts": 1700000000, "payload": "1"}', "looks like seconds"),
+        (KEYED, b"# note: x\n", "comment"),
+        (KEYED, b"a:1\r\nzo\xeb:2\r\n", "not UTF-8"),
+        (KEYED, b"a:1\nb:2\r\n", "--raw keeps it"),
+        (KEYED, b"a:\0\r\n", r"keep the \r"),
+        (JSON, b'{"Key": "a", "payload": "1"}\n', "ignores the field 'Key'"),
+    ],
+)
+def test_likely_mistakes_get_one_warning(recipe: Recipe, data: bytes, said: str) -> None:
+    _, [warning] = parsed(data, recipe)
+    assert said in warning
+
+
+@pytest.mark.parametrize("step", [1, 12, 100])
+def test_skipped_lines_include_empty_ones(step: int) -> None:
+    found = parsed(b"Title\n\nkey:value\na:1\n", KEYED, step, skip=3)
+    assert found == ([ProducerRecord(b"1", b"a")], set())
+
+
+@pytest.mark.parametrize("damage", [b"x", b"\0\xdcx\0"])
+def test_lines_before_damaged_utf16_are_passed_on(damage: bytes) -> None:
+    chunks = Parser(KEYED, pytest.fail).chunks(iter(["a:1\nb:".encode("utf-16") + damage]))
+    assert next(chunks).records == [ProducerRecord(b"1", b"a")]
+    with pytest.raises(BadLine, match=r"\(2, .*not UTF-16"):
+        next(chunks)
+
+
+def test_a_pause_of_a_non_blocking_input_is_not_its_end() -> None:
+    reading, writing = os.pipe2(os.O_NONBLOCK)
+
+    class Late(io.FileIO):
+        """The writer goes on only after a read has found nothing."""
+
+        def read(self, size: int | None = -1, /) -> bytes:
+            data: Any = super().read(size)
+            if data is None:
+                os.write(writing, b"late")
+                os.close(writing)
+            return cast(bytes, data)
+
+    os.write(writing, b"early")
+    with io.BufferedReader(Late(reading)) as stream:
+        assert list(read_chunks(stream)) == [b"early", b"late"]
