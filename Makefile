@@ -19,6 +19,7 @@ GENERATOR := .venv-proto
 GENERATOR_PACKAGES := grpcio-tools==1.74.0 'setuptools<81'
 PIP := -m pip --disable-pip-version-check
 WORKERS ?= 3
+DIST ?= dist
 SEEDS ?= 0:100
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
@@ -26,7 +27,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 	$$name -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo $$name && break; done)
 
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
-INPUTS := pyproject.toml client/pyproject.toml client/setup.py $(wildcard client/native/*) constraints.txt
+INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
 .PHONY: help demo cluster-test test proof lint format types layers sim bench bench-full proto dist ci clean
 
@@ -74,8 +75,9 @@ bench-full: $(DEV) ## the same with every setting, for about two hours, and what
 proto: $(GENERATOR)/.ready ## generate client/logd_proto from proto/
 	$(GENERATOR)/bin/python tools/gen_proto.py
 
-dist: $(DEV) ## build both wheels into dist/
-	$(BIN)/python -m tools.dist --out dist
+dist: ## build wheels into dist/; PYTHON=python3.13 chooses the Python that they are for
+	$(CHECK_PYTHON)
+	@$(PYTHON) -m tools.dist --out "$(DIST)"
 
 ci: ## what CI runs, in a fresh clone of the last commit
 	@clone=$$(mktemp -d) && trap 'rm -rf "$$clone"' EXIT && \
@@ -89,20 +91,24 @@ clean: ## remove everything that make made, the environments included
 
 # --- environments -------------------------------------------------------------------------------
 
-# One environment, two states: what a user installs, and with the tools on top.
-
-$(BIN)/python:
+define CHECK_PYTHON
 	@test "$$(uname -s)" = Linux || { echo "logd runs on Linux; this is $$(uname -s)"; exit 1; }
 	@test -n "$(PYTHON)" || { echo "no Python >= 3.11 found; name one: make PYTHON=/path/to/python3"; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "$(PYTHON) has no venv; on Debian: apt-get install python3-venv"; exit 1; }
+endef
+
+# One environment, two states: what a user installs, and with the tools on top.
+
+$(BIN)/python:
+	$(CHECK_PYTHON)
 	$(PYTHON) -m venv $(VENV)
 
 $(RUNTIME): $(INPUTS) | $(BIN)/python
-	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e client -e .
+	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e .
 	@touch $@
 
 $(DEV): $(INPUTS) | $(BIN)/python
-	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e client -e '.[dev]'
+	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e '.[dev]'
 	@touch $(RUNTIME) $@
 
 $(GENERATOR)/.ready: Makefile | $(BIN)/python

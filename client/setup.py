@@ -6,34 +6,14 @@ its wheel is a pure one.
 
 from __future__ import annotations
 
+import os
 import sys
+import tempfile
 from pathlib import Path
 
 from setuptools import Extension, setup
 from setuptools.command.bdist_wheel import bdist_wheel
 from setuptools.command.build_ext import build_ext
-
-SPEED = Extension(
-    "logd_wire._speed",
-    sources=[
-        "native/decode.c",
-        "native/encode.c",
-        "native/fields.c",
-        "native/filter.c",
-        "native/intake.c",
-        "native/iterate.c",
-        "native/keymap.c",
-        "native/lease.c",
-        "native/module.c",
-        "native/outlet.c",
-        "native/receipts.c",
-        "native/shortcut.c",
-        "native/span.c",
-    ],
-    depends=["native/decode.h", "native/produce.h", "native/speed.h"],
-    extra_compile_args=["-O3", "-fvisibility=hidden"],
-    optional=True,
-)
 
 
 class BuildWithoutNoise(build_ext):
@@ -44,8 +24,9 @@ class BuildWithoutNoise(build_ext):
             super().build_extension(ext)
         except Exception as error:
             print(f"logd_wire stays without its compiled codec: {error}", file=sys.stderr)
+            # One that was built from older sources would be taken for the one of today.
+            Path(self.get_ext_fullpath(ext.name)).unlink(missing_ok=True)
             if self.inplace or self.editable_mode:
-                # One that was built from older sources would be taken for the one of today.
                 name = Path(self.get_ext_filename(ext.name)).name
                 (Path(__file__).parent / "logd_wire" / name).unlink(missing_ok=True)
 
@@ -62,7 +43,24 @@ class WheelOfWhatWasBuilt(bdist_wheel):
         super().run()
 
 
-setup(
-    ext_modules=[SPEED],
-    cmdclass={"build_ext": BuildWithoutNoise, "bdist_wheel": WheelOfWhatWasBuilt},
-)
+def build(native: str) -> None:
+    """Run setuptools for the project in the working directory, whose C sources are in `native`."""
+    speed = Extension(
+        "logd_wire._speed",
+        sources=sorted(map(str, Path(native).glob("*.c"))),
+        depends=sorted(map(str, Path(native).glob("*.h"))),
+        extra_compile_args=["-O3", "-fvisibility=hidden"],
+        optional=True,
+    )
+    with tempfile.TemporaryDirectory(prefix="logd-build-") as scratch:
+        # setuptools writes beside the sources, which a read-only checkout does not allow.
+        elsewhere = {"egg_info": {"egg_base": scratch}, "build": {"build_base": scratch}}
+        setup(
+            ext_modules=[speed],
+            cmdclass={"build_ext": BuildWithoutNoise, "bdist_wheel": WheelOfWhatWasBuilt},
+            options={} if os.access(".", os.W_OK) else elsewhere,
+        )
+
+
+if __name__ == "__main__":
+    build("native")

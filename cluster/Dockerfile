@@ -1,5 +1,6 @@
 # The image of a logd node. Built from the top of the source tree:
 #   docker build -f cluster/Dockerfile -t logd .
+# Run it with `docker run --init`: process 1 ignores SIGTERM until it has installed a handler.
 
 ARG BASE=python:3.11-slim
 
@@ -17,7 +18,7 @@ WORKDIR /source
 RUN python3 -m venv /opt/logd
 COPY . .
 RUN /opt/logd/bin/python -m pip install --no-cache-dir --disable-pip-version-check \
-        $PIP_OPTIONS -c constraints.txt ./client '.[fast]'
+        $PIP_OPTIONS -c constraints.txt '.[fast]'
 
 FROM ${BASE}
 COPY --from=build /opt/logd /opt/logd

@@ -15,6 +15,8 @@ x-node: &node
       BASE: ${LOGD_BASE:-python:3.11-slim}
       COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
       PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
+  # As process 1, logd would ignore SIGTERM until it has installed a handler.
+  init: true
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]

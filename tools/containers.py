@@ -102,14 +102,13 @@ def download_wheels(target: Path) -> None:
 
 
 def _requirements() -> list[str]:
-    """Of both distributions, their build and the extra that the image installs."""
-    needed: set[str] = set()
-    for folder in (ROOT, ROOT / "client"):
-        document = tomllib.loads((folder / "pyproject.toml").read_text())
-        needed.update(document["build-system"]["requires"])
-        needed.update(document["project"]["dependencies"])
-        needed.update(document["project"].get("optional-dependencies", {}).get("fast", []))
-    return sorted(name for name in needed if not name.startswith("logd"))
+    """Of the distribution, its build and the extra that the image installs."""
+    document = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    return [
+        *document["build-system"]["requires"],
+        *document["project"]["dependencies"],
+        *document["project"]["optional-dependencies"]["fast"],
+    ]
 
 
 def _answers(environment: Mapping[str, str]) -> bool:

@@ -264,6 +264,17 @@ PROOFS: tuple[Proof, ...] = (
         (sys.executable, "-m", "tools.cluster_test", "--must-run"),
     ),
     Proof(
+        "install",
+        "pip, pipx and uv install a working node and client from a Git URL and from wheels; an "
+        "earlier installation is upgraded in place",
+        tests("tests/integration/dist/test_installers.py"),
+    ),
+    Proof(
+        "floors",
+        "node and client build and work with the oldest dependencies that they declare",
+        tests("tests/integration/dist/test_floors.py"),
+    ),
+    Proof(
         "speed",
         "throughput and latency beside a bare gRPC stream of the same payloads",
         (sys.executable, "-m", "bench.alone"),

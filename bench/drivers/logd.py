@@ -39,7 +39,7 @@ from bench.drivers.worker import (
 from bench.task import Task
 from logd.cli.benchmark.events import Deliveries
 
-PACKAGES = ("logd-client", "grpcio", "protobuf")
+PACKAGES = ("logd", "grpcio", "protobuf")
 
 
 def create_topic(task: Task) -> None:

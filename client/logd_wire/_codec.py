@@ -35,7 +35,7 @@ def _chosen(wanted: str) -> str:
         if wanted == "compiled":
             raise ConfigError(
                 f"{CODEC_VARIABLE} asks for the compiled codec, which is not there: {error}",
-                hint="install logd-client again with a C compiler at hand, or leave it out",
+                hint="install again from the source tree with a C compiler, or leave it out",
             ) from error
         return "pure"
     return "compiled"

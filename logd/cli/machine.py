@@ -7,16 +7,17 @@ import platform
 from contextlib import suppress
 from typing import Any
 
-_PACKAGES = ("logd-client", "grpcio", "protobuf", "crc32c", "zstandard", "uvloop")
+_PACKAGES = ("grpcio", "protobuf", "crc32c", "zstandard", "uvloop")
 
 
 def versions() -> dict[str, str]:
     """Python, the batch codec in use, and the installed packages that the data path stands on."""
     from importlib import metadata
 
+    from logd_client.version import __version__
     from logd_wire import CODEC
 
-    found = {"python": platform.python_version(), "codec": CODEC}
+    found = {"python": platform.python_version(), "codec": CODEC, "logd-client": __version__}
     for name in _PACKAGES:
         with suppress(metadata.PackageNotFoundError):
             found[name] = metadata.version(name)

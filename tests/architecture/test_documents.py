@@ -98,8 +98,22 @@ def test_one_version() -> None:
         "CHANGELOG.md": documents.released_version((ROOT / "CHANGELOG.md").read_text()),
     }
     assert len(set(versions.values())) == 1, versions
-    node = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert f"logd-client=={__version__}" in node["dependencies"]
+
+
+def _floors_of(path: str) -> dict[str, tuple[int, ...]]:
+    required = tomllib.loads((ROOT / path).read_text())["project"]["dependencies"]
+    pairs = (requirement.partition(",")[0].split(">=") for requirement in required)
+    return {name: tuple(map(int, floor.split("."))) for name, floor in pairs}
+
+
+def test_the_node_requires_what_the_client_in_it_does() -> None:
+    node, client = _floors_of("pyproject.toml"), _floors_of("client/pyproject.toml")
+    assert [name for name, floor in client.items() if node.get(name, ()) < floor] == []
+
+
+def test_no_index_is_asked_for_a_part_of_logd() -> None:
+    names = _floors_of("pyproject.toml") | _floors_of("client/pyproject.toml")
+    assert [name for name in names if name.startswith("logd")] == []
 
 
 def test_a_changelog_without_a_version_is_seen() -> None:

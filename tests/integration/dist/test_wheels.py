@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
-import socket
 import subprocess
 import sys
 import tarfile
-import time
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
+from tests.integration.dist.environments import Environment
 from tests.support import codec_build
 from tools import demo, dist
 
@@ -24,86 +21,33 @@ from tools import demo, dist
 pytestmark = [pytest.mark.dist, pytest.mark.timeout(400), pytest.mark.xdist_group("dist")]
 
 ROOT = Path(__file__).resolve().parents[3]
-START_S = 30
-
-
-class Installed(NamedTuple):
-    """An environment that holds both wheels and what they require, and nothing else."""
-
-    bin: Path
-    wheels: list[Path]
-    environ: dict[str, str]
-
-    def run(self, *command: str, **more: str) -> str:
-        """Run a command of the environment, away from the sources; return its stdout."""
-        done = subprocess.run(
-            [str(self.bin / command[0]), *command[1:]],
-            cwd=self.bin,
-            env={**self.environ, **more},
-            capture_output=True,
-            text=True,
-            timeout=300,
-            check=False,
-        )
-        assert done.returncode == 0, f"{command}\n{done.stdout}\n{done.stderr}"
-        return done.stdout
+CLIENT = {"logd_client", "logd_proto", "logd_wire"}
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    folder = tmp_path_factory.mktemp("dist")
-    wheels = dist.build(folder / "wheels")
-    subprocess.run([sys.executable, "-m", "venv", str(folder / "venv")], check=True)
-    bin_folder = folder / "venv" / "bin"
-    # Neither the sources nor the caller's settings may be seen from in there.
-    kept = {
-        name: value
-        for name, value in os.environ.items()
-        if not name.startswith(("LOGD_", "PYTHON", "PYTEST", "VIRTUAL_ENV"))
-    }
-    path = f"{bin_folder}:{kept.get('PATH', '')}"
-    home = {"XDG_CONFIG_HOME": str(folder / "config"), "PATH": path}
-    environment = Installed(bin_folder, wheels, {**kept, **home})
-    pip = ["python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    pip += ["-c", str(ROOT / "constraints.txt")]
+def wheels(tmp_path_factory: pytest.TempPathFactory) -> dist.Wheels:
+    return dist.build(tmp_path_factory.mktemp("wheels"))
+
+
+@pytest.fixture(scope="module")
+def installed(wheels: dist.Wheels, tmp_path_factory: pytest.TempPathFactory) -> Environment:
+    """An environment with the node's wheel and what it requires, and nothing else."""
+    environment = Environment.create(tmp_path_factory.mktemp("dist"))
     # First the client alone: an application installs no node.
-    environment.run(*pip, str(wheels[0]))
-    environment.run("python", "-W", "error", "-c", "import logd_client, logd_client.aio, logd_wire")
+    environment.install("-c", dist.CONSTRAINTS, wheels.client)
+    environment.run("python", "-W", "error", "-c", "from logd_client import Producer, aio")
     absent = "import importlib.util as u; assert not any(map(u.find_spec, ('logd', 'typer')))"
     environment.run("python", "-c", absent)
-    environment.run(*pip, *map(str, wheels))
-    environment.run("python", "-m", "pip", "check")
+    environment.run("pip", "uninstall", "-y", "logd-client")
+    environment.install("-c", dist.CONSTRAINTS, wheels.node)
+    environment.run("pip", "check")
     return environment
 
 
 @pytest.fixture(scope="module")
-def address(installed: Installed) -> Iterator[str]:
-    """Address of a node that runs from the wheels."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
-    command = [str(installed.bin / "logd"), "serve", "--dev", "--port", str(port)]
-    with subprocess.Popen(
-        command, cwd=installed.bin, env=installed.environ, stderr=subprocess.PIPE, text=True
-    ) as node:
-        try:
-            _wait_until_listening(node, port)
-            yield f"localhost:{port}"
-        finally:
-            node.terminate()
-            _, said = node.communicate(timeout=30)
-    assert node.returncode == 0, said
-
-
-def _wait_until_listening(node: subprocess.Popen[str], port: int) -> None:
-    deadline = time.monotonic() + START_S
-    while node.poll() is None and time.monotonic() < deadline:
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) == 0:
-                return
-        time.sleep(0.05)
-    node.kill()
-    pytest.fail(f"the node did not start: {node.communicate()[1]}")
+def address(installed: Environment) -> Iterator[str]:
+    with installed.node() as found:
+        yield found
 
 
 def names_in(wheel: Path) -> list[str]:
@@ -117,24 +61,25 @@ def readme_blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
-def test_each_wheel_holds_its_packages_and_nothing_else(installed: Installed) -> None:
+def test_each_wheel_holds_its_packages_and_nothing_else(wheels: dist.Wheels) -> None:
     tops = []
-    for wheel in installed.wheels:
+    for wheel in wheels:
         names = names_in(wheel)
         tops.append({name.partition("/")[0] for name in names if ".dist-info/" not in name})
         assert any(name.endswith(".dist-info/licenses/LICENSE") for name in names)
         for top in tops[-1]:
             assert f"{top}/py.typed" in names
-    assert tops == [{"logd_client", "logd_proto", "logd_wire"}, {"logd"}]
+    assert tops == [CLIENT, {"logd", *CLIENT}]
 
 
-def test_every_module_of_the_sources_is_in_a_wheel(installed: Installed) -> None:
-    held = {name for wheel in installed.wheels for name in names_in(wheel)}
-    for folder, parts in dist.PARTS.items():
-        for package in (part for part in parts if (ROOT / folder / part).is_dir()):
-            for path in (ROOT / folder / package).rglob("*.py*"):
-                if path.suffix in {".py", ".pyi"}:
-                    assert path.relative_to(ROOT / folder).as_posix() in held
+def test_every_module_of_the_sources_is_in_the_wheels(wheels: dist.Wheels) -> None:
+    def modules(folder: Path, packages: set[str]) -> set[str]:
+        paths = (path for package in packages for path in (folder / package).rglob("*.py*"))
+        return {str(path.relative_to(folder)) for path in paths if path.suffix in {".py", ".pyi"}}
+
+    client = modules(ROOT / "client", CLIENT)
+    assert client <= set(names_in(wheels.client))
+    assert client | modules(ROOT, {"logd"}) <= set(names_in(wheels.node))
 
 
 def speed_in(wheel: Path) -> list[str]:
@@ -151,34 +96,39 @@ print(w.CODEC, w.decode_batch(builder.build()))
 
 
 @pytest.mark.skipif(codec_build.compiler() is None, reason="no C compiler: pure wheels only")
-def test_the_clients_wheel_holds_the_compiled_codec(installed: Installed) -> None:
-    client, node = installed.wheels
-    assert len(speed_in(client)) == 1
-    assert not client.name.endswith("-none-any.whl")
-    assert node.name.endswith("-none-any.whl")
-    assert not [name for name in names_in(client) if name.endswith((".c", ".h"))]
+def test_the_wheels_hold_the_compiled_codec(wheels: dist.Wheels, installed: Environment) -> None:
+    for wheel in wheels:
+        assert len(speed_in(wheel)) == 1
+        assert not wheel.name.endswith("-none-any.whl")
+        assert not [name for name in names_in(wheel) if name.endswith((".c", ".h"))]
     assert installed.run("python", "-W", "error", "-c", WHICH) == "compiled\n"
     assert installed.run("python", "-c", WHICH, LOGD_CODEC="pure") == "pure\n"
-    assert "codec" in installed.run("logd", "version", "-v")
+    assert {"codec", "logd-client"} <= set(installed.run("logd", "version", "-v").split())
 
 
 def test_without_a_compiler_the_wheel_is_a_working_pure_one(
-    installed: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    wheels: dist.Wheels, installed: Environment, tmp_path: Path
 ) -> None:
-    monkeypatch.setenv("CC", "false")
-    client, _ = dist.build(tmp_path / "wheels")
-    assert client.name.endswith("-py3-none-any.whl")
-    assert speed_in(client) == []
-    compiled = set(speed_in(installed.wheels[0]))
-    metadata = "-".join(client.name.split("-")[:2]) + ".dist-info/"
-    assert set(names_in(client)) == set(names_in(installed.wheels[0])) - compiled
-    assert f"{metadata}METADATA" in names_in(client)
+    pure = dist.build(tmp_path / "wheels", pure=True)
+    for wheel, compiled in zip(pure, wheels, strict=True):
+        assert wheel.name.endswith("-py3-none-any.whl")
+        assert set(names_in(wheel)) == set(names_in(compiled)) - set(speed_in(compiled))
     target = tmp_path / "target"
-    pip = ["python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
-    installed.run(*pip, "--target", str(target), str(client))
+    installed.install("--no-deps", "--target", target, pure.node)
     said = installed.run("python", "-W", "error", "-c", ROUND_TRIP, PYTHONPATH=str(target))
     assert said.startswith("pure [WireRecord(offset=0, timestamp=5, key=b'key', value=b'value'")
-    shutil.rmtree(target)
+
+
+def test_a_read_only_checkout_is_built(wheels: dist.Wheels, tmp_path: Path) -> None:
+    sources = dist.copy_sources(tmp_path / "sources")
+    sources.chmod(0o555)
+    # With this capability root writes wherever it likes.
+    bound = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
+    command = [*bound, sys.executable, "-m", "build", "--no-isolation", "--wheel", "--outdir"]
+    subprocess.run([*command, tmp_path, sources], env={**os.environ, "CC": "false"}, check=True)
+    assert {path.name for path in sources.iterdir()} == set(dist.PARTS)
+    (wheel,) = tmp_path.glob("*.whl")
+    assert set(names_in(wheel)) == set(names_in(wheels.node)) - set(speed_in(wheels.node))
 
 
 def test_a_build_without_a_compiler_says_one_line(tmp_path: Path) -> None:
@@ -198,13 +148,9 @@ def test_a_build_without_a_compiler_says_one_line(tmp_path: Path) -> None:
     assert len(said) == 1
 
 
-def test_the_sdist_carries_the_sources_of_the_codec(tmp_path: Path) -> None:
-    copy = tmp_path / "client"
-    shutil.copytree(
-        ROOT / "client",
-        copy,
-        ignore=shutil.ignore_patterns("__pycache__", "*.so", "build", "dist", "*.egg-info"),
-    )
+@pytest.mark.parametrize(("project", "client"), [("client", ""), (".", "client/")])
+def test_the_sdist_carries_the_codec(project: str, client: str, tmp_path: Path) -> None:
+    copy = dist.copy_sources(tmp_path / "sources") / project
     command = [sys.executable, "-m", "build", "--no-isolation", "--sdist", "--outdir"]
     done = subprocess.run(
         [*command, str(tmp_path / "out"), str(copy)],
@@ -219,14 +165,15 @@ def test_the_sdist_carries_the_sources_of_the_codec(tmp_path: Path) -> None:
         held = {name.partition("/")[2] for name in archive.getnames()}
     native = {f"native/{path.name}" for path in (ROOT / "client" / "native").iterdir()}
     assert {"native/speed.h", "native/decode.c"} <= native
-    assert held >= {*native, "setup.py", "logd_wire/_codec.py", "logd_wire/_speed.pyi"}
+    needed = {*native, "setup.py", "logd_wire/_codec.py", "logd_wire/_speed.pyi"}
+    assert held >= {"setup.py", *(client + name for name in needed)}
 
 
 def test_the_readme_has_the_ten_lines_of_the_demo() -> None:
     assert readme_blocks("python")[0] == demo.TEN_LINES
 
 
-def test_the_readmes_ten_lines_produce_and_consume(installed: Installed, address: str) -> None:
+def test_the_readmes_ten_lines_produce_and_consume(installed: Environment, address: str) -> None:
     lines = readme_blocks("python")[0]
     assert "localhost:7171" in lines
     # `-W error`: what is left open, or never awaited, fails.
@@ -236,24 +183,16 @@ def test_the_readmes_ten_lines_produce_and_consume(installed: Installed, address
     assert "b'hello'" in said
 
 
-def test_the_readmes_commands_work(installed: Installed, address: str) -> None:
-    (tour,) = (block for block in readme_blocks("sh") if "logd topic create" in block)
-    script = installed.bin / "tour.sh"
-    script.write_text("set -eux -o pipefail\n" + tour)
-    bash = subprocess.run(
-        ["bash", str(script)],
-        cwd=installed.bin,
-        env={**installed.environ, "LOGD_BOOTSTRAP": address},
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-    assert bash.returncode == 0, f"{bash.stdout}\n{bash.stderr}"
+def test_the_readmes_group_and_commands_work_in_order(installed: Environment, address: str) -> None:
+    topics, tour = (block for block in readme_blocks("sh") if "logd topic create" in block)
+    installed.shell(topics, LOGD_BOOTSTRAP=address)
+    group = readme_blocks("python")[1].replace("localhost:7171", address)
+    assert "b'ann' b'ann@example.com'" in installed.run("python", "-W", "error", "-c", group)
+    said = installed.shell(tour, LOGD_BOOTSTRAP=address)
     for line in ("tea", "coffee", "cake", "ann=cake"):
-        assert line in bash.stdout
+        assert line in said
 
 
-def test_the_version_is_that_of_the_wheel(installed: Installed) -> None:
+def test_the_version_is_that_of_the_wheel(wheels: dist.Wheels, installed: Environment) -> None:
     version = installed.run("logd", "--version").split()[-1]
-    assert all(f"-{version}-" in wheel.name for wheel in installed.wheels)
+    assert all(f"-{version}-" in wheel.name for wheel in wheels)
