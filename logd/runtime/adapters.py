@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 import threading
@@ -27,6 +28,8 @@ READ_THREADS = 4
 
 #: One for each boot of a Linux machine.
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+#: The cleaner's answer. Start-up hooks of Python may print before it, also without a newline.
+_ANSWER = re.compile(rb'\{"(?:result|refused)": .*\}\n')
 
 
 class SystemClock:
@@ -169,38 +172,57 @@ class ChildCleaning:
     """
 
     def __init__(self, root: Path, bytes_per_second: int) -> None:
-        self._arguments = ("-m", "logd.storage.cleaner.worker", str(root), str(bytes_per_second))
+        # -P: a user's copy.py in the working directory must not replace the standard library's.
+        worker = (sys.executable, "-P", "-m", "logd.storage.cleaner.worker")
+        self._command = (*worker, str(root), str(bytes_per_second))
 
     async def clean(self, plan: CleaningPlan) -> CleaningResult:
         request = json.dumps(plan.to_plain()).encode() + b"\n"
         # Not a subprocess of asyncio: uvloop forks, and runs Python in the copy of a process that
         # has many threads. Now and then that crashed.
-        child = subprocess.Popen(
-            (sys.executable, *self._arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
+        try:
+            child = subprocess.Popen(
+                self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_child_environ()
+            )
+        except OSError as error:
+            raise CleaningError(f"the cleaner's process cannot be started: {error}") from error
         answered = asyncio.get_running_loop().run_in_executor(None, _answer_of, child, request)
         try:
             line = await asyncio.shield(answered)
         finally:
             child.kill()
             await asyncio.shield(answered)
-        if not line.endswith(b"\n"):
+        if not line:
             raise CleaningError(f"the cleaner's process ended with exit code {child.returncode}")
-        answer = json.loads(line)
-        if "refused" in answer:
-            raise CleaningError(answer["refused"])
-        return CleaningResult.from_plain(answer["result"])
+        try:
+            answer = json.loads(line)
+            if "refused" in answer:
+                raise CleaningError(answer["refused"])
+            return CleaningResult.from_plain(answer["result"])
+        except (ValueError, LookupError, TypeError, AttributeError) as error:
+            raise CleaningError(f"the cleaner's process answered {line[:80]!r}") from error
+
+
+def _child_environ() -> dict[str, str]:
+    """Ours; after `python -m logd` in a source tree, with the path to that tree."""
+    environ = dict(os.environ)
+    tree = Path(__file__).parents[2]
+    if tree == Path(sys.path[0]):
+        paths = (str(tree), environ.get("PYTHONPATH"))
+        environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
+    return environ
 
 
 def _answer_of(child: subprocess.Popen[bytes], request: bytes) -> bytes:
-    """One line; less if the child ends before. On a thread, until the child is gone."""
+    """The answer; empty if the child ends without one. On a thread, until the child is gone."""
     assert child.stdin is not None and child.stdout is not None, "both are pipes"
-    line = b""
     with contextlib.suppress(BrokenPipeError), child:
         child.stdin.write(request)
         child.stdin.flush()
-        line = child.stdout.readline()
-    return line
+        for line in child.stdout:
+            if found := _ANSWER.search(line):
+                return found[0]
+    return b""
 
 
 class SystemRng:

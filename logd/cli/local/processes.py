@@ -66,7 +66,7 @@ def start(config: Path, log: Path, environ: Mapping[str, str]) -> None:
     kept = {name: text for name, text in environ.items() if not name.startswith(_SETTINGS_PREFIX)}
     with log.open("ab") as stream:
         subprocess.Popen(
-            [sys.executable, *_ARGUMENTS, str(config)],
+            [sys.executable, "-P", *_ARGUMENTS, str(config)],
             stdin=subprocess.DEVNULL,
             stdout=stream,
             stderr=stream,

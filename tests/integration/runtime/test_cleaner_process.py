@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -34,7 +35,18 @@ def made(root: Path) -> tuple[RealFiles, PartitionLog]:
     return files, log
 
 
-async def test_a_child_process_cleans(tmp_path: Path) -> None:
+def start_children_with(code: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder.mkdir()
+    (folder / "sitecustomize.py").write_text(code)
+    monkeypatch.setenv("PYTHONPATH", str(folder), prepend=":")
+
+
+async def test_a_child_process_cleans_despite_local_modules_and_stray_output(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "json.py").write_text("raise SystemExit(7)")
+    monkeypatch.chdir(tmp_path)
+    start_children_with(r"print('agent loaded\n{}\n42', end='')", tmp_path / "hooks", monkeypatch)
     _, log = made(tmp_path)
     plan = plan_of(log)
     assert plan is not None
@@ -77,3 +89,16 @@ async def test_a_cancelled_pass_ends_the_child(tmp_path: Path) -> None:
     assert running.cancelled()
     assert not [name for name in names(files) if name.endswith(".swap")]
     assert len(rows(log.view)) == 40
+
+
+async def test_a_wrong_answer_or_a_missing_interpreter_fails_the_pass_alone(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plan = plan_of(made(tmp_path)[1])
+    assert plan is not None
+    start_children_with("""print('{"result": 1}')""", tmp_path / "hooks", monkeypatch)
+    with pytest.raises(CleaningError, match="answered"):
+        await ChildCleaning(tmp_path, -1).clean(plan)
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "removed"))
+    with pytest.raises(CleaningError, match="cannot be started"):
+        await ChildCleaning(tmp_path, -1).clean(plan)
