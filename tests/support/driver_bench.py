@@ -94,6 +94,7 @@ class Target:
         self.key = (name * 16, 0)
         self.log: Any = FakeLog()
         self.sync_before_ack = sync_before_ack
+        self.uses_reserve = False
         self.durable_when_answered: list[int] = []
         self.answered_bytes = 0
 

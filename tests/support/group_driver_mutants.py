@@ -44,7 +44,7 @@ MUTANTS = (
     Mutant(
         "machine-kept-after-a-refused-append",
         "groups/driver",
-        "            self._unload(error)\n",
+        "            self._append_failed(error)\n",
         "",
         f"{_UNIT}::test_a_tick_that_cannot_append_is_made_up_for",
     ),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
@@ -28,6 +29,8 @@ logger = logging.getLogger("logd.client.group")
 
 #: A coordinator that does not answer for so long is asked for anew.
 ATTEMPT_TIMEOUT_MS: Final = 5_000.0
+#: Refusals that last so long are worth a warning: a failover is over sooner.
+REFUSED_MS: Final = 5_000.0
 
 
 class Coordinator:
@@ -42,10 +45,30 @@ class Coordinator:
         #: Where it is; empty: not known.
         self.address = ""
         self._epoch = -1
+        #: When to warn of the current run of refusals; None: there is none.
+        self._warn_at_ms: float | None = None
 
     async def attempt(self, method: str, request: Message, *, timeout_ms: float) -> Any:
         """Call it once. Raises what it answers, and what keeps it from being found or reached;
         after both the next attempt may go to another node."""
+        try:
+            answer = await self._attempt(method, request, timeout_ms)
+        except LogdError as error:
+            if error.retriable and not isinstance(error, NetworkError | TimeoutError):
+                self._note_refusal(error)
+            raise
+        self._warn_at_ms = None
+        return answer
+
+    def _note_refusal(self, error: LogdError) -> None:
+        now_ms = self._clock.monotonic_ms()
+        if self._warn_at_ms is None:
+            self._warn_at_ms = now_ms + REFUSED_MS
+        elif now_ms >= self._warn_at_ms:
+            self._warn_at_ms = math.inf
+            logger.warning("group %s waits: %s", self.group_id, error)
+
+    async def _attempt(self, method: str, request: Message, timeout_ms: float) -> Any:
         if not self.address:
             await self._find(timeout_ms)
         address = self.address

@@ -81,6 +81,8 @@ class GroupDriver:
         self._machine: Groups | None = None
         #: Why there is no machine, where it is not just about to be there.
         self._failure: LogdError | None = None
+        #: Why the last append failed; empty once one has succeeded.
+        self._unwritten = ""
         #: The newest append that is not committed yet: with it is everything before.
         self._last: asyncio.Future[ProduceOutcome] | None = None
         self._unsettled = 0
@@ -163,15 +165,25 @@ class GroupDriver:
             _logger.error("%s: groups cannot be loaded: %s", found.name, self._failure)
             return
         self._failure, self._machine = None, machine
-        _logger.info(
-            "%s: loaded up to offset %d in %d ms", found.name, end_offset, now_ms - begun_ms
+        _logger.log(
+            logging.INFO if end_offset and not self._unwritten else logging.DEBUG,
+            "%s: loaded up to offset %d in %d ms",
+            found.name,
+            end_offset,
+            now_ms - begun_ms,
         )
         self._topics_due = True
         self.tick(now_ms)
 
-    def _unload(self, why: object) -> None:
+    def _append_failed(self, why: object) -> None:
+        """Unload, and keep the reason for callers. Of failures in a row, the first is logged."""
+        self._unload(why, is_news=not self._unwritten)
+        self._unwritten = f"its last write failed: {why}"
+
+    def _unload(self, why: object, *, is_news: bool) -> None:
         """Judge by what the log says, from now on."""
-        _logger.info("%s: groups are loaded again: %s", self.partition.name, why)
+        level = logging.INFO if is_news else logging.DEBUG
+        _logger.log(level, "%s: groups are loaded again: %s", self.partition.name, why)
         self._machine = self._last = None
         self._parked.release_all()
         self._news.set()
@@ -227,7 +239,7 @@ class GroupDriver:
         if failure is not None:
             raise error_for(failure.code, failure.message, hint=failure.hint, retriable=False)
         if self._machine is None:
-            raise _loading(self.partition, "it reads its log")
+            raise _loading(self.partition, self._unwritten or "it reads its log")
         return self._machine
 
     def _append(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
@@ -238,7 +250,7 @@ class GroupDriver:
                 self._append_batch(machine, batch)
         except LogdError as error:
             # The machine has set its clocks as if this had been done.
-            self._unload(error)
+            self._append_failed(error)
             raise self._moved() if isinstance(error, NotLeaderError) else error from None
         for record in records:
             machine.replay(record)
@@ -256,7 +268,9 @@ class GroupDriver:
             self._last = None
         failure = "it was given up" if appended.cancelled() else appended.exception()
         if failure is not None and self._machine is machine:
-            self._unload(failure)
+            self._append_failed(failure)
+        elif failure is None:
+            self._unwritten = ""
         self._news.set()
 
     async def _committed(self, machine: Groups) -> None:
@@ -269,7 +283,8 @@ class GroupDriver:
         if not self.leads:
             raise self._moved()
         if self._machine is not machine:
-            raise _loading(self.partition, "what it decided was not committed, as far as it knows")
+            why = self._unwritten or "what it decided was not committed, as far as it knows"
+            raise _loading(self.partition, why)
 
     def _moved(self) -> LogdError:
         return not_coordinator(self.partition)
@@ -281,7 +296,7 @@ class GroupDriver:
         machine, steady = self._machine, self._context.steady
         if not self._context.serving():
             if machine is not None:
-                self._unload("this node is out of service")
+                self._unload("this node is out of service", is_news=False)
             return
         if machine is None:
             # It may wait for this node to be in service.

@@ -28,7 +28,6 @@ from logd_wire.errors import (
     LogdError,
     OutcomeUnknownError,
     StorageFailedError,
-    StorageFullError,
 )
 
 from logd.runtime.ports import Disk, Spawn
@@ -39,6 +38,7 @@ from logd.runtime.records.disk_operations import (
     WrittenLog,
     waits_for_sync,
 )
+from logd.runtime.records.free_space import check_room, full_error
 from logd.runtime.records.work_apart import WorkApart
 from logd.runtime.signal import take_wake
 from logd.storage import (
@@ -84,7 +84,7 @@ class DiskDriver:
 
     `free_bytes` is asked before every round; appends that
     would leave less than `free_bytes_min` are refused with StorageFullError before they are
-    written.
+    written, unless their log may use that reserve.
     """
 
     def __init__(
@@ -385,7 +385,7 @@ class DiskDriver:
         size = operation.size
         try:
             if size and size > room:
-                raise _full_error(room + self._free_bytes_min, self._free_bytes_min)
+                check_room(operation, room + self._free_bytes_min, self._free_bytes_min)
             if isinstance(operation, QueuedCall):
                 operation.result = operation.work()
                 return room - size
@@ -402,7 +402,7 @@ class DiskDriver:
         except OSError as error:
             if not is_no_space(error):
                 raise
-            written.refused.append((operation, _full_error(0, self._free_bytes_min)))
+            written.refused.append((operation, full_error(0, self._free_bytes_min)))
         return room
 
     async def _sync(self, points: _Points, by_target: dict[int, list[Operation]]) -> None:
@@ -478,10 +478,3 @@ def _started(work: Awaitable[T]) -> asyncio.Future[T]:
 def _set_exception(future: asyncio.Future[Any], error: BaseException) -> None:
     if not future.done():
         future.set_exception(error)
-
-
-def _full_error(free_bytes: int, free_bytes_min: int) -> StorageFullError:
-    return StorageFullError(
-        f"the disk is nearly full: {max(free_bytes, 0)} bytes free, {free_bytes_min} are kept free",
-        hint="free space, or lower retention.ms or retention.bytes; writing resumes by itself",
-    )

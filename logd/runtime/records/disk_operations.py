@@ -19,6 +19,8 @@ class WrittenLog(Protocol):
     log: PartitionLog
     #: Whether a batch is answered only after its sync.
     sync_before_ack: bool
+    #: Whether it is written below `disk.free_bytes_min` too.
+    uses_reserve: bool
 
     def check_records(self, batch: bytes) -> None:
         """Refuse a batch for what its records are; on the writer. Raises LogdError."""

@@ -27,6 +27,7 @@ from logd_wire.errors import (
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
+from logd.model.names import GROUP_TOPIC
 from logd.model.topic_config import TopicConfig
 from logd.observe import Traffic
 from logd.replication import (
@@ -90,8 +91,7 @@ class PartitionContext:
 class Partition:
     """Implements `WrittenLog` for one partition.
 
-    `name` is "topic-partition", for messages only, and so is `topic`. What goes in and out is
-    counted in `traffic`.
+    `name` is "topic-partition", for messages only. `traffic` counts what goes in and out.
     """
 
     def __init__(
@@ -109,6 +109,7 @@ class Partition:
         self.id = key
         self.key: LogKey = (key.topic_id, key.partition)
         self.topic = topic
+        self.uses_reserve = topic == GROUP_TOPIC
         self.name = f"{topic}-{key.partition}"
         self.log = log
         self._context = context

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import logging
 import os
+from uuid import UUID
 
 import pytest
 from logd_wire.errors import OutcomeUnknownError
+from logd_wire.limits import MIB
 
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
+from tests.support.group_calls import GroupCaller, Member, settled
 from tests.support.loops import until
 
 
@@ -212,3 +216,43 @@ def test_a_replica_without_room_says_so_once(caplog: pytest.LogCaptureFixture) -
             await until(lambda: len(controller.image.topic_named("t").partitions[0].isr) == 3)
 
     run(scenario, nodes=3)
+
+
+def test_groups_go_on_below_the_floor(caplog: pytest.LogCaptureFixture) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        topic = await cluster.create_topic("t")
+        await cluster.producer().send_and_wait("t", b"one")
+        for process in cluster.processes.values():
+            process.files.capacity -= process.files.free_bytes() - 10 * MIB
+        caller = GroupCaller(cluster)
+        await caller.commit(UUID(topic.id).bytes, 1)
+        member = Member(caller, 1, "t")
+        await settled(member)
+        assert member.held == {("t", 0)}
+        assert await caller.offsets() == {("t", 0): 1}
+
+    caplog.set_level(logging.INFO, "logd.groups")
+    run(scenario, nodes=3, config={"disk.free_bytes_min": "64MiB"})
+    assert "loaded" not in caplog.text, "empty partitions are loaded without a word"
+
+
+def test_a_member_is_told_once_that_the_reserve_is_used_up(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        await cluster.create_topic("t")
+        await cluster.producer().send_and_wait("t", b"one")
+        cluster.files.capacity -= cluster.files.free_bytes() - 3 * MIB
+        reading = asyncio.ensure_future(
+            cluster.consumer("t", group_id="g", auto_offset_reset="earliest").getone(timeout=60)
+        )
+        await asyncio.sleep(20)
+        (warning,) = [line for line in caplog.messages if "group g waits" in line]
+        assert "the disk is nearly full" in warning
+        assert sum(record.name == "logd.groups" for record in caplog.records) == 1
+        cluster.files.capacity += 10 * MIB
+        record = await reading
+        assert record is not None and record.value == b"one"
+
+    caplog.set_level(logging.INFO, "logd.groups")
+    run(scenario, config={"disk.free_bytes_min": "64MiB"})

@@ -1,0 +1,29 @@
+"""Which appends a nearly full disk still takes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.errors import StorageFullError
+from logd_wire.limits import MIB
+
+from logd.runtime.records.disk_operations import Operation
+
+#: What logs that use the reserve leave of it for metadata, trims and deletions: a quarter, up to
+#: this much.
+_LAST_BYTES: Final = 4 * MIB
+
+
+def check_room(operation: Operation, free_bytes: int, free_bytes_min: int) -> None:
+    """Raise StorageFullError if the records of `operation` would leave too little free."""
+    if operation.target is not None and operation.target.uses_reserve:
+        free_bytes_min = min(free_bytes_min // 4, _LAST_BYTES)
+    if operation.size > free_bytes - free_bytes_min:
+        raise full_error(free_bytes, free_bytes_min)
+
+
+def full_error(free_bytes: int, free_bytes_min: int) -> StorageFullError:
+    return StorageFullError(
+        f"the disk is nearly full: {max(free_bytes, 0)} bytes free, {free_bytes_min} are kept free",
+        hint="free space, or lower retention.ms or retention.bytes; writing resumes by itself",
+    )
