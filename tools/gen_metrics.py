@@ -76,13 +76,19 @@ Besides there are `process_*` and `python_gc_*` of prometheus-client.
 
 | When | Expression |
 | --- | --- |
-| a node is not ready | `logd_node_up == 0 or absent(logd_node_up)` |
+| a node is not ready | `logd_node_up == 0 or up{job="logd"} == 0 or \
+(max_over_time(logd_node_up[1h]) unless logd_node_up) or absent(logd_node_up)` |
 | there are partitions without a leader | `max(logd_cluster_leaderless_partitions) > 0` |
 | acks=all is refused for want of replicas | `max(logd_cluster_under_min_isr_partitions) > 0` |
-| replicas are behind for five minutes | `max(logd_cluster_under_replicated_partitions) > 0` |
-| the disk fills up | `logd_disk_free_bytes < 4 * logd_disk_free_min_bytes` |
+| replicas are behind for five minutes | \
+`min_over_time(max(logd_cluster_under_replicated_partitions)[5m:15s]) > 0` |
+| the disk fills up | `logd_disk_free_bytes <= 4 * logd_disk_free_min_bytes` |
 | data are damaged | `logd_damaged_partitions > 0` |
 | syncs are slow | `histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1` |
+
+A dead node exports nothing, so the first alert also looks at Prometheus's own `up` (replace `logd`
+by the name of your scrape job) and at series that ended within the last hour. The latter finds a
+node that service discovery has dropped, and fires for an hour after a node is removed on purpose.
 """
 
 

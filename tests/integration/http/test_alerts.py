@@ -1,0 +1,74 @@
+"""The alerts of docs/metrics.md, evaluated by Prometheus: silent before a fault, firing after."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tools import gen_metrics
+
+_ONE, _TWO = '{job="logd",instance="one"}', '{job="logd",instance="two"}'
+_SYNCS = "logd_fsync_duration_seconds_bucket"
+#: Series with a sample a minute. All is well until minute 10.
+FAULTS: list[tuple[str, dict[str, str]]] = [
+    ("a node is not ready", {"logd_node_up": "1x10 0x10"}),
+    ("a node is not ready", {f"logd_node_up{_ONE}": "1x20", f"logd_node_up{_TWO}": "1x10 stale"}),
+    ("a node is not ready", {f"logd_node_up{_ONE}": "1x20", f"up{_TWO}": "_x11 0x10"}),
+    ("there are partitions without a leader", {"logd_cluster_leaderless_partitions": "0x10 1x10"}),
+    (
+        "acks=all is refused for want of replicas",
+        {"logd_cluster_under_min_isr_partitions": "0x10 1x10"},
+    ),
+    (
+        "replicas are behind for five minutes",
+        {"logd_cluster_under_replicated_partitions": "0x7 1x13"},
+    ),
+    (
+        "the disk fills up",
+        {"logd_disk_free_bytes": "50x10 30x10", "logd_disk_free_min_bytes": "10x20"},
+    ),
+    (
+        "the disk fills up",
+        {"logd_disk_free_bytes": "50x10 0x10", "logd_disk_free_min_bytes": "0x20"},
+    ),
+    ("data are damaged", {"logd_damaged_partitions": "0x10 1x10"}),
+    (
+        "syncs are slow",
+        {
+            _SYNCS + '{le="0.1"}': "0+9x10 90x10",
+            _SYNCS + '{le="1"}': "0+9x20",
+            _SYNCS + '{le="+Inf"}': "0+9x20",
+        },
+    ),
+]
+ALERTS = dict(re.findall(r"^\| ([^`|]+) \| `(.+)` \|$", gen_metrics.render(), re.MULTILINE))
+
+
+def test_every_alert_has_a_fault() -> None:
+    assert set(ALERTS) == {name for name, _ in FAULTS}
+
+
+@pytest.mark.skipif(not shutil.which("promtool"), reason="needs promtool (package prometheus)")
+def test_each_fault_raises_its_alert(tmp_path: Path) -> None:
+    tests = [
+        {
+            "interval": "1m",
+            "input_series": [{"series": key, "values": values} for key, values in series.items()],
+            "promql_expr_test": [
+                {"expr": f"count({ALERTS[name]})", "eval_time": when, "exp_samples": firing}
+                for when, firing in (("10m", []), ("20m", [{"labels": "{}", "value": 1}]))
+            ],
+        }
+        for name, series in FAULTS
+    ]
+    path = tmp_path / "alerts.json"
+    path.write_text(json.dumps({"tests": tests}))
+    done = subprocess.run(
+        ["promtool", "test", "rules", path], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
