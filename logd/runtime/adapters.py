@@ -39,7 +39,8 @@ class SystemClock:
         self._boot_id = _read_boot_id()
 
     def monotonic_ms(self) -> int:
-        return time.monotonic_ns() // 1_000_000
+        # A suspend counts: the controller ends this node's session meanwhile.
+        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
 
     # Read twice for every batch: without a call of our own in between.
     monotonic_ns = staticmethod(time.monotonic_ns)
@@ -48,7 +49,7 @@ class SystemClock:
         return time.time_ns() // 1_000_000
 
     def boot_time(self) -> BootTime:
-        return BootTime(self._boot_id, time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000)
+        return BootTime(self._boot_id, self.monotonic_ms())
 
     async def sleep_ms(self, milliseconds: float) -> None:
         await asyncio.sleep(milliseconds / 1000)

@@ -30,11 +30,11 @@ class Clock(Protocol):
     """Time. Protocol decisions use the monotonic clock; the wall clock is for stamps and ages."""
 
     def monotonic_ms(self) -> int:
-        """Milliseconds since an arbitrary start; never goes back."""
+        """Milliseconds since an arbitrary start, a suspend included; never goes back."""
         ...
 
     def monotonic_ns(self) -> int:
-        """The same in nanoseconds, for measuring and nothing else."""
+        """Nanoseconds since another arbitrary start, for measuring and nothing else."""
         ...
 
     def wall_ms(self) -> int:

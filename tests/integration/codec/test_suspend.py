@@ -1,4 +1,4 @@
-"""A consumer counts its session on a clock that includes a suspend of the machine."""
+"""Consumers and nodes count sessions on a clock that includes a suspend of the machine."""
 
 from __future__ import annotations
 
@@ -30,8 +30,9 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 PROGRAM = """
 import os
 from logd_client import Consumer, aio
+from logd.runtime.adapters import SystemClock
 
-clocks = [each._environment.clock for each in (Consumer, aio.Consumer)]
+clocks = [each._environment.clock for each in (Consumer, aio.Consumer)] + [SystemClock()]
 before = [clock.monotonic_ms() for clock in clocks]
 os.environ["SLEPT"] = "1"
 print(*(int(clock.monotonic_ms() - ms) // 3_600_000 for clock, ms in zip(clocks, before)))
@@ -48,4 +49,4 @@ def test_an_hour_of_sleep_counts(tmp_path: Path, codec: str) -> None:
     build = [str(codec_build.compiler()), "-shared", "-fPIC", "-o", library, "-xc", "-"]
     subprocess.run(build, input=CLOCKS, text=True, check=True)
     environment = {**os.environ, "LD_PRELOAD": library, "LOGD_CODEC": codec}
-    assert subprocess.check_output([sys.executable, "-c", PROGRAM], env=environment) == b"1 1\n"
+    assert subprocess.check_output([sys.executable, "-c", PROGRAM], env=environment) == b"1 1 1\n"
