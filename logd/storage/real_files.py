@@ -15,6 +15,8 @@ from logd.storage.files import Entry, parent_and_name
 
 #: Whoever opens a partition, or makes one, uses several of its files in a row.
 _DIRECTORIES_KEPT = 32
+#: Free on a file system that reports no size, such as tmpfs with size=0 and many of FUSE.
+_UNLIMITED_BYTES = 1 << 60
 _DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
@@ -245,7 +247,7 @@ class RealFiles:
     def free_bytes(self) -> int:
         root = self._directories.get("")
         info = os.fstatvfs(root.fd)
-        return info.f_bavail * info.f_frsize
+        return info.f_bavail * info.f_frsize if info.f_blocks or info.f_bavail else _UNLIMITED_BYTES
 
     def lock(self, path: str) -> RealLock:
         flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
