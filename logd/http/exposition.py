@@ -6,6 +6,7 @@ texts and labels are those of the catalogue. All label values are escaped by it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
@@ -30,6 +31,7 @@ from logd.runtime.groups.watch import GroupGauges
 
 _NS: Final = 1_000_000_000
 _OPENMETRICS: Final = "application/openmetrics-text"
+_WEIGHT: Final = re.compile(r";\s*q=([0-9]*\.?[0-9]+)")
 
 #: (path, status) -> requests to the admin port.
 AdminRequests = Mapping[tuple[str, int], int]
@@ -103,10 +105,22 @@ def render(snapshot: Snapshot, admin_requests: AdminRequests, accept: str) -> Re
     Takes milliseconds where there are many partitions, so it is called on a thread.
     """
     everything = _Everything(snapshot, admin_requests)
-    if _OPENMETRICS in accept:
+    if _prefers_openmetrics(accept):
         body = openmetrics.generate_latest(everything)
         return Response(200, openmetrics.CONTENT_TYPE_LATEST, body)
     return Response(200, CONTENT_TYPE_PLAIN_0_0_4, generate_latest(everything))
+
+
+def _prefers_openmetrics(accept: str) -> bool:
+    """Whether OpenMetrics is named, acceptable, and weighs no less than plain text."""
+    weights: dict[str, float] = {}
+    for entry in accept.lower().split(","):
+        media_type = entry.partition(";")[0].strip()
+        weight = float(found[1]) if (found := _WEIGHT.search(entry)) else 1.0
+        weights[media_type] = max(weight, weights.get(media_type, 0.0))
+    plain = next((weights[each] for each in ("text/plain", "text/*", "*/*") if each in weights), 0)
+    wanted = weights.get(_OPENMETRICS, 0.0)
+    return wanted > 0 and wanted >= plain
 
 
 class _Everything(Collector):

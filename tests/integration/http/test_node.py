@@ -252,7 +252,14 @@ async def test_openmetrics_for_those_who_ask(tmp_path: Path) -> None:
         answer = await get(node, "/metrics", accept=accept)
         assert answer.headers["content-type"].startswith("application/openmetrics-text")
         assert list(parse_openmetrics(answer.body.decode()))
-        for odd in ("*/*", "text/plain; version=x", "application/openmetrics-tex", ";;;,,"):
+        for odd in (
+            "*/*",
+            "text/plain; version=x",
+            "application/openmetrics-tex",
+            ";;;,,",
+            "application/openmetrics-text; version=1.0.0; Q=0.0",
+            "application/openmetrics-text;q=0.2, text/*;q=0.9",
+        ):
             answer = await get(node, "/metrics", accept=odd)
             assert (answer.status, samples_of(answer.body.decode())) != (200, {})
             assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8"
