@@ -79,29 +79,45 @@ class EncodedRecord(NamedTuple):
 def _encode_key(key: RecordKey) -> bytes:
     match key:
         case GroupKey():
-            message = pb.GroupLogKey(kind=_EPOCH, group_id=key.group_id)
+            return _key_bytes(_EPOCH, key.group_id)
         case MemberKey():
-            message = _member_key(_MEMBER, key)
+            return _key_bytes(_MEMBER, key.group_id, key.member_id)
         case TargetEpochKey():
-            message = pb.GroupLogKey(kind=_TARGET_EPOCH, group_id=key.group_id)
+            return _key_bytes(_TARGET_EPOCH, key.group_id)
         case TargetKey():
-            message = _member_key(_TARGET, key)
+            return _key_bytes(_TARGET, key.group_id, key.member_id)
         case CurrentKey():
-            message = _member_key(_CURRENT, key)
+            return _key_bytes(_CURRENT, key.group_id, key.member_id)
         case OffsetKey():
-            message = pb.GroupLogKey(
-                kind=_OFFSET,
-                group_id=key.group_id,
-                topic_id=key.topic_id,
-                partition=key.partition,
-            )
+            return _key_bytes(_OFFSET, key.group_id, "", key.topic_id, key.partition)
         case _:
             assert_never(key)
-    return message.SerializeToString(deterministic=True)
 
 
-def _member_key(kind: pb.GroupLogKind, key: MemberKey | TargetKey | CurrentKey) -> pb.GroupLogKey:
-    return pb.GroupLogKey(kind=kind, group_id=key.group_id, member_id=key.member_id)
+def _key_bytes(
+    kind: int, group_id: str, member_id: str = "", topic_id: bytes = b"", partition: int = 0
+) -> bytes:
+    """A `GroupLogKey` with its fields in order and defaults left out.
+
+    Compaction compares these bytes, and protobuf does not promise the same ones in every version.
+    """
+    parts = [b"\x08", _varint(kind)]
+    for tag, field in (
+        (b"\x12", group_id.encode()),
+        (b"\x1a", member_id.encode()),
+        (b"\x22", topic_id),
+    ):
+        if field:
+            parts += (tag, _varint(len(field)), field)
+    if partition:
+        parts += (b"\x28", _varint(partition % 2**64))
+    return b"".join(parts)
+
+
+def _varint(number: int) -> bytes:
+    if number < 0x80:
+        return number.to_bytes()
+    return (number & 0x7F | 0x80).to_bytes() + _varint(number >> 7)
 
 
 def _key_from(message: pb.GroupLogKey) -> RecordKey:

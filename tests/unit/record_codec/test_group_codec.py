@@ -14,6 +14,7 @@ from logd.groups.records import (
     MemberKept,
     MemberState,
     OffsetCommitted,
+    OffsetKey,
     TargetEpoch,
     TargetMember,
     key_of,
@@ -111,3 +112,14 @@ def test_an_id_of_another_length_is_damage(length: int) -> None:
     ).SerializeToString()
     with pytest.raises(DataLossError, match=f"has {length} bytes"):
         decode_group_record(key, None)
+
+
+@given(records)
+def test_keys_have_the_bytes_that_protobuf_wrote_into_existing_logs(record: GroupRecord) -> None:
+    key = encode_group_record(record).key
+    assert pb.GroupLogKey.FromString(key).SerializeToString(deterministic=True) == key
+
+
+def test_the_bytes_of_a_key_are_fixed() -> None:
+    key = encode_group_record(Forgotten(OffsetKey("é" * 64, TopicId(b"t" * 16), 300))).key
+    assert key.hex() == "0806" + "128001" + "c3a9" * 64 + "2210" + "74" * 16 + "28ac02"
