@@ -266,7 +266,7 @@ class Groups:
         if member.member_id not in group.kept and len(group.kept) >= self._settings.members_max:
             raise InvalidGroupError(
                 f"group {group.group_id!r} has {group.members_in_words}",
-                hint="the node's groups.members.max is reached",
+                hint="the node's groups.members_max is reached",
                 code=ErrorCode.GROUP_FULL,
             )
 

@@ -89,6 +89,7 @@ def test_a_full_group_takes_nobody() -> None:
     with pytest.raises(InvalidGroupError) as refused:
         there.join("b")
     assert refused.value.code == ErrorCode.GROUP_FULL
+    assert "groups.members_max" in refused.value.hint
     there.join("a")
 
 
