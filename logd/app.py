@@ -168,7 +168,7 @@ async def _admin_listener(config: NodeConfig, watch: NodeWatch) -> AsyncIterator
     why = f" ({listeners.admin} is taken; listeners.admin chooses another)" if taken else ""
     _logger.info("health and metrics at http://%s%s", address, why)
     if not _is_loopback(address):
-        _warn_of_exposure(address)
+        _warn_of_exposure(address, is_grpc=False)
     try:
         yield replace(config, listeners=replace(listeners, admin=address))
     finally:
@@ -360,7 +360,10 @@ def _announce_to_peers(config: NodeConfig) -> None:
         )
 
 
-def _warn_of_exposure(listen: str) -> None:
+def _warn_of_exposure(listen: str, *, is_grpc: bool = True) -> None:
+    if is_grpc and _host(listen) in {"0.0.0.0", "::"}:
+        # gRPC binds a dual-stack socket for either wildcard.
+        listen += " (every IPv4 and IPv6 address of this machine)"
     _logger.warning(
         "listening on %s without encryption or authentication: leave it on a trusted network",
         listen,
