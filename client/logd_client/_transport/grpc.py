@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
+import re
 import socket
 import sys
 from collections.abc import Mapping, Sequence
@@ -24,6 +25,7 @@ from logd_wire.limits import MESSAGE_BYTES_MAX
 from logd_client import _fork, _threads
 from logd_client._transport.errors import ERROR_TRAILER, from_trailer
 from logd_client._transport.methods import HELLO, RESPONSES
+from logd_client._transport.resolving import ResolvingChannel, can_move
 
 Options = Sequence[tuple[str, Any]]
 
@@ -57,6 +59,8 @@ CHANNEL_OPTIONS: Final[list[tuple[str, Any]]] = [
 _DIAGNOSIS_SECONDS: Final = 1.0
 #: What gRPC says of a connection on which nothing ever came.
 _SILENT: Final = "timed out before receiving SETTINGS"
+#: What it says when it reached nobody: whoever listens there was not asked.
+_UNREACHED: Final = re.compile("resolving|DNS resolution|Connection refused|No route|unreachable")
 
 
 def _serialize(message: Outgoing) -> bytes:
@@ -127,7 +131,7 @@ async def diagnose(address: str, fallback: LogdError) -> LogdError:
             hint="the node may be overloaded or frozen, or that is not a logd port",
             broker=address,
         )
-    if "connection lost" in fallback.message:
+    if "connection lost" in fallback.message and not _UNREACHED.search(fallback.message):
         return NetworkError(
             "something listens there but does not speak gRPC",
             hint="that is not a logd port",
@@ -182,16 +186,18 @@ class GrpcChannel:
         self.address = address
         self._responses = responses
         merged = list({**dict(CHANNEL_OPTIONS), **dict(options)}.items())
-        self._channel = grpc.aio.insecure_channel(address, options=merged)
+        self._channel = ResolvingChannel(
+            lambda: grpc.aio.insecure_channel(address, options=merged), moves=can_move(address)
+        )
 
     async def unary(self, method: str, request: Message, *, timeout_ms: float) -> Message:
-        call = self._channel.unary_unary(
-            method,
-            request_serializer=_serialize,
-            response_deserializer=self._responses[method].FromString,
-        )
+        parse = self._responses[method].FromString
         try:
-            response = await call(request, timeout=timeout_ms / 1000)
+            response = await self._channel.call(
+                lambda channel: channel.unary_unary(method, _serialize, parse)(
+                    request, timeout=timeout_ms / 1000
+                )
+            )
         except grpc.aio.AioRpcError as error:
             translated = _translate(error, self.address, method)
             if method == HELLO and isinstance(translated, NetworkError | TimeoutError):
@@ -201,12 +207,11 @@ class GrpcChannel:
         return response
 
     def stream(self, method: str) -> GrpcStream:
-        multi = self._channel.stream_stream(
-            method,
-            request_serializer=_serialize,
-            response_deserializer=self._responses[method].FromString,
+        parse = self._responses[method].FromString
+        call = self._channel.call(
+            lambda channel: channel.stream_stream(method, _serialize, parse)()
         )
-        return GrpcStream(multi(), self.address, method)
+        return GrpcStream(call, self.address, method)
 
     async def close(self) -> None:
         await self._channel.close()
