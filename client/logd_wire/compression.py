@@ -24,8 +24,10 @@ except ImportError:
 _GZIP_WBITS: Final = 31
 #: Each further gzip member or LZ4 frame costs a copy of what follows it; honest writers make one.
 _MEMBERS_MAX: Final = 64
-#: What a zstd frame of unknown content size may ask for; every level up to 19 keeps to it.
-_ZSTD_WINDOW_BYTES_MAX: Final = 8 * MIB
+#: The window of a zstd stream at level 22. No more of it is touched than the output fills.
+_ZSTD_WINDOW_BYTES_MAX: Final = 128 * MIB
+#: A context that has grown beyond this is not kept for the next batch.
+_ZSTD_RESTING_BYTES_MAX: Final = 16 * MIB
 _CHUNK_BYTES: Final = 64 * KIB
 #: A stream is kept while it is read up to here; a longer one is measured first, then read again.
 _KEPT_BYTES_MAX: Final = 8 * MIB
@@ -52,14 +54,29 @@ class Compression(IntEnum):
 
 
 def check_supported(compression: Compression) -> None:
-    """Raise UnsupportedCompressionError, saying what to do, if this process cannot use it."""
+    """Raise UnsupportedCompressionError, saying what to do, if producers may not use it.
+
+    Only compaction writes snappy, for batches that came so: older consumers cannot read it.
+    """
     if compression is Compression.SNAPPY:
-        raise Unsupported("snappy is not supported", hint="choose zstd, gzip or lz4")
+        raise Unsupported("snappy is read, but not produced", hint="choose zstd, gzip or lz4")
     if compression is Compression.LZ4 and _lz4 is None:
+        _cramjam()
+
+
+def _cramjam() -> Any:
+    try:
+        return importlib.import_module("logd_wire._cramjam")
+    except ImportError as error:
         raise Unsupported(
-            "lz4 needs the package lz4, which is not installed",
-            hint="pip install lz4, or choose zstd",
-        )
+            f"snappy and lz4 need the package cramjam: {error}", hint="pip install cramjam"
+        ) from error
+
+
+def _within_limit(area: bytes | None) -> bytes:
+    if area is None:
+        raise too_large()
+    return area
 
 
 def compress(area: bytes, compression: Compression, level: int | None = None) -> bytes:
@@ -67,12 +84,15 @@ def compress(area: bytes, compression: Compression, level: int | None = None) ->
 
     Raises UnsupportedCompressionError for a codec this process lacks or a level it does not have.
     """
-    check_supported(compression)
     try:
         match compression:
             case Compression.GZIP:
                 packer = zlib.compressobj(6 if level is None else level, wbits=_GZIP_WBITS)
                 return packer.compress(area) + packer.flush()
+            case Compression.SNAPPY:
+                return bytes(_cramjam().compress_snappy(area))
+            case Compression.LZ4 if _lz4 is None:
+                return bytes(_cramjam().compress_lz4(area, level or 0))
             case Compression.LZ4:
                 packed: bytes = _lz4.compress(area, compression_level=level or 0)
                 return packed
@@ -96,10 +116,13 @@ def decompress(data: Buffer, compression: Compression) -> bytes:
     try:
         if compression == Compression.ZSTD:
             return _decompress_zstd(data)
-        check_supported(compression)
         match compression:
             case Compression.GZIP:
                 return _gather(lambda: _GzipReader(data))
+            case Compression.SNAPPY:
+                return _within_limit(_cramjam().decompress_snappy(data))
+            case Compression.LZ4 if _lz4 is None:
+                return _within_limit(_cramjam().decompress_lz4(data))
             case Compression.LZ4:
                 return _gather(lambda: _Lz4Reader(data))
             case _:
@@ -222,7 +245,8 @@ def _decompress_zstd(data: Buffer) -> bytes:
     except IndexError:
         context = zstandard.ZstdDecompressor(max_window_size=_ZSTD_WINDOW_BYTES_MAX)
     area = _decompress_zstd_with(context, data)
-    _DECOMPRESSORS.append(context)
+    if context.memory_size() <= _ZSTD_RESTING_BYTES_MAX:
+        _DECOMPRESSORS.append(context)
     return area
 
 
@@ -242,6 +266,6 @@ def _decompress_zstd_with(context: zstandard.ZstdDecompressor, data: Buffer) -> 
     elif frame.window_size > _ZSTD_WINDOW_BYTES_MAX:
         raise Unsupported(
             f"the zstd window of {frame.window_size} bytes exceeds {_ZSTD_WINDOW_BYTES_MAX}",
-            hint="use a level up to 19, or frames that declare their content size",
+            hint="use a window log up to 27, or frames that declare their content size",
         )
     return _gather(lambda: context.stream_reader(data, read_across_frames=True))

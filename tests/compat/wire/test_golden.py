@@ -6,24 +6,20 @@ some put together by hand whose flags only brokers set. It is only ever added to
 
 from __future__ import annotations
 
-import importlib.util
 import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 from logd_wire import (
-    Compression,
     WireRecord,
     decode_batch,
     encode_batch,
     iter_headers,
     verify_batch,
 )
-from logd_wire.errors import UnsupportedCompressionError
 
 GOLDEN: list[dict[str, Any]] = json.loads(Path(__file__).with_name("golden.json").read_text())
-HAS_LZ4 = importlib.util.find_spec("lz4") is not None
 
 
 def _bytes(text: str | None) -> bytes | None:
@@ -59,13 +55,7 @@ def test_golden_batches_are_read(case: dict[str, Any]) -> None:
     header = verify_batch(batch, exact=True)
     assert header._asdict() == case["header"]
     assert list(iter_headers(batch)) == [(0, header)]
-    if header.compression is Compression.SNAPPY or (
-        header.compression is Compression.LZ4 and not HAS_LZ4
-    ):
-        with pytest.raises(UnsupportedCompressionError, match="choose zstd"):
-            decode_batch(batch)
-    else:
-        assert decode_batch(batch) == _records(case)
+    assert decode_batch(batch) == _records(case)
 
 
 @pytest.mark.parametrize(

@@ -204,7 +204,9 @@ def test_the_active_segment_and_what_is_above_the_limit_stay() -> None:
     assert [value for _, _, value in rows(log.view)] == [b"3", b"4", b"5"]
 
 
-@pytest.mark.parametrize("codec", [Compression.GZIP, Compression.ZSTD, Compression.LZ4])
+@pytest.mark.parametrize(
+    "codec", [Compression.GZIP, Compression.ZSTD, Compression.LZ4, Compression.SNAPPY]
+)
 def test_compressed_batches(codec: Compression) -> None:
     files = MemoryFiles()
     log = create_log(files, DIRECTORY, replace(COMPACT, segment_bytes=5000))

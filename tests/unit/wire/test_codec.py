@@ -312,12 +312,10 @@ def test_a_batch_over_the_limits_is_refused() -> None:
 
 def test_a_codec_that_is_not_there_is_refused_in_words() -> None:
     with pytest.raises(UnsupportedCompressionError, match="choose zstd"):
-        encode_batch([FULL_RECORD], compression=Compression.SNAPPY)
-    with pytest.raises(UnsupportedCompressionError, match="choose zstd"):
         BatchBuilder(Compression.SNAPPY)
     with pytest.raises(UnsupportedCompressionError, match="no level 99"):
         BatchBuilder(Compression.ZSTD, level=99)
-    with pytest.raises(UnsupportedCompressionError, match="choose zstd"):
+    with pytest.raises(CorruptBatchError, match="not valid snappy"):
         decode_batch(twin.batch_bytes(b"", attributes=2))
 
 

@@ -12,10 +12,11 @@ from collections.abc import Callable
 
 import pytest
 import zstandard
+from aiokafka.codec import snappy_decode, snappy_encode
 from hypothesis import given
 from hypothesis import strategies as st
-from logd_wire import Compression, WireRecord, decode_batch, encode_batch, read_header
-from logd_wire.compression import compress, decompress
+from logd_wire import Compression, WireRecord, decode_batch, encode_batch
+from logd_wire.compression import _DECOMPRESSORS, compress, decompress
 from logd_wire.errors import (
     CorruptBatchError,
     ErrorCode,
@@ -28,7 +29,12 @@ from logd_wire.limits import DECOMPRESSED_BYTES_MAX, MIB, RECORD_BYTES_MAX
 from tests.unit.wire import twin
 
 HAS_LZ4 = importlib.util.find_spec("lz4") is not None
-CODECS = [Compression.GZIP, Compression.ZSTD, *([Compression.LZ4] if HAS_LZ4 else [])]
+CODECS = [
+    Compression.GZIP,
+    Compression.SNAPPY,
+    Compression.ZSTD,
+    *([Compression.LZ4] if HAS_LZ4 else []),
+]
 NOW = 1_700_000_000_000
 #: What a bomb may take; the largest chunk and window are 8 MiB each.
 BOMB_BYTES_MAX = 32 * MIB
@@ -67,17 +73,28 @@ def test_what_is_compressed_is_decompressed(area: bytes, codec: Compression) -> 
     assert decompress(memoryview(compress(area * 3, codec, 1)), codec) == area * 3
 
 
-def test_lz4_is_there_or_says_what_to_install() -> None:
-    """Both sides of an optional library: which one is seen depends on the environment."""
-    record = WireRecord(0, NOW, None, b"v" * 1000)
-    if HAS_LZ4:
-        batch = encode_batch([record], compression=Compression.LZ4)
-        assert read_header(batch).compression is Compression.LZ4
-        assert decode_batch(batch) == [record]
-    else:
-        for use in (compress, decompress):
-            with pytest.raises(UnsupportedCompressionError, match="pip install lz4"):
-                use(b"", Compression.LZ4)
+_WITHOUT_LZ4 = """
+import sys
+import lz4.frame as theirs
+sys.modules["lz4.frame"] = None
+from logd_wire.compression import Compression, compress, decompress
+from logd_wire.errors import LogdError
+assert "cramjam" not in sys.modules
+area = bytes(range(256)) * 400
+packed = theirs.compress(area)
+assert decompress(packed * 2, Compression.LZ4) == area * 2
+assert theirs.decompress(compress(area, Compression.LZ4)) == area
+for bad in (packed[:-9], theirs.compress(bytes(65 << 20))):
+    try:
+        decompress(bad, Compression.LZ4)
+    except LogdError as error:
+        print(type(error).__name__)
+"""
+
+
+def test_lz4_works_without_the_package_lz4() -> None:
+    errors = subprocess.check_output([sys.executable, "-c", _WITHOUT_LZ4], text=True)
+    assert errors.split() == ["CorruptBatchError", "RecordTooLargeError"]
 
 
 @pytest.mark.parametrize("codec", [Compression.GZIP, Compression.ZSTD])
@@ -108,6 +125,8 @@ BOMBS: dict[str, tuple[Compression, Callable[[], bytes]]] = {
     "gzip": (Compression.GZIP, lambda: gzip_zeros(200 * MIB)),
     "gzip in two members": (Compression.GZIP, lambda: gzip_zeros(40 * MIB) * 2),
     "gzip with a lying size": (Compression.GZIP, lambda: gzip_zeros(100 * MIB)[:-4] + b"\1\0\0\0"),
+    "snappy": (Compression.SNAPPY, lambda: compress(bytes(MIB), Compression.SNAPPY) * 65),
+    "snappy declared": (Compression.SNAPPY, lambda: b"\xff\xff\xff\xff\x0f\0x"),
     "zstd": (Compression.ZSTD, lambda: zstd_frame(1 << 16)),
     "zstd in two frames": (Compression.ZSTD, lambda: zstd_frame(400) * 2),
     "zstd declared": (Compression.ZSTD, lambda: zstd_frame(1 << 16, declared=2**32 - 1)),
@@ -169,12 +188,28 @@ def test_bombs_take_little_memory_of_the_libraries_too() -> None:
     assert int(run.stdout) * 1024 < BOMB_BYTES_MAX
 
 
-def test_a_window_over_8_mib_is_refused_in_words() -> None:
-    with pytest.raises(UnsupportedCompressionError, match="level up to 19"):
-        decompress(zstd_frame(1, window=0x70), Compression.ZSTD)
-    assert len(decompress(zstd_frame(1, window=0x68), Compression.ZSTD)) == 128 * 1024
+def test_windows_are_read_up_to_that_of_the_highest_level() -> None:
+    assert len(decompress(zstd_frame(1, window=0x88), Compression.ZSTD)) == 128 * 1024
+    assert (
+        len(decompress(zstd_frame(1) + zstd_frame(1, window=0x88), Compression.ZSTD)) == 256 * 1024
+    )
+    assert all(context.memory_size() < BOMB_BYTES_MAX for context in _DECOMPRESSORS)
+    with pytest.raises(RecordTooLargeError):
+        decompress(zstd_frame(1 << 16, window=0x88), Compression.ZSTD)
+    with pytest.raises(UnsupportedCompressionError, match="window log up to 27"):
+        decompress(zstd_frame(1, window=0x89), Compression.ZSTD)
     with pytest.raises(CorruptBatchError, match="too much memory"):
-        decompress(zstd_frame(1) + zstd_frame(1, window=0x70), Compression.ZSTD)
+        decompress(zstd_frame(1) + zstd_frame(1, window=0x89), Compression.ZSTD)
+
+
+def test_snappy_is_read_raw_and_framed_as_kafka_clients_write_it() -> None:
+    area = bytes(range(256)) * 400
+    framed = snappy_encode(area)
+    assert decompress(snappy_encode(area, xerial_compatible=False), Compression.SNAPPY) == area
+    assert decompress(framed * 2, Compression.SNAPPY) == area * 2
+    assert snappy_decode(compress(area, Compression.SNAPPY)) == area
+    with pytest.raises(CorruptBatchError, match="blocks"):
+        decompress(framed + bytes(MIB), Compression.SNAPPY)
 
 
 @pytest.mark.parametrize("level", [1, 19, 22])

@@ -25,7 +25,6 @@ from logd_wire.errors import (
     ErrorCode,
     InvalidRecordError,
     RecordTooLargeError,
-    UnsupportedCompressionError,
 )
 from logd_wire.limits import BATCH_BYTES_MAX, RECORD_BYTES_MAX
 
@@ -243,7 +242,7 @@ def test_what_would_grow_over_the_limit_is_refused() -> None:
     assert caught.value.code is ErrorCode.BATCH_TOO_LARGE
 
 
-def test_a_codec_that_is_not_there_is_refused_in_words() -> None:
+def test_what_cannot_be_decompressed_is_refused_in_words() -> None:
     snappy = twin.batch_bytes(b"", attributes=2)
     readers: list[Callable[[bytes], object]] = [
         iter_records,
@@ -251,5 +250,5 @@ def test_a_codec_that_is_not_there_is_refused_in_words() -> None:
         lambda data: filter_batch(data, 0, none),
     ]
     for read in readers:
-        with pytest.raises(UnsupportedCompressionError, match="choose zstd"):
+        with pytest.raises(CorruptBatchError, match="not valid snappy"):
             read(snappy)
