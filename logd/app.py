@@ -6,6 +6,7 @@ import asyncio
 import errno
 import gc
 import logging
+import resource
 import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
@@ -23,6 +24,7 @@ from logd.http.server import HttpServer
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import CallCounts, NodeWatch
 from logd.model.node_config import ListenersSection, NodeConfig, NodeConfigEntry
+from logd.model.open_files import FileShares, share_open_files
 from logd.rpc.calls import CallLimits
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.memory import share_heaps
@@ -112,12 +114,22 @@ async def _listener(node: Node, edge: Edge, setting: str) -> AsyncIterator[CallC
     """Serve clients inside the block at the address that `listeners.SETTING` says."""
     address: str = getattr(node.config.listeners, setting)
     limits = node.config.limits
+    sockets_max = _file_shares(node.config).sockets
+    if sockets_max < limits.connections:
+        _logger.warning(
+            "the limit of open files leaves room for %d connections on %s, limits.connections is"
+            " %d: raise `ulimit -Hn`, or LimitNOFILE= of systemd",
+            sockets_max,
+            address,
+            limits.connections,
+        )
     server = RpcServer(
         build_methods(edge),
         services=SERVICES,
         limits=CallLimits(
             connections_max=limits.connections,
             calls_per_connection_max=limits.streams_per_connection,
+            sockets_max=sockets_max,
         ),
         requests=edge.requests,
     )
@@ -275,7 +287,13 @@ def _ports(config: NodeConfig, syncs: SyncTimes) -> Ports:
         spawn=TaskSpawn,
         transport=transport,
         cleaning=ChildCleaning(root.resolve(), config.cleaner.io_bytes_per_second),
+        open_segments_max=_file_shares(config).segments,
     )
+
+
+def _file_shares(config: NodeConfig) -> FileShares:
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return share_open_files(limit, listeners=2 if config.listeners.outside else 1)
 
 
 def _with_real_ports(config: NodeConfig) -> NodeConfig:

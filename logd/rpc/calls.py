@@ -24,6 +24,8 @@ class CallLimits:
     calls_per_connection_max: int = 100
     #: Whether `limits.connections` and `limits.streams_per_connection` set them.
     configurable: bool = True
+    #: Connections, idle ones too, beyond which the transport closes new ones; None: no limit.
+    sockets_max: int | None = None
 
 
 class Stoppable(Protocol):

@@ -37,7 +37,9 @@ def transport_options(limits: CallLimits) -> list[tuple[str, int]]:
     A connection's age is not limited: ending it would end the streams on it, which live as long
     as their clients.
     """
+    sockets = limits.sockets_max
     return [
+        *([] if sockets is None else [("grpc.max_allowed_incoming_connections", sockets)]),
         # Without this a second node could bind the same port and take half of the connections.
         ("grpc.so_reuseport", 0),
         ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),

@@ -42,7 +42,7 @@ from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetche
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.waiting import Waiting
-from logd.storage import DataDirectory, Ledger, is_no_space
+from logd.storage import DataDirectory, HandleBudget, Ledger, is_no_space
 
 _logger = logging.getLogger("logd.node")
 
@@ -109,6 +109,7 @@ class Node:
             clock=self._steady,
             free_bytes=ports.files.free_bytes,
             free_bytes_min=config.log.free_bytes_min,
+            handles=HandleBudget(ports.open_segments_max),
             on_fatal=self._on_fatal,
         )
         self._driver.start(self._spawn, "disk")

@@ -131,3 +131,5 @@ class Ports:
     transport: PeerTransport | None = None
     #: None: passes of the cleaner run on the threads of `disk`.
     cleaning: Cleaning | None = None
+    #: Segment files of all partitions that `files` can have open at one time.
+    open_segments_max: int = 65_536

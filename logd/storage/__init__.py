@@ -34,7 +34,7 @@ from logd.storage.fresh import (
     open_partition,
     set_aside_unknown,
 )
-from logd.storage.handles import HandleCache
+from logd.storage.handles import HandleBudget, HandleCache
 from logd.storage.high_watermarks import load_high_watermarks, store_high_watermarks
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.memory_files import MemoryFiles
@@ -60,6 +60,7 @@ __all__ = [
     "Entry",
     "File",
     "Files",
+    "HandleBudget",
     "HandleCache",
     "Ledger",
     "Lock",

@@ -1,14 +1,17 @@
 """Open segment files: few at a time, opened when used.
 
 A handle is pinned while it is read or has bytes that are not synced; handles that nobody pins are
-closed, the longest unused first, beyond `open_max`. One cache may serve all logs of a node.
+closed, the longest unused first, beyond `open_max`. Each log has a cache, and a `HandleBudget`
+bounds all those of a node together.
 """
 
 from __future__ import annotations
 
 import threading
 from collections import OrderedDict
+from collections.abc import Iterator
 from itertools import islice
+from weakref import WeakKeyDictionary, ref
 
 from logd.storage.files import File, Files
 from logd.storage.segment import Segment
@@ -17,7 +20,7 @@ from logd.storage.segment import Segment
 class Handle:
     """An open segment file. `lock` guards the first look at the segment."""
 
-    __slots__ = ("dropped", "file", "lock", "pins", "segment")
+    __slots__ = ("__weakref__", "dropped", "file", "lock", "pins", "segment")
 
     def __init__(self, segment: Segment, file: File) -> None:
         self.segment = segment
@@ -30,7 +33,8 @@ class Handle:
 class HandleCache:
     """Any thread may call."""
 
-    def __init__(self, files: Files, open_max: int = 256) -> None:
+    def __init__(self, files: Files, open_max: int = 8, budget: HandleBudget | None = None) -> None:
+        self._budget = budget
         self._files = files
         self._open_max = open_max
         self._lock = threading.Lock()
@@ -43,6 +47,7 @@ class HandleCache:
         """Return the open file of a segment, pinned. OSError where it cannot be opened."""
         with self._lock:
             handle = self._handles.get(segment)
+            is_new = handle is None
             if handle is None:
                 handle = Handle(segment, self._open(segment))
                 self._handles[segment] = handle
@@ -50,7 +55,9 @@ class HandleCache:
             self._handles.move_to_end(segment)
             if len(self._handles) > self._open_max:
                 self._close_idle()
-            return handle
+        if is_new and self._budget is not None:
+            self._budget.opened(handle, self)
+        return handle
 
     def pin(self, handle: Handle) -> None:
         """Pin an acquired handle once more."""
@@ -95,7 +102,51 @@ class HandleCache:
     def _close_idle(self) -> None:
         idle = (handle for handle in self._handles.values() if not handle.pins)
         for handle in list(islice(idle, len(self._handles) - self._open_max)):
-            del self._handles[handle.segment]
-            handle.file.close()
-            if handle.segment.sealed:
-                handle.segment.index = None
+            self._close(handle)
+
+    def close_if_idle(self, handle: Handle) -> None:
+        """Close a file for the sake of another log, unless it is pinned."""
+        with self._lock:
+            if not handle.pins and self._handles.get(handle.segment) is handle:
+                self._close(handle)
+
+    def _close(self, handle: Handle) -> None:
+        del self._handles[handle.segment]
+        handle.file.close()
+        if handle.segment.sealed:
+            handle.segment.index = None
+
+
+class HandleBudget:
+    """Keeps the segment files of many caches within `open_max`. Any thread may call.
+
+    Idle files are closed here, the oldest first. Pinned ones are the writer's to bound: unsynced
+    logs may hold half of the budget, and one round a quarter.
+    """
+
+    def __init__(self, open_max: int) -> None:
+        self._open_max = open_max
+        #: Logs that may be written to before they are synced.
+        self.round_max = max(open_max // 4, 1)
+        self._lock = threading.Lock()
+        # Weak: the files of a deleted log close with its last reader.
+        self._open: WeakKeyDictionary[Handle, ref[HandleCache]] = WeakKeyDictionary()
+
+    def opened(self, handle: Handle, cache: HandleCache) -> None:
+        """Count a file, and close others beyond the budget. No cache's lock may be held."""
+        with self._lock:
+            self._open[handle] = ref(cache)
+            if len(self._open) <= self._open_max:
+                return
+            idle = (each for each in self._handles() if not each.pins)
+            for each in islice(idle, max(len(self._open) - self._open_max, 0)):
+                if (owner := self._open[each]()) is not None:
+                    owner.close_if_idle(each)
+
+    def is_tight(self) -> bool:
+        """Whether every log that is written to has to be synced, whatever its `flush`."""
+        most = self._open_max // 2
+        return len(self._open) > most and sum(each.pins > 0 for each in self._handles()) > most
+
+    def _handles(self) -> Iterator[Handle]:
+        return filter(None, (weak() for weak in self._open.keyrefs()))

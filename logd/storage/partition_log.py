@@ -96,14 +96,14 @@ class PartitionLog:
         """Open a log; `recovery` says what that took.
 
         `durable_end` is the ledger's end of this log, None if it has none. `clean`: the node's
-        last process stopped cleanly. `handles` bounds the open files of several logs together.
+        last process stopped cleanly. `handles` keeps its open files.
         Raises OSError, StorageFullError.
         """
         context = LogContext(
             files=files,
             directory=path,
             identity=identity_of(path),
-            handles=handles or HandleCache(files, open_max=8),
+            handles=HandleCache(files) if handles is None else handles,
             index_interval=config.index_interval_bytes,
             epochs=LeaderEpochs(),
             opened_ms=now_ms,

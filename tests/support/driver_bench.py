@@ -12,6 +12,7 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd.runtime.adapters import TaskSpawn
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import QueuedAppend
+from logd.storage import HandleBudget
 from tests.support.loops import settle
 
 T = TypeVar("T")
@@ -144,6 +145,7 @@ class Bench:
             clock=SimpleNamespace(wall_ms=lambda: 1_000, monotonic_ms=lambda: self.now_ms),
             free_bytes=lambda: self.free_bytes,
             free_bytes_min=1_000,
+            handles=HandleBudget(65_536),
             on_fatal=self.fatal.append,
         )
         self.spawn = TaskSpawn(self.fatal.append)

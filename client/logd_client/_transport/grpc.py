@@ -134,7 +134,7 @@ async def diagnose(address: str, fallback: LogdError) -> LogdError:
     if "connection lost" in fallback.message and not _UNREACHED.search(fallback.message):
         return NetworkError(
             "something listens there but does not speak gRPC",
-            hint="that is not a logd port",
+            hint="that is not a logd port, or the node has no room for another connection",
             broker=address,
         )
     return fallback

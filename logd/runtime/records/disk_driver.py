@@ -42,6 +42,7 @@ from logd.runtime.records.free_space import check_room, full_error
 from logd.runtime.records.work_apart import WorkApart
 from logd.runtime.signal import take_wake
 from logd.storage import (
+    HandleBudget,
     Ledger,
     LogKey,
     SyncPoint,
@@ -95,8 +96,10 @@ class DiskDriver:
         clock: ClockNow,
         free_bytes: Callable[[], int],
         free_bytes_min: int,
+        handles: HandleBudget,
         on_fatal: Callable[[BaseException], None],
     ) -> None:
+        self.handles = handles
         self._disk = disk
         self._ledger = ledger
         self._clock = clock
@@ -270,7 +273,7 @@ class DiskDriver:
         #: Logs that the round touches; what has no target may touch any.
         touched: set[int] = set()
         touches_any = False
-        while self._queue and size < ROUND_BYTES_MAX:
+        while self._queue and size < ROUND_BYTES_MAX and len(touched) < self.handles.round_max:
             operation = self._queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None
@@ -358,10 +361,11 @@ class DiskDriver:
             room = self._free_bytes() - self._free_bytes_min
             now_ms = self._clock.wall_ms()
             touched: dict[int, WrittenLog] = {}
+            tight = self.handles.is_tight()
             for operation in operations:
                 room = self._perform(operation, room, now_ms, written)
                 target = operation.target
-                if target is not None and waits_for_sync(operation):
+                if target is not None and (waits_for_sync(operation) or (tight and operation.size)):
                     touched[id(target)] = target
             written.points = [(target, target.log.prepare_sync()) for target in touched.values()]
         except OSError as error:

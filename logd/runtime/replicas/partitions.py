@@ -50,8 +50,6 @@ TICK_MS = 250
 TICK_PORTION = 500
 #: On a disk so full that not even a name can be changed, a deletion is tried again so much later.
 DELETE_RETRY_MS = 5_000
-#: Beyond what unsynced writes and reads under way hold open.
-OPEN_SEGMENTS_MAX = 1_000
 
 
 class _Missing(NamedTuple):
@@ -93,8 +91,6 @@ class Partitions:
         self._steady = steady
         self._spawn = spawn
         self._traffic = traffic
-        # Segment files open at one time, of all partitions together.
-        self._handles = HandleCache(directory.files, OPEN_SEGMENTS_MAX)
         self._partitions: dict[TopicPartitionId, Partition] = {}
         self._context: PartitionContext | None = None
         self._fetcher: ReplicaFetcher | None = None
@@ -296,7 +292,7 @@ class Partitions:
             (one.key.topic_id, one.key.partition),
             self._log_config(one.config),
             now_ms=self._steady.wall_ms(),
-            handles=self._handles,
+            handles=HandleCache(self._directory.files, budget=self._driver.handles),
         )
         report_recovery(one.name, log.recovery)
         return log
@@ -381,7 +377,7 @@ class Partitions:
             found.log.config,
             start_offset=offset,
             now_ms=self._steady.wall_ms(),
-            handles=self._handles,
+            handles=HandleCache(self._directory.files, budget=self._driver.handles),
         )
 
     def _delete(self, key: LogKey) -> None:

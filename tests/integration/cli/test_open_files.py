@@ -1,0 +1,55 @@
+"""A node with more partitions and more clients than it may have open files."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import sys
+from contextlib import ExitStack
+
+from logd_client import Producer
+
+from logd.cli.benchmark.processes import stop
+from tests.integration.cli.conftest import Shell
+
+LIMIT = 160
+
+
+def test_a_node_stays_within_its_hard_limit(shell: Shell) -> None:
+    script = f'ulimit -n {LIMIT} && exec "$0" -m logd serve --dev --port 0'
+    environ = {
+        **shell.environ,
+        "LOGD__LISTENERS__ADMIN": "",
+        "LOGD__DISK__FREE_BYTES_MIN": "0",
+        "TMPDIR": "/dev/shm",
+    }
+    node = subprocess.Popen(
+        ["sh", "-c", script, sys.executable],
+        env=environ,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    )
+    try:
+        assert node.stdout is not None
+        address = shell.environ["LOGD_BOOTSTRAP"] = node.stdout.readline().decode().strip()
+        shell.out("topic", "create", "t", "--partitions", str(LIMIT), "-c", "flush=interval:60s")
+        with (
+            Producer(bootstrap_servers=address, linger_ms=1_000) as producer,
+            ExitStack() as clients,
+        ):
+            producer.send("t", b"x", partition=0)
+            producer.flush()
+            port = int(address.rpartition(":")[2])
+            for _ in range(LIMIT):
+                # The node has greeted it, or closed it.
+                clients.enter_context(socket.create_connection(("127.0.0.1", port), 20)).recv(1)
+            for partition in range(1, LIMIT):
+                producer.send("t", b"x", partition=partition)
+            producer.flush()
+        assert shell.out("consume", "t", "-e") == b"x\n" * LIMIT
+    finally:
+        stop(node)
+        _, log = node.communicate()
+    assert node.returncode == 0
+    assert b"leaves room for 16 connections" in log
+    assert b"Too many open files" not in log
