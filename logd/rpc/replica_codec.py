@@ -126,6 +126,8 @@ def _without_records(chunk: ReplicaChunk) -> pb.ReplicaChunk:
         forgotten_end=chunk.forgotten_end,
         too_low=chunk.too_low,
     )
+    if chunk.earlier_times:
+        message.earlier_times.update(chunk.earlier_times)
     if chunk.diverging is not None:
         message.diverging.epoch = chunk.diverging.epoch
         message.diverging.end_offset = chunk.diverging.end_offset
@@ -159,4 +161,12 @@ def _chunk(message: pb.ReplicaChunk, broker: str) -> ReplicaChunk:
         diverging,
         message.too_low,
         from_proto(message.error, broker=broker) if message.HasField("error") else None,
+        _earlier_times(message) if message.earlier_times else (),
+    )
+
+
+def _earlier_times(message: pb.ReplicaChunk) -> tuple[tuple[int, int], ...]:
+    return tuple(
+        (values.number("earlier_times", offset), values.number("earlier_times", time_ms))
+        for offset, time_ms in sorted(message.earlier_times.items())
     )

@@ -66,6 +66,8 @@ class ReplicaChunk(NamedTuple):
     too_low: bool = False
     #: The leader cannot serve the partition now.
     error: LogdError | None = None
+    #: (offset, ms), ascending: batches that begin below the offset were appended by then.
+    earlier_times: tuple[tuple[int, int], ...] = ()
 
 
 class ReplicaStream(Protocol):

@@ -39,7 +39,7 @@ from logd.storage.high_watermarks import load_high_watermarks, store_high_waterm
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.memory_files import MemoryFiles
 from logd.storage.partition_log import Appended, PartitionLog
-from logd.storage.reader import LogView, ReadResult
+from logd.storage.reader import AppendTimes, LogView, ReadResult
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
 from logd.storage.retention import DeletedSegment, Moment, RetentionStatus
@@ -47,6 +47,7 @@ from logd.storage.sync import SyncPoint
 
 __all__ = [
     "FORGOTTEN",
+    "AppendTimes",
     "Appended",
     "CleaningError",
     "CleaningPlan",

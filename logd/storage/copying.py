@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from operator import itemgetter
+
 from logd_wire import BatchHeader, empty_batch, read_header, verify_batch
 from logd_wire.errors import CorruptBatchError
 
 from logd.storage.partition_log import PartitionLog
+from logd.storage.reader import AppendTimes
 
 
-def append_copied(log: PartitionLog, batches: bytes, *, append_ms: int) -> int:
+def append_copied(
+    log: PartitionLog, batches: bytes, *, append_ms: int, earlier: AppendTimes = ()
+) -> int:
     """Append whole batches that another replica stored one after the other; return the new end.
 
     What is here already, at the beginning, is passed over; of an empty batch, which stands for what
     was compacted there, a part may be. An empty log that starts inside of the first batch takes it
-    whole. Every batch is verified before it is written. Not durable yet.
+    whole. Every batch is verified before it is written. Not durable yet. `append_ms` is the time of
+    the batches that `earlier` does not cover.
     Raises CorruptBatchError (the batches before it are kept), NotLeaderError (an epoch that is
     over), StorageFullError, StorageFailedError and OSError.
     """
@@ -23,14 +30,15 @@ def append_copied(log: PartitionLog, batches: bytes, *, append_ms: int) -> int:
         header = _verified(batches, position, end)
         behind = position + header.size
         if header.next_offset > end:
+            time_ms = _time_of(header, earlier, append_ms) if earlier else append_ms
             batch = memoryview(batches)[position:behind]
             if header.base_offset == end:
-                log.append_stored(batch, header, append_ms=append_ms)
+                log.append_stored(batch, header, append_ms=time_ms)
             elif header.base_offset < end and log.is_empty:
-                log.begin_inside(bytes(batch), header, append_ms=append_ms)
+                log.begin_inside(bytes(batch), header, append_ms=time_ms)
             elif header.base_offset < end and not header.records_count and header.producer_id < 0:
                 rest = empty_batch(end, header.next_offset, header.leader_epoch)
-                log.append_stored(rest, read_header(rest), append_ms=append_ms)
+                log.append_stored(rest, read_header(rest), append_ms=time_ms)
             else:
                 raise CorruptBatchError(
                     f"a batch of another replica begins at offset {header.base_offset}, this one "
@@ -39,6 +47,11 @@ def append_copied(log: PartitionLog, batches: bytes, *, append_ms: int) -> int:
             end = header.next_offset
         position = behind
     return end
+
+
+def _time_of(header: BatchHeader, earlier: AppendTimes, last_ms: int) -> int:
+    at = bisect_right(earlier, header.base_offset, key=itemgetter(0))
+    return earlier[at][1] if at < len(earlier) else last_ms
 
 
 def begins_epoch(log: PartitionLog, batches: bytes) -> bool:

@@ -34,6 +34,11 @@ from logd.storage.walk import Found, Walker
 _HEAD = struct.Struct(">qiibIhi")
 _PREFIX = 12
 _CRC_FROM = 21
+#: Append times closer together than this are one to a replica that copies them.
+_TIME_STEP_MS = 1_000
+
+#: (offset, ms), ascending: batches that begin below the offset were appended by then.
+AppendTimes = tuple[tuple[int, int], ...]
 
 
 class ReadResult(NamedTuple):
@@ -286,6 +291,24 @@ class LogView:
         """When the batch at `offset` was appended, or one shortly after it; -1: unknown."""
         return self.append_times_around(offset)[1]
 
+    def earlier_append_times(self, start: int, end: int, last_ms: int) -> AppendTimes:
+        """The times before `last_ms` of what one `read` has just returned. No I/O."""
+        segment = self._segments[bisect_right(self._segments, start, key=_base_offset) - 1]
+        entries, base = segment.index, segment.base_offset
+        if entries is None:
+            return ()
+        low = bisect_right(entries.relative, start - base)
+        at = bisect_right(entries.relative, end - 1 - base)
+        times = []
+        while (
+            at := bisect_right(entries.append_times, last_ms - _TIME_STEP_MS, low, at) - 1
+        ) >= low:
+            last_ms = entries.append_times[at]
+            times.append((base + entries.relative[at], last_ms))
+        if start == base and segment.first_append_ms <= last_ms - _TIME_STEP_MS:
+            times.append((base + 1, segment.first_append_ms))
+        return tuple(each for each in reversed(times) if each[1] >= 0)
+
     def append_times_around(self, offset: int) -> tuple[int, int]:
         """Between which times, ends included, the batch at `offset` was appended; -1: unknown."""
         index = bisect_right(self._segments, offset, key=_base_offset) - 1
@@ -300,8 +323,10 @@ class LogView:
             return -1, -1
         try:
             entries = index_of(self._context, handle)
+            earliest_ms = entries.append_time_before(relative, segment.first_append_ms)
             return (
-                entries.append_time_before(relative, segment.first_append_ms),
+                # What stands in for the times that a crash has lost is no lower bound.
+                -1 if earliest_ms == self._context.opened_ms else earliest_ms,
                 entries.append_time_after(relative, segment.last_append_ms),
             )
         except OSError:

@@ -42,6 +42,7 @@ from logd.runtime.records.free_space import check_room, full_error
 from logd.runtime.records.work_apart import WorkApart
 from logd.runtime.signal import take_wake
 from logd.storage import (
+    AppendTimes,
     HandleBudget,
     Ledger,
     LogKey,
@@ -182,7 +183,13 @@ class DiskDriver:
         return future
 
     def append_copied(
-        self, target: WrittenLog, batches: bytes, append_ms: int, *, forgotten_end: int = 0
+        self,
+        target: WrittenLog,
+        batches: bytes,
+        append_ms: int,
+        *,
+        forgotten_end: int = 0,
+        earlier: AppendTimes = (),
     ) -> asyncio.Future[int]:
         """Queue batches as another replica stored them; the future yields the end of the log,
         once that is as durable as the topic promises. `append_ms` -1: nobody knows, they count as
@@ -197,7 +204,7 @@ class DiskDriver:
             # The log that the target has by now: it may have been made anew.
             target.log.cleaning.forget_below(forgotten_end)
             known_ms = append_ms if append_ms >= 0 else self._clock.wall_ms()
-            return append_copied(target.log, batches, append_ms=known_ms)
+            return append_copied(target.log, batches, append_ms=known_ms, earlier=earlier)
 
         future: asyncio.Future[int] = self._loop.create_future()
         self._enqueue(

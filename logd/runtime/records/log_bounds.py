@@ -144,4 +144,6 @@ def _append_time(view: LogView, offset: int, end: int) -> int:
         return -1
     header = read_header(read.records)
     earliest_ms, latest_ms = view.append_times_around(header.base_offset)
+    if earliest_ms < 0 and header.base_timestamp <= 0:
+        return latest_ms
     return max(min(header.base_timestamp, latest_ms), earliest_ms)

@@ -406,7 +406,11 @@ class _Copying:
 
     def _append(self, chunk: ReplicaChunk, forgotten_end: int) -> None:
         done = self._driver.append_copied(
-            self.partition, chunk.records, chunk.append_time_ms, forgotten_end=forgotten_end
+            self.partition,
+            chunk.records,
+            chunk.append_time_ms,
+            forgotten_end=forgotten_end,
+            earlier=chunk.earlier_times,
         )
         self._later(done, lambda end: self.handle(Appended(end, self._last_epoch())))
 

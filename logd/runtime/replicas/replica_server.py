@@ -32,7 +32,7 @@ from logd.runtime.replica_frames import (
     ReplicaSource,
 )
 from logd.runtime.signal import take_wake, until_either_ends
-from logd.storage import LogView
+from logd.storage import AppendTimes, LogView
 
 #: Records of one partition in one frame; a batch may exceed them.
 CHUNK_BYTES: Final = MIB
@@ -310,7 +310,9 @@ class ReplicaSession:
         self._news.clear()
         return chunks
 
-    def _chunk(self, read: _Read, result: tuple[bytes, int] | LogdError) -> ReplicaChunk | None:
+    def _chunk(
+        self, read: _Read, result: tuple[bytes, int, AppendTimes] | LogdError
+    ) -> ReplicaChunk | None:
         asked = read.asked
         if self._asked.get(asked.position.partition) is not asked:
             # Another position came while the disk was read.
@@ -320,7 +322,9 @@ class ReplicaSession:
             return ReplicaChunk(asked.position.partition, asked.position.leader_epoch, error=result)
         return self._told_chunk(asked, *result)
 
-    def _told_chunk(self, asked: _Asked, records: bytes, append_time_ms: int) -> ReplicaChunk:
+    def _told_chunk(
+        self, asked: _Asked, records: bytes, append_time_ms: int, earlier: AppendTimes = ()
+    ) -> ReplicaChunk:
         key = asked.position.partition
         told = asked.told = self._told[key] = _news_of(asked)
         if records:
@@ -332,6 +336,7 @@ class ReplicaSession:
             asked.position.leader_epoch,
             records=records,
             append_time_ms=append_time_ms,
+            earlier_times=earlier,
             high_watermark=told.high_watermark,
             log_start_offset=told.start_offset,
             replicated_end=told.replicated_end,
@@ -382,16 +387,18 @@ def _check(position: ReplicaPosition, found: Partition) -> ReplicaChunk | None:
             return None
 
 
-def _read_until_full(reads: list[_Read]) -> list[tuple[bytes, int] | LogdError]:
+def _read_until_full(reads: list[_Read]) -> list[tuple[bytes, int, AppendTimes] | LogdError]:
     """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill a frame."""
-    results: list[tuple[bytes, int] | LogdError] = []
+    results: list[tuple[bytes, int, AppendTimes] | LogdError] = []
     room = FRAME_BYTES
     for asked, view in reads:
         offset, bytes_max = asked.position.end_offset, min(CHUNK_BYTES, room)
         try:
             found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
             # Of the last batch: a copy must not take what it has for older than it is.
-            results.append((found.records, view.append_time_at(found.next_offset - 1)))
+            last_ms = view.append_time_at(found.next_offset - 1)
+            earlier = view.earlier_append_times(offset, found.next_offset, last_ms)
+            results.append((found.records, last_ms, earlier))
             room -= len(found.records)
         except LogdError as error:
             results.append(error)

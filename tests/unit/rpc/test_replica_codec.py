@@ -60,6 +60,7 @@ chunks = st.builds(
     st.none() | st.builds(EpochEnd, epochs_or_none, st.integers(-1, INT64_MAX)),
     st.booleans(),
     st.none(),
+    st.dictionaries(offsets, offsets, max_size=3).map(lambda times: tuple(sorted(times.items()))),
 )
 
 

@@ -1,0 +1,58 @@
+"""The lag in time counts from the first append, whatever became of the log since."""
+
+from __future__ import annotations
+
+import asyncio
+from uuid import UUID
+
+import pytest
+from logd_client._transport import methods
+from logd_proto.v1 import group_pb2 as pb
+
+from logd.testing import MemoryCluster, run
+from tests.support.group_calls import GroupCaller
+from tests.support.loops import until
+
+
+async def trickle(cluster: MemoryCluster, size: int) -> list[int]:
+    """Append records two seconds apart; return when."""
+    producer, times = cluster.producer(), []
+    for _ in range(6):
+        await producer.send_and_wait("t", bytes(size))
+        times.append(cluster.clock.wall_ms())
+        await asyncio.sleep(2)
+    return times
+
+
+async def times_by_lag(cluster: MemoryCluster, topic_id: str) -> list[int]:
+    caller, times = GroupCaller(cluster), []
+    for offset in range(6):
+        await caller.commit(UUID(topic_id).bytes, offset)
+        lag = await caller.ask(methods.GROUP_LAG, pb.GroupLagRequest(group_id="mailers"))
+        times.append(cluster.clock.wall_ms() - lag.partitions[0].lag_ms)
+    return times
+
+
+@pytest.mark.parametrize("size", [10, 3_000])
+def test_on_a_leader_that_copied_the_records_in_one_go(size: int) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        topic = await cluster.create_topic("t", replication_factor=1)
+        times = await trickle(cluster, size)
+        other = topic.partitions[0].replicas[0] % 3 + 1
+        await cluster.admin().reassign_partitions({("t", 0): (other,)})
+        broker = cluster.processes[other].node.broker
+        await until(lambda: broker.image.topic_named("t").partitions[0].leader_id == other)
+        assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
+
+    run(scenario, nodes=3)
+
+
+def test_after_a_crash() -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        topic = await cluster.create_topic("t")
+        times = await trickle(cluster, 3_000)
+        await cluster.crash()
+        await cluster.restart()
+        assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
+
+    run(scenario)
