@@ -182,7 +182,7 @@ def choose_sources() -> list[Path]:
 
 
 def lines_of(path: Path) -> list[bytes]:
-    """Lines as `logd produce` reads them."""
+    """Lines as `logd produce --raw` reads them."""
     lines = path.read_bytes().split(b"\n")
     return lines if lines[-1] else lines[:-1]
 
@@ -211,7 +211,7 @@ def produce_and_consume(terminal: Terminal, logd: Logd, first: Path) -> str:
     terminal.heading("A topic with three partitions")
     logd.run("topic", "create", TOPIC, "--partitions", "3")
     terminal.heading(f"Every line of {first}: the first word is the key, the rest the value")
-    logd.run("produce", TOPIC, "-K", " ", "-l", str(first))
+    logd.run("produce", TOPIC, "-K", " ", "--raw", "-l", str(first))
     terminal.heading("The last three records of each partition, and then all of them")
     logd.run("consume", TOPIC, "-e", "-o", "-3", "-f", "%t[%p]@%o  %k | %v\\n")
     everything = logd.run("consume", TOPIC, "-e", "-J", quiet=True)
@@ -258,7 +258,7 @@ def replay(terminal: Terminal, logd: Logd, everything: str, second: Path) -> Non
     moment_ms = int(time.time() * 1000)
     time.sleep(0.02)
     print(f"  it is {moment_ms} ms since 1970")
-    logd.run("produce", TOPIC, "-K", " ", "-l", str(second))
+    logd.run("produce", TOPIC, "-K", " ", "--raw", "-l", str(second))
     later = logd.run("consume", TOPIC, "-o", f"@{moment_ms}:end", "-J", quiet=True)
     logd.run("consume", TOPIC, "-o", f"@{moment_ms}:end", "-n", "3", *shape)
     check(
