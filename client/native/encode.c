@@ -63,7 +63,8 @@ static PyObject *copied_batch(const uint8_t *records, size_t size)
 /* The same of the area's own memory; possible once. */
 static PyObject *become_batch(byte_area *area)
 {
-    if (set_capacity(area, area->size) < 0)
+    /* A full area is not trimmed: once freed, it would be just too small for the next one. */
+    if (area->capacity - area->size > area->size / 16 && set_capacity(area, area->size) < 0)
         return NULL;
     area->bytes[area->size] = 0;
     area->batch = (PyObject *)PyObject_InitVar(allocation_of(area), &PyBytes_Type,
