@@ -85,6 +85,16 @@ async def test_cancelling_ends_the_iteration_and_loses_no_row(codec: Any) -> Non
     assert (await reading.rest(), next(reading.outlet)) == ([], (1,))
 
 
+async def test_cancelling_before_the_step_starts_does_the_same(codec: Any) -> None:
+    reading = Reading(codec)
+    await anext(reading.rows)
+    task = asyncio.create_task(anext(reading.rows))
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    assert (await reading.rest(), next(reading.outlet)) == ([], (1,))
+
+
 async def test_an_error_ends_the_iteration(codec: Any) -> None:
     reading = Reading(codec, "01x3")
     with pytest.raises(ValueError, match="'x'"):
