@@ -11,8 +11,6 @@ import struct
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from crc32c import crc32c
-
 from logd_wire.batch import (
     CODEC_MASK,
     CRC,
@@ -24,6 +22,7 @@ from logd_wire.batch import (
     MAGIC,
     BatchHeader,
 )
+from logd_wire.checksum import crc32c
 from logd_wire.compression import Compression, check_supported, compress
 from logd_wire.errors import ErrorCode, InvalidRecordError, RecordTooLargeError
 from logd_wire.limits import (
@@ -65,7 +64,12 @@ def _varint_of_three(value: int) -> bytes:
     return bytes((value << 1 & 0x7F | 0x80, value >> 6 & 0x7F | 0x80, value >> 13))
 
 
-_VARINTS: Final = [varint(value) for value in range(_TABLE_SIZE)]
+#: Every import builds the table, and joining these is much faster than calling `varint`.
+_LOW_BYTES: Final = [bytes([0x80 | low]) for low in range(0, 0x80, 2)]
+_HIGH_BYTES: Final = [bytes([high]) for high in range(1, _TABLE_SIZE // 64)]
+_VARINTS: Final = [varint(value) for value in range(64)] + [
+    low + high for high in _HIGH_BYTES for low in _LOW_BYTES
+]
 #: Attributes and timestamp delta.
 _STARTS: Final = [b"\0" + encoded for encoded in _VARINTS[:_DELTA_TABLE_SIZE]]
 #: A null key and the length of the value.

@@ -13,8 +13,7 @@ import struct
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from crc32c import crc32c
-
+from logd_wire.checksum import crc32c
 from logd_wire.compression import Compression
 from logd_wire.errors import CorruptBatchError, ErrorCode, InvalidRecordError
 from logd_wire.limits import BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BATCH_RECORDS_MAX

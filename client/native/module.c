@@ -99,7 +99,7 @@ static int find_objects(PyObject *module, speed_state *state)
     } wanted[] = {
         {&state->wire_record, "logd_wire.records", "WireRecord"},
         {&state->batch_header, "logd_wire.batch", "BatchHeader"},
-        {&state->crc32c, "crc32c", "crc32c"},
+        {&state->crc32c, "logd_wire.checksum", "crc32c"},
         {&state->check_supported, "logd_wire.compression", "check_supported"},
         {&state->compress, "logd_wire.compression", "compress"},
         {&state->decompress, "logd_wire.compression", "decompress"},

@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol, TypeVar
 
-from crc32c import crc32c
 from logd_wire import CODEC, BatchBuilder, Budget, Calls, Compression, Headers, Intake, Receipt
 from logd_wire.batch import CRC_POSITION, HEADER, BatchHeader
+from logd_wire.checksum import crc32c
 from logd_wire.errors import LogdError
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
