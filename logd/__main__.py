@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
+from logd.cli import startup
 from logd.cli.signals import handle_as_process_one
 from logd.cli.streams import standard_streams
 
@@ -13,11 +14,15 @@ from logd.cli.streams import standard_streams
 def main() -> NoReturn:
     """Load the command line and run it. Ctrl-C ends it without a word, also while it is loaded."""
     handle_as_process_one()
+    startup.begin()
     try:
         with standard_streams():
             _load()()
     except KeyboardInterrupt:
         sys.exit(130)
+    except SystemExit as end:
+        startup.end(end.code)
+        raise
 
 
 def _load() -> Callable[[], NoReturn]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from logd.cli.complete import node_ids, topic_names
+from logd.cli.complete import node_ids, partition_names, topic_names, topic_or_partition_names
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, group, invocation_of
 from logd.cli.output import emit
@@ -167,8 +167,15 @@ Examples:
 @app.command("transfer-leader", cls=Command, help=TRANSFER_HELP)
 def transfer_leader(
     ctx: typer.Context,
-    partition: Annotated[str, typer.Argument(metavar="TOPIC:PARTITION", help="What to lead.")],
-    node: Annotated[int, typer.Argument(metavar="NODE", min=0, help="Id of the node.")],
+    partition: Annotated[
+        str,
+        typer.Argument(
+            metavar="TOPIC:PARTITION", help="What to lead.", autocompletion=partition_names
+        ),
+    ],
+    node: Annotated[
+        int, typer.Argument(metavar="NODE", min=0, help="Id of the node.", autocompletion=node_ids)
+    ],
 ) -> None:
     from logd_wire.errors import ErrorCode, UnknownTopicError
 
@@ -219,9 +226,19 @@ Examples:
 @app.command("reassign", cls=Command, help=REASSIGN_HELP)
 def reassign(
     ctx: typer.Context,
-    what: Annotated[str, typer.Argument(metavar="TOPIC[:PARTITION]", help="What to move.")],
+    what: Annotated[
+        str,
+        typer.Argument(
+            metavar="TOPIC[:PARTITION]",
+            help="What to move.",
+            autocompletion=topic_or_partition_names,
+        ),
+    ],
     to: Annotated[
-        str | None, typer.Option("--to", metavar="N,N,...", help="Ids of the nodes to be.")
+        str | None,
+        typer.Option(
+            "--to", metavar="N,N,...", help="Ids of the nodes to be.", autocompletion=node_ids
+        ),
     ] = None,
     cancel: Annotated[
         bool, typer.Option("--cancel", help="Back to where the replicas were.")

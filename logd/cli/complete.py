@@ -1,16 +1,21 @@
-"""Dynamic completion: within 300 ms or not at all, and never an error on the terminal."""
+"""Dynamic completion: the cluster has a second to answer, and no error reaches the terminal."""
 
 from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
 
 import typer
 
+from logd.cli import startup
 from logd.cli.options import invocation_of
 
-BUDGET_SECONDS = 0.3
+if TYPE_CHECKING:
+    from logd_client import Admin
+
+BUDGET_SECONDS = 1.0
 
 
 def within_budget(ask: Callable[[], list[str]]) -> list[str]:
@@ -27,40 +32,74 @@ def within_budget(ask: Callable[[], list[str]]) -> list[str]:
     return [] if thread.is_alive() else answer
 
 
-def topic_names(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Topics that begin with what was typed."""
+def _from_cluster(
+    ctx: typer.Context, incomplete: str, names: Callable[[Admin], Iterable[str]]
+) -> list[str]:
+    """Those of `names` that begin with what was typed. Imports do not count against the budget."""
+    from logd.cli.connect import open_admin
+
+    startup.load("cluster")
     invocation = invocation_of(ctx)
+    invocation.verbose = 0
 
     def ask() -> list[str]:
-        from logd.cli.connect import open_admin
-
         with open_admin(invocation) as admin:
-            return [info.name for info in admin.list_topics()]
+            return [name for name in names(admin) if name.startswith(incomplete)]
 
-    return sorted(name for name in within_budget(ask) if name.startswith(incomplete))
+    return within_budget(ask)
+
+
+def topic_names(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Topics."""
+    return _from_cluster(ctx, incomplete, lambda admin: sorted(t.name for t in admin.list_topics()))
+
+
+def partition_names(ctx: typer.Context, incomplete: str) -> list[str]:
+    """TOPIC:PARTITION."""
+
+    def names(admin: Admin) -> list[str]:
+        return [f"{t.name}:{p.partition}" for t in admin.list_topics() for p in t.partitions]
+
+    return _from_cluster(ctx, incomplete, names)
+
+
+def topic_or_partition_names(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Topics, and after a colon their partitions."""
+    return (partition_names if ":" in incomplete else topic_names)(ctx, incomplete)
 
 
 def group_ids(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Consumer groups that begin with what was typed."""
-    invocation = invocation_of(ctx)
-
-    def ask() -> list[str]:
-        from logd.cli.connect import open_admin
-
-        with open_admin(invocation) as admin:
-            return [info.group_id for info in admin.list_groups()]
-
-    return [name for name in within_budget(ask) if name.startswith(incomplete)]
+    """Consumer groups."""
+    return _from_cluster(ctx, incomplete, lambda admin: (g.group_id for g in admin.list_groups()))
 
 
 def node_ids(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Nodes whose ids begin with what was typed."""
-    invocation = invocation_of(ctx)
+    """Node ids; in a list with commas, those that it lacks."""
+    *chosen, _ = incomplete.split(",")
 
-    def ask() -> list[str]:
-        from logd.cli.connect import open_admin
+    def names(admin: Admin) -> list[str]:
+        ids = [str(member.id) for member in admin.describe_cluster().members]
+        return [",".join([*chosen, each]) for each in ids if each not in chosen]
 
-        with open_admin(invocation) as admin:
-            return [str(member.id) for member in admin.describe_cluster().members]
+    return _from_cluster(ctx, incomplete, names)
 
-    return [number for number in within_budget(ask) if number.startswith(incomplete)]
+
+def topic_setting_names(incomplete: str) -> list[str]:
+    """Names of topic settings."""
+    from logd.model.topic_config import TOPIC_SETTINGS
+
+    return [each.name for each in TOPIC_SETTINGS if each.name.startswith(incomplete)]
+
+
+def topic_settings(incomplete: str) -> list[str]:
+    """`KEY=`, and once the key is certain also its choices or its default. A shell puts a space
+    after a single offer; with several it stops at the `=`."""
+    from logd.model.topic_config import TOPIC_SETTINGS
+
+    key = "".join(incomplete.partition("=")[:2])
+    found = [each for each in TOPIC_SETTINGS if f"{each.name}=".startswith(key)]
+    offers = [f"{each.name}=" for each in found if "=" not in key]
+    if len(found) == 1:
+        (only,) = found
+        offers += [f"{only.name}={value}" for value in only.choices or [only.default] if value]
+    return [offer for offer in offers if offer.startswith(incomplete)]

@@ -12,7 +12,7 @@ import typer
 from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.complete import topic_names
+from logd.cli.complete import group_ids, topic_names
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Format, Invocation, command, invocation_of
 from logd.cli.output import hand_over, refuse_list_formats
@@ -100,7 +100,13 @@ def consume(
     ] = False,
     group: Annotated[
         str | None,
-        typer.Option("--group", "-g", metavar="GROUP", help="Read as a member of this group."),
+        typer.Option(
+            "--group",
+            "-g",
+            metavar="GROUP",
+            help="Read as a member of this group.",
+            autocompletion=group_ids,
+        ),
     ] = None,
 ) -> None:
     """Read records and print them."""

@@ -3,7 +3,6 @@ port."""
 
 from __future__ import annotations
 
-import http.client
 import json
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -158,6 +157,8 @@ def _of_partitions(topics: Sequence[TopicInfo], states: Mapping[int, str]) -> It
 
 def ask_node(invocation: Invocation, address: str) -> Health:
     """Ask the admin port of one node whether it is ready. Raises NetworkError when it is silent."""
+    import http.client
+
     start_time_limit(invocation)
     host, port = _reachable(address)
     connection = http.client.HTTPConnection(host, port, timeout=_ASK_MS / 1000)
@@ -189,7 +190,7 @@ def _problems_of(status: int, body: bytes, address: str) -> list[Problem]:
         ]
     except (ValueError, LookupError, TypeError):
         raise NetworkError(f"what answers at {address} (status {status}) is no logd node") from None
-    if ready is True and status == http.client.OK and not problems:
+    if ready is True and status == 200 and not problems:
         return []
     return problems or [Problem("not_ready", "the node says that it is not ready")]
 

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
-from collections.abc import Iterator, Mapping
-from functools import cache
-from importlib import import_module
-from typing import Annotated, Any, Final, NoReturn
+from collections.abc import Iterator
+from typing import Annotated, Any, NoReturn
 
 import typer
 
 from logd import __version__
+from logd.cli import startup
 from logd.cli.connect import stop_time_limit
 from logd.cli.exits import EXIT_CODES_HELP, ExitCode, TimeLimitPassed, complain, report
 from logd.cli.options import Group, group, invocation_of
+from logd.cli.tree import COMMANDS
 
 HELP = f"""logd: a partitioned, append-only log, with Kafka's model and Kafka's words.
 
@@ -24,7 +25,7 @@ Begin with:
   logd dev up                           or three of them, which stay
   echo hello | logd produce greetings
   logd consume greetings -e             read it, to the end
-  logd COMMAND --help                   every command has examples
+  logd help produce                     every command has examples
 
 Data goes to stdout, everything else to stderr. Lists are tables on a terminal and tab-separated
 otherwise; -F json is a stable interface. Settings: flag, then environment, then profile.
@@ -33,53 +34,11 @@ otherwise; -F json is a stable interface. Settings: flag, then environment, then
 """
 
 
-#: Where each command is made: module and name in it.
-_PLACES: Final = {
-    "serve": "logd.cli.serve:serve",
-    "produce": "logd.cli.produce:produce",
-    "consume": "logd.cli.consume:consume",
-    "get": "logd.cli.get:get",
-    "version": "logd.cli.version:version",
-    "dev": "logd.cli.dev:app",
-    "topic": "logd.cli.topic:app",
-    "group": "logd.cli.group:app",
-    "cluster": "logd.cli.cluster:app",
-    "config": "logd.cli.cluster:config_app",
-    "profile": "logd.cli.profile:app",
-    "bench": "logd.cli.bench:app",
-    "log": "logd.cli.log:app",
-    "node": "logd.cli.node:app",
-    "raft": "logd.cli.raft:app",
-}
-
-
-@cache
-def _made(name: str) -> Any:
-    module, _, attribute = _PLACES[name].partition(":")
-    app = getattr(import_module(module), attribute)
-    # Of a group with one command, `get_command` would make that command.
-    return (typer.main.get_group if app.info.name else typer.main.get_command)(app)
-
-
-class _Commands(Mapping[str, Any]):
-    """The commands of `logd`, each made when it is asked for: to make all of them takes longer than
-    most need to run."""
-
-    def __getitem__(self, name: str) -> Any:
-        return _made(name)
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(_PLACES)
-
-    def __len__(self) -> int:
-        return len(_PLACES)
-
-
 class Root(Group):
     """The group `logd`: turns every exception into one line and an exit code."""
 
     def __init__(self, **kwargs: Any) -> None:
-        super().__init__(**kwargs | {"commands": _Commands()})
+        super().__init__(**kwargs | {"commands": COMMANDS})
 
     def main(
         self,
@@ -108,6 +67,22 @@ class Root(Group):
         if standalone_mode:
             sys.exit(int(code))
         return int(code)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        # --help, --version and the options for completion do their work here.
+        installs = "--install-completion" in args
+        try:
+            return super().parse_args(ctx, args)
+        except BrokenPipeError:
+            raise typer.Exit from None
+        except (OSError, UnicodeDecodeError) as error:
+            if not installs:
+                raise typer.Exit(report(error, verbose=0)) from None
+            complain(
+                f"cannot install the completion: {error} (`logd --show-completion` prints the "
+                "script for your shell to load)"
+            )
+            raise typer.Exit(ExitCode.FAILED) from None
 
     def invoke(self, ctx: Any) -> Any:
         try:
@@ -158,9 +133,24 @@ def root(
     """Carry the options of `logd` itself."""
 
 
+@contextlib.contextmanager
+def _adapted_to_completion() -> Iterator[None]:
+    asked = os.environ.get("_LOGD_COMPLETE")
+    with contextlib.ExitStack() as stack:
+        if asked:
+            # Typer would import it to remove markup, of which the help has none.
+            stack.enter_context(startup.without("rich"))
+        if asked == "complete_bash":
+            from logd.cli.bash_words import whole_words
+
+            stack.enter_context(whole_words())
+        yield
+
+
 def main() -> NoReturn:
     """Entry point of the command `logd`."""
     # What goes wrong is said once, by us; gRPC would add lines of its own to stderr.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    app(prog_name="logd")
+    with _adapted_to_completion():
+        app(prog_name="logd")
     raise AssertionError("a Typer application exits by itself")

@@ -7,6 +7,7 @@ and gathered in one `Invocation` for the whole run: what stands later wins, `-X`
 from __future__ import annotations
 
 import os
+import re
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -16,6 +17,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from logd.cli import startup
 from logd.cli.times import parse_timeout_seconds
 
 
@@ -248,6 +250,11 @@ def _format_options(command: Any, ctx: Any, formatter: Any) -> None:
                 formatter.write_dl(records)
 
 
+def _with_comments(help_text: str) -> str:
+    """Remarks beside examples as shell comments, so that a whole line can be pasted."""
+    return re.sub(r"(?m)^( {4}(?:\S+ )*logd(?: \S+)+ {2,})(?=[^\s#])", r"\1# ", help_text)
+
+
 class Command(TyperCommand):
     """A command that also takes the global options."""
 
@@ -257,6 +264,13 @@ class Command(TyperCommand):
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         _format_options(self, ctx, formatter)
+
+    def get_help(self, ctx: Any) -> str:
+        return _with_comments(super().get_help(ctx))
+
+    def invoke(self, ctx: Any) -> Any:
+        startup.load(ctx.find_root().invoked_subcommand)
+        return super().invoke(ctx)
 
 
 class Group(TyperGroup):
@@ -269,6 +283,9 @@ class Group(TyperGroup):
     def format_options(self, ctx: Any, formatter: Any) -> None:
         _format_options(self, ctx, formatter)
         self.format_commands(ctx, formatter)
+
+    def get_help(self, ctx: Any) -> str:
+        return _with_comments(super().get_help(ctx))
 
 
 def group(help_text: str, *, name: str | None = None, cls: type[Group] = Group) -> typer.Typer:

@@ -7,7 +7,6 @@ import difflib
 import json
 import os
 import re
-import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -52,10 +51,13 @@ def config_path(environ: Mapping[str, str]) -> Path:
 def load_profiles(path: Path) -> Profiles:
     """Read the file; a missing one is empty. Raises ConfigError that names the file."""
     try:
-        document = tomllib.loads(read_text(path))
+        text = read_text(path)
+        import tomllib
+
+        document = tomllib.loads(text)
     except FileNotFoundError:
         return Profiles()
-    except (tomllib.TOMLDecodeError, NotText) as error:
+    except (ValueError, NotText) as error:
         raise ConfigError(
             f"{path} is not valid TOML: {error}", hint="see `logd profile edit`"
         ) from None

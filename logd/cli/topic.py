@@ -9,7 +9,7 @@ import typer
 from logd_wire.errors import LogdError, TopicExistsError, UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.complete import topic_names
+from logd.cli.complete import topic_names, topic_setting_names, topic_settings
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, group, invocation_of
 
@@ -22,7 +22,13 @@ Name = Annotated[str, typer.Argument(metavar="NAME", autocompletion=topic_names)
 Names = Annotated[list[str], typer.Argument(metavar="NAME", autocompletion=topic_names)]
 ConfigOption = Annotated[
     list[str] | None,
-    typer.Option("--config", "-c", metavar="K=V", help="Setting, such as retention.ms=3600000."),
+    typer.Option(
+        "--config",
+        "-c",
+        metavar="K=V",
+        help="Setting, such as retention.ms=3600000.",
+        autocompletion=topic_settings,
+    ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Check everything, change nothing.")]
 
@@ -226,7 +232,12 @@ def alter(
     config: ConfigOption = None,
     delete_config: Annotated[
         list[str] | None,
-        typer.Option("--delete-config", metavar="KEY", help="Back to the default; repeatable."),
+        typer.Option(
+            "--delete-config",
+            metavar="KEY",
+            help="Back to the default; repeatable.",
+            autocompletion=topic_setting_names,
+        ),
     ] = None,
     partitions: Annotated[
         int | None,

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+import re
 import resource
+import shlex
 import socket
 import statistics
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -73,6 +76,31 @@ def test_every_command_has_help_with_the_global_options(command: str) -> None:
     assert result.stdout == logd(*command.split(), "-h").stdout
 
 
+@pytest.mark.parametrize("command", ["", *COMMANDS])
+def test_help_is_plain_and_its_examples_can_be_pasted(command: str) -> None:
+    text = logd(*command.split(), "--help").stdout
+    assert text.startswith("Usage: ")
+    assert "\nGlobal options" in text
+    assert logd("help", *command.split()).stdout == text
+    examples = [line for line in text.splitlines() if re.match(r" {4}(\S+ )*logd ", line)]
+    assert examples
+    for line in examples:
+        assert "  " not in line.partition("  # ")[0].strip(), "a remark is not a comment"
+        words = shlex.split(line, comments=True)
+        rest = words[words.index("logd") + 1 :]
+        _parse(list(takewhile(lambda word: word not in {"<", ">", "|", "&&"}, rest)))
+
+
+def _parse(words: list[str]) -> None:
+    """Raise unless `words` name a command with options and arguments that it has."""
+    command: Any = typer.main.get_command(app)
+    while True:
+        _, words, _ = command.make_parser(typer.Context(command)).parse_args(words)
+        if not words:
+            return
+        command = command.commands[words.pop(0)]
+
+
 def test_help_is_quick(shell: Shell) -> None:
     """In CPU time, beside the library that it stands on: nothing heavy may be imported for it.
 
@@ -108,6 +136,8 @@ def _cpu_seconds(run: Callable[[], subprocess.CompletedProcess[Any]]) -> float:
         ("topic lst", "No such command 'lst'. Did you mean 'list', 'ls'? (see logd topic --help)"),
         ("topic list --formt json", "Possible options: --format"),
         ("topic list -F jsn", "'jsn'"),
+        ("help topic lst", "No such command 'lst'. Did you mean 'list'"),
+        ("help produce orders", "logd produce has no command 'orders'"),
         ("consume", "Missing argument"),
         ("consume t -g workers -o 5", "-o 5 with -g: a group goes on where it has committed"),
         ("consume t -o nowhere", "-o: 'nowhere' is not a place in a log: give start, end"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from logd.cli.complete import within_budget
+from logd.cli.complete import topic_settings, within_budget
 
 
 def test_an_answer_that_takes_too_long_is_none() -> None:
@@ -23,3 +23,7 @@ def test_neither_is_an_error() -> None:
         raise OSError("no node")
 
     assert within_budget(ask) == []
+
+
+def test_a_certain_setting_has_two_offers_so_that_the_shell_adds_no_space() -> None:
+    assert topic_settings("retention.b") == ["retention.bytes=", "retention.bytes=-1"]

@@ -1,0 +1,77 @@
+"""What a short command imports and how its process ends. `bench.startup` has the times."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from tests.integration.cli.conftest import Shell
+
+#: Each costs several milliseconds, and no short command needs it.
+HEAVY = {
+    "crc32c",
+    "google.protobuf.text_format",
+    "http.client",
+    "logd.app",
+    "logd.runtime",
+    "logd_client.aio",
+    "logd_proto.v1.peer_pb2",
+    "multiprocessing",
+    "rich",
+    "ssl",
+    "tomllib",
+    "uvloop",
+}
+CLIENT = {"asyncio", "google.protobuf", "grpc", "logd_client"}
+
+
+def imported_by(shell: Shell, command: str) -> set[str]:
+    done = shell.process(*command.split(), environ={"PYTHONVERBOSE": "1"})
+    said = done.stderr.decode()
+    assert done.returncode == 0, said[-2000:]
+    assert "# cleanup" not in said, "the interpreter was torn down"
+    return set(re.findall(r"(?m)^import '([\w.]+)'", said))
+
+
+@pytest.mark.parametrize("command", ["version", "--help", "produce --help"])
+def test_a_command_without_a_cluster_imports_no_client(shell: Shell, command: str) -> None:
+    found = imported_by(shell, command)
+    assert "typer" in found
+    assert not found & (HEAVY | CLIENT)
+
+
+@pytest.mark.parametrize(
+    "command", ["topic list", "produce t", "consume t -e", "consume t -g g -e", "cluster health"]
+)
+def test_a_command_with_a_cluster_imports_nothing_heavy(node: Shell, command: str) -> None:
+    node.out("produce", "t", stdin=b"x\n")
+    found = imported_by(node, command)
+    assert found >= CLIENT
+    assert not found & HEAVY
+
+
+@pytest.mark.parametrize(
+    ("command", "code", "uvloop"),
+    [("topic describe none", 4, False), ("serve --print-config", 0, True)],
+)
+def test_the_collector_resumes_and_exit_handlers_run(
+    node: Shell, command: str, code: int, uvloop: bool
+) -> None:
+    program = """
+import atexit, gc, importlib.util, logd.__main__
+try:
+    logd.__main__.main()
+finally:
+    atexit.register(print, gc.isenabled(), bool(importlib.util.find_spec("uvloop")), end="")
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", program, *command.split()],
+        env=node.environ,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert (done.returncode, done.stdout.splitlines()[-1]) == (code, f"True {uvloop}")
