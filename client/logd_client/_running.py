@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Generic, TypeVar
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
 
 from logd_client._consuming import idle_waits

@@ -13,9 +13,10 @@ import warnings
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final, Generic, Protocol, TypeVar
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ClosedError
 
 from logd_client import _fork, _threads

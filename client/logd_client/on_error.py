@@ -7,9 +7,10 @@ The partition waits at the record that failed; the others go on.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Protocol
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 

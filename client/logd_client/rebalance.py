@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 from logd_client._core.fetch_state import News

@@ -5,11 +5,12 @@ from __future__ import annotations
 import enum
 import operator
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from logd_wire import Headers, RecordFields
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 K = TypeVar("K")

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+
+from logd_wire.deferred import dataclass
 
 from logd.cli.offsets import Bound, BoundKind, Selection, place
 

@@ -6,9 +6,10 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import BootstrapError, NetworkError
 from logd_wire.words import counted
 

@@ -11,8 +11,9 @@ A range never waits for records to come.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import Enum, auto
+
+from logd_wire.deferred import dataclass
 
 from logd.cli.times import parse_time_ms
 

@@ -10,11 +10,12 @@ import os
 import re
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import Annotated, Any
 
 import typer
+from logd_wire.deferred import dataclass
 from typer.core import TyperCommand, TyperGroup
 
 from logd.cli import startup
@@ -31,7 +32,7 @@ class Format(StrEnum):
     NAME = "name"
 
 
-@dataclass
+@dataclass()
 class Invocation:
     """The global options of one run of `logd`."""
 

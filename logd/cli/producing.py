@@ -6,11 +6,12 @@ import contextlib
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import attrgetter
 from typing import NamedTuple
 
 from logd_client import BulkDelivery, Producer, RecordMetadata
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     ConfigError,
     ErrorCode,
@@ -30,7 +31,7 @@ _RATE_SLICES_PER_SECOND = 20
 _REFUSED_MAX = 100
 
 
-@dataclass
+@dataclass()
 class Sent:
     """What has been acknowledged so far."""
 

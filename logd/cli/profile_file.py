@@ -8,10 +8,11 @@ import json
 import os
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 from typing import Any
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
 from logd.cli.text_files import NotText, read_text
@@ -22,7 +23,7 @@ _BARE_KEY = re.compile(r"[A-Za-z0-9_-]+")
 Scalar = str | int | float | bool
 
 
-@dataclass
+@dataclass()
 class Profiles:
     """What the configuration file holds: profiles by name, and which one is in use."""
 

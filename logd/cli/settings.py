@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 from logd.cli.options import Invocation

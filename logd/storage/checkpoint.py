@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import struct
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 
 from logd.storage.files import Files, pwrite_all, read_all
 

@@ -28,7 +28,7 @@ import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
 
 from logd.storage.files import (

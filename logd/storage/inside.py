@@ -12,8 +12,8 @@ alone the batch is there, and whole: it was synced before it had that name.
 
 from __future__ import annotations
 
-from crc32c import crc32c
 from logd_wire import BatchHeader
+from logd_wire.checksum import crc32c
 
 from logd.storage.access import LogContext
 from logd.storage.files import write_synced

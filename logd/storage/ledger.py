@@ -26,7 +26,7 @@ import errno
 import struct
 from collections.abc import Mapping
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
 
 from logd.storage.files import File, Files, is_no_space, pwrite_all, read_all, write_atomic

@@ -15,8 +15,8 @@ import struct
 from bisect import bisect_right
 from typing import NamedTuple
 
-from crc32c import crc32c
 from logd_wire import decode_batch, read_header
+from logd_wire.checksum import crc32c
 from logd_wire.errors import (
     DataLossError,
     LogdError,

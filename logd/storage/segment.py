@@ -16,8 +16,8 @@ import struct
 from array import array
 from bisect import bisect_left, bisect_right
 
-from crc32c import crc32c
 from logd_wire import BatchHeader
+from logd_wire.checksum import crc32c
 
 from logd.storage.files import Files, join
 from logd.storage.sidecar import decode_sidecar, encode_sidecar, read_sidecar, write_sidecar

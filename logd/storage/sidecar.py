@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import struct
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 
 from logd.storage.files import Files, is_no_space, read_all, write_plain
 

@@ -18,9 +18,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from crc32c import crc32c
 from logd_wire import BatchHeader, verify_batch
 from logd_wire.batch import CRC_POSITION, HEADER, MAGIC
+from logd_wire.checksum import crc32c
 from logd_wire.errors import CorruptBatchError
 from logd_wire.limits import BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 

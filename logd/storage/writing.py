@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from crc32c import crc32c
 from logd_wire import BatchHeader
+from logd_wire.checksum import crc32c
 
 from logd.storage.access import LogContext, index_of
 from logd.storage.clock_guard import SKEW_MS_MAX

@@ -13,7 +13,6 @@ import logging
 import operator
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from logd_wire import (
     BatchBuilder,
@@ -24,6 +23,7 @@ from logd_wire import (
     note_call,
     partition_for_key,
 )
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ClosedError, ConfigError, ErrorCode, UnknownTopicError
 from logd_wire.limits import RECORD_OVERHEAD_BYTES
 

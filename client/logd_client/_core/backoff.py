@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
+
+from logd_wire.deferred import dataclass
 
 from logd_client._core.ports import Rng
 

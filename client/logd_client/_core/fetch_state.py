@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
 from logd_wire import Lease
+from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
 from logd_client._core.partition_reader import PartitionReader, Reset

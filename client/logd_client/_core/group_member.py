@@ -18,10 +18,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     AuthError,
     ErrorCode,

@@ -15,8 +15,9 @@ others. So:
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
 from logd_client.values import NodeInfo

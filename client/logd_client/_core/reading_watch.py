@@ -8,8 +8,10 @@ is one of which something was fetched that the application does not ask for.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, NamedTuple
+
+from logd_wire.deferred import dataclass
 
 from logd_client._core.fetch_state import FetchState
 from logd_client._core.partition_reader import PartitionReader

@@ -19,9 +19,9 @@ Order and exactly-once within a partition rest on these rules:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     ErrorCode,
     LogdError,

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import DataLossError, LogdError, OffsetOutOfRangeError
 
 from logd_client._core.backoff import Backoff

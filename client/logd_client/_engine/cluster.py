@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from google.protobuf.message import Message
 from logd_proto.v1 import log_pb2
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     BootstrapError,
     ClosedError,

@@ -6,9 +6,10 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from logd_proto.v1 import log_pb2
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     BootstrapError,
     ClosedError,

@@ -13,9 +13,9 @@ import builtins
 import logging
 import math
 from collections.abc import Callable, Coroutine, Iterable
-from dataclasses import dataclass
 from typing import Any, Final
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError, RebalanceError
 
 from logd_client._core.fetch_state import News

@@ -6,10 +6,11 @@ import asyncio
 import builtins
 import logging
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 
 from logd_proto.v1 import log_pb2
+from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     BufferFullError,
     ClosedError,

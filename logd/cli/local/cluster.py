@@ -7,8 +7,8 @@ import socket
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
 from logd.cli.local import layout, processes

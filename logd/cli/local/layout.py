@@ -8,9 +8,9 @@ import json
 import os
 import shutil
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
 from logd.cli.text_files import read_text

@@ -15,9 +15,10 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
+
+from logd_wire.deferred import dataclass
 
 _ARGUMENTS = ("-m", "logd", "serve", "--config")
 #: Settings of the environment would win over the files, and be the same for every node.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError, StorageFailedError
 
 from logd.consensus.log_types import HardState, Identity

@@ -23,7 +23,7 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
-from crc32c import crc32c
+from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError, StorageFailedError
 
 from logd.consensus.log_types import LogPoint, SnapshotMeta, Voter, Voters

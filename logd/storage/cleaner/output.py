@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from crc32c import crc32c
 from logd_wire import BatchHeader, empty_batch, read_header
+from logd_wire.checksum import crc32c
 from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.storage.cleaner.plan import CleaningPlan, Source
