@@ -28,7 +28,7 @@ class _Method:
         cls, name = self._cls, self._name
         same = {key: getattr(cls, key) for key in ("__module__", "__qualname__", "__doc__")}
         # A subclass without fields of its own gets the methods that the class would get.
-        twin = dataclasses.dataclass(**self._options)(type(cls.__name__, (cls,), same))
+        twin: type = dataclasses.dataclass(**self._options)(type(cls.__name__, (cls,), same))
         method = vars(twin)[name]
         setattr(cls, name, method)
         return method.__get__(instance, owner)

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
 _POLL_SECONDS = 0.5
+#: The end shows after an empty poll, so with an end polls start this short and then double.
+_FIRST_POLL_SECONDS = 0.01
 _RECORDS_PER_POLL = 5_000
 
 
@@ -37,9 +39,10 @@ def read_as_member(
     is asked for.
     """
     left = number
+    seconds = shortest = _POLL_SECONDS if ends is None else _FIRST_POLL_SECONDS
     while (left is None or left > 0) and not stopped():
         count = _RECORDS_PER_POLL if left is None else min(left, _RECORDS_PER_POLL)
-        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=count)
+        batches = consumer.getmany(timeout=seconds, max_records=count)
         records = [
             record
             for found in batches.values()
@@ -49,7 +52,11 @@ def read_as_member(
         yield records
         if left is not None:
             left -= len(records)
-        if ends is not None and not batches and _has_reached(consumer, ends):
+        seconds = shortest if batches else min(2 * seconds, _POLL_SECONDS)
+        if ends is None or batches:
+            continue
+        # A member without partitions may still be joining.
+        if (consumer.assignment() or seconds == _POLL_SECONDS) and _has_reached(consumer, ends):
             return
     # The last of them are shown: coming back for more finishes them, and nothing more is shown.
     consumer.getmany(timeout=0, max_records=1)

@@ -380,8 +380,8 @@ MUTANTS = (
     Mutant(
         "status-alone-decides",
         "cli/health",
-        "    if ready is True and status == http.client.OK and not problems:\n",
-        "    if status == http.client.OK:\n",
+        "    if ready is True and status == 200 and not problems:\n",
+        "    if status == 200:\n",
         _HEALTH,
     ),
     Mutant(

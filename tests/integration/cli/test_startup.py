@@ -5,9 +5,12 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+from typing import Any
 
 import pytest
+from logd_client import Consumer, TopicPartition
 
+from logd.cli.group_consuming import read_as_member
 from tests.integration.cli.conftest import Shell
 
 #: Each costs several milliseconds, and no short command needs it.
@@ -75,3 +78,21 @@ finally:
         check=False,
     )
     assert (done.returncode, done.stdout.splitlines()[-1]) == (code, f"True {uvloop}")
+
+
+def test_a_member_that_has_read_to_the_end_does_not_wait_for_more(node: Shell) -> None:
+    waits: list[float] = []
+
+    class Watched(Consumer[bytes, bytes]):
+        def getmany(self, *partitions: TopicPartition, **options: Any) -> Any:
+            waits.append(options["timeout"])
+            return super().getmany(*partitions, **options)
+
+    node.out("produce", "short", stdin=b"x\n")
+    address, ends = node.environ["LOGD_BOOTSTRAP"], {TopicPartition("short", 0): 1}
+    with Watched(
+        "short", bootstrap_servers=address, group_id="quick", auto_offset_reset="earliest"
+    ) as consumer:
+        counts = [len(found) for found in read_as_member(consumer, ends, None, None, lambda: False)]
+    assert counts[-2:] == [1, 0]
+    assert waits[-1] < 0.05
