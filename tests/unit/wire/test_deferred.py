@@ -8,7 +8,7 @@ import inspect
 import pickle
 import pprint
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from typing import Any
 
 import pytest
@@ -37,6 +37,7 @@ USES: dict[str, Callable[[Any], object]] = {
     "pprint": lambda cls: pprint.pformat(cls(1), width=5),
     "equality": lambda cls: (cls(1) == cls(1, tags=("a",)), cls(1) != cls(2), cls(1) == (1, 2)),
     "hash": lambda cls: len({cls(1), cls(1), cls(2)}),
+    "hashable": lambda cls: issubclass(cls, Hashable),
     "missing argument": lambda cls: cls(),
     "post_init": lambda cls: cls(-1),
     "assignment": lambda cls: setattr(cls(1), "x", 2),
