@@ -34,15 +34,19 @@ def test_a_node_stays_within_its_hard_limit(shell: Shell) -> None:
         address = shell.environ["LOGD_BOOTSTRAP"] = node.stdout.readline().decode().strip()
         shell.out("topic", "create", "t", "--partitions", str(LIMIT), "-c", "flush=interval:60s")
         with (
-            Producer(bootstrap_servers=address, linger_ms=1_000) as producer,
+            Producer(
+                bootstrap_servers=address, linger_ms=1_000, delivery_timeout_ms=40_000
+            ) as producer,
             ExitStack() as clients,
         ):
             producer.send("t", b"x", partition=0)
             producer.flush()
             port = int(address.rpartition(":")[2])
+            greeted = 0
             for _ in range(LIMIT):
-                # The node has greeted it, or closed it.
-                clients.enter_context(socket.create_connection(("127.0.0.1", port), 20)).recv(1)
+                client = clients.enter_context(socket.create_connection(("127.0.0.1", port), 20))
+                greeted += len(client.recv(1))
+            assert greeted < LIMIT, "connections beyond the share are closed"
             for partition in range(1, LIMIT):
                 producer.send("t", b"x", partition=partition)
             producer.flush()
