@@ -25,7 +25,15 @@ SUITES = (
     "tests/integration/rpc/test_server.py",
     "tests/integration/rpc/test_odd.py",
 )
-TEST_TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "pytest-xdist", "hypothesis", "lz4")
+TEST_TOOLS = (
+    "pytest",
+    "pytest-asyncio",
+    "pytest-timeout",
+    "pytest-xdist",
+    "hypothesis",
+    "lz4",
+    "aiokafka",
+)
 BESIDE_GRPC_AIO = """
 import asyncio, logging, sys
 import grpc
