@@ -88,7 +88,8 @@ class Parser:
             for lines in self._lines(data):
                 first, seen = max(seen, self.skip) + 1, seen + len(lines)
                 if first <= seen:
-                    yield from self._chunk(lines[first - seen - 1 :], range(first, seen + 1))
+                    del lines[: first - seen - 1]
+                    yield from self._chunk(lines, range(first, seen + 1))
         except LogdError as error:
             raise BadLine(seen + 1, error) from None
         if seen < self.skip:
@@ -134,7 +135,8 @@ class Parser:
         if count := len(records):
             self._examine(lines, numbers, records)
             self._parsed_lines += count
-            yield Chunk(records, numbers[:count], list(map(len, lines[:count])))
+            del lines[count:]
+            yield Chunk(records, numbers[:count], list(map(len, lines)))
         if problem is not None:
             number = numbers[count]
             may_be_title = not self._parsed_lines and not lines[0].startswith((b"{", b"["))

@@ -8,7 +8,7 @@ from logd.cli.options import Format, Invocation
 from logd.cli.producing import Sender
 from logd.cli.times import format_bytes
 
-_SPANS_SHOWN = 100
+_SPANS_SHOWN = 12
 
 
 def summarize(invocation: Invocation, sender: Sender, seconds: float) -> None:

@@ -10,6 +10,8 @@ import pytest
 from logd_client import Admin, Consumer, Producer, aio
 from logd_wire.errors import ConfigError, RecordTooLargeError
 
+from logd.cli.input_records import Parser, Recipe
+from logd.cli.producing import Sender
 from tests.integration.cli.conftest import Shell
 
 BAD_LINES = {
@@ -66,6 +68,22 @@ def test_counts_are_exact_after_a_signal(node: Shell, number: signal.Signals, co
         assert process.wait(20) == code
     stored = node.out("consume", number.name, "-e").count(b"\n")
     assert summary["records"] == summary["last_line"] == stored > 0
+
+
+def test_ctrl_c_while_answers_are_counted_loses_none(node: Shell) -> None:
+    node.out("topic", "create", "counted", "-c", "cleanup.policy=compact")
+    chunks = Parser(Recipe(key_delimiter=b":"), pytest.fail).chunks(iter([b"a:1\nx\nb:2\n"]))
+    sender = Sender(
+        Producer(node.environ["LOGD_BOOTSTRAP"]),
+        "counted",
+        rate_per_second=0,
+        on_progress=lambda *_: None,
+        on_refused=lambda *_: signal.raise_signal(signal.SIGINT),
+    )
+    with pytest.raises(KeyboardInterrupt):
+        sender.run(chunks)
+    sender.finish(5)
+    assert (sender.sent.records, sender.refused) == (2, [2])
 
 
 def test_python_clients_use_the_address_of_the_shell(
