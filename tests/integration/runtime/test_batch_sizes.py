@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-
 import pytest
 from logd_wire.errors import RecordTooLargeError
 
@@ -31,22 +28,17 @@ def test_batches_fit_again_soon_after_a_topic_takes_less() -> None:
         await cluster.create_topic("t")
         async with cluster.producer() as producer:
 
-            async def send_many() -> None:
+            async def send_many() -> list[int]:
                 sent = [await producer.send("t", bytes(100)) for _ in range(300)]
-                for each in sent:
-                    await each
+                return [(await each).offset for each in sent]
 
             await send_many()
             await cluster.admin().alter_topic(
                 "t", set_config={LIMIT: "5000"}, delete_config=(), partitions=0, validate_only=False
             )
-            with pytest.raises(RecordTooLargeError):
-                await send_many()
-            fit = False
-            async with asyncio.timeout(10):
-                while not fit:
-                    with contextlib.suppress(RecordTooLargeError):
-                        await send_many()
-                        fit = True
+            # Batches of the former size are divided, and the producer learns the limit.
+            assert await send_many() == list(range(300, 600))
+            assert await send_many() == list(range(600, 900))
+            assert producer.engine.accumulator.topics["t"].batch_bytes == 5000
 
     run(scenario)
