@@ -34,8 +34,8 @@ from logd_wire.limits import MIB
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.node_config import load_node_config
+from logd.node.node import Node
 from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
-from logd.runtime.node import Node
 from logd.runtime.ports import Ports
 from logd.storage import LogConfig, Moment, PartitionLog, RealFiles, create_log
 from logd.storage.cleaner.state import CleanState

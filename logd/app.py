@@ -25,16 +25,16 @@ from logd.http.sync_times import SyncTimes
 from logd.http.watch import CallCounts, NodeWatch
 from logd.model.node_config import ListenersSection, NodeConfig, NodeConfigEntry
 from logd.model.open_files import FileShares, share_open_files
-from logd.rpc.calls import CallLimits
+from logd.node.admission import CallLimits
+from logd.node.node import Node
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.memory import share_heaps
 from logd.rpc.methods import SERVICES, build_methods
-from logd.rpc.peer import PEER_LIMITS, PEER_SERVICES, build_peer_methods
-from logd.rpc.peer_codec import PEER_RESPONSES
-from logd.rpc.peer_transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
+from logd.rpc.peers.codec import PEER_RESPONSES
+from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
+from logd.rpc.peers.transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
 from logd.rpc.server import RpcServer
 from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
-from logd.runtime.node import Node
 from logd.runtime.ports import Ports
 from logd.runtime.quorum.voters import voters_of
 from logd.storage import RealFiles

@@ -24,9 +24,9 @@ from prometheus_client.registry import Collector
 from logd.http.messages import Response
 from logd.http.snapshot import ApiNumbers, Snapshot, TrafficNumbers
 from logd.model.ids import NO_NODE
+from logd.node.gauges import Gauges, PartitionGauges, RecoveryGauges
 from logd.observe import METRICS, Histogram, MetricKind, QuorumStatus
 from logd.observe.meters import OK
-from logd.runtime.gauges import Gauges, PartitionGauges, RecoveryGauges
 from logd.runtime.groups.watch import GroupGauges
 
 _NS: Final = 1_000_000_000

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from logd.node.gauges import Gauges
 from logd.observe import Histogram
-from logd.runtime.gauges import Gauges
 
 
 @dataclass(frozen=True, slots=True)

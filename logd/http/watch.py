@@ -11,9 +11,9 @@ from logd.http.snapshot import ApiNumbers, Snapshot, TrafficNumbers
 from logd.http.sync_times import SyncTimes
 from logd.model.ids import format_id
 from logd.model.node_config import NodeConfig
+from logd.node.gauges import Gauges
+from logd.node.node import Node
 from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
-from logd.runtime.gauges import Gauges
-from logd.runtime.node import Node
 from logd.runtime.ports import Ports
 
 #: A disk that has not told its free space within this time does not answer.

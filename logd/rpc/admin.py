@@ -31,8 +31,7 @@ from logd.model.topic_config import (
     durability_in_words,
     topic_config_entries,
 )
-from logd.rpc.api import Connection
-from logd.rpc.checks import (
+from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
     check_count,
@@ -41,6 +40,7 @@ from logd.rpc.checks import (
     check_partition,
     check_range,
 )
+from logd.rpc.api import Connection
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.errors import presentable, to_proto
 from logd.runtime.replicas.cleaner import CompactionOutcome

@@ -19,9 +19,9 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from logd.node.admission import Calls, shutting_down
 from logd.observe import ApiMeter, RequestMeters
 from logd.rpc.api import ClientGone, Connection, Methods, StreamMethod, UnaryMethod
-from logd.rpc.calls import Calls, shutting_down
 from logd.rpc.errors import details_of, presentable, status_of, trailers
 from logd.rpc.memory import Memory
 from logd.rpc.parsing import parse_request

@@ -11,10 +11,10 @@ from typing import Final, Protocol, TypeVar
 from logd.metadata.image import ClusterImage, NodeImage, TopicImage
 from logd.model.ids import NodeId, TopicId, format_id
 from logd.model.names import check_not_internal
+from logd.node.broker import Broker, Operation
+from logd.node.checks import check_name
 from logd.observe import RequestMeters
 from logd.rpc.api import Connection
-from logd.rpc.checks import check_name
-from logd.runtime.broker import Broker, Operation
 from logd.runtime.ports import Clock
 
 __all__ = ["Edge", "Offload", "Operation", "ThreadOffload"]

@@ -14,8 +14,7 @@ from logd_wire.errors import LogdError
 from logd_wire.joined import JoinedMessage
 from logd_wire.limits import MIB
 
-from logd.rpc.api import ServerStream
-from logd.rpc.checks import (
+from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
     check_leader_epoch,
@@ -23,6 +22,7 @@ from logd.rpc.checks import (
     check_range,
     check_topic_id,
 )
+from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.errors import presentable, to_proto
 from logd.runtime.records.fetch_session import FetchFrame

@@ -21,7 +21,7 @@ from logd.groups import (
 )
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId, TopicPartitionId
-from logd.rpc.checks import (
+from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
     check_count,

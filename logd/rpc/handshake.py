@@ -10,8 +10,7 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, UnknownT
 
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.model.ids import TopicId, format_id, parse_id
-from logd.rpc.api import Connection
-from logd.rpc.checks import (
+from logd.node.checks import (
     INT32_MAX,
     check_count,
     check_name,
@@ -19,6 +18,7 @@ from logd.rpc.checks import (
     check_text,
     check_topic_id,
 )
+from logd.rpc.api import Connection
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.errors import to_proto
 

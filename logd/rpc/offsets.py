@@ -9,8 +9,8 @@ from logd_wire.errors import InvalidRequestError
 
 from logd.metadata.image import TopicImage
 from logd.model.ids import TopicId
+from logd.node.checks import INT64_MAX, check_count, check_partition, check_range, check_topic_id
 from logd.rpc.api import Connection
-from logd.rpc.checks import INT64_MAX, check_count, check_partition, check_range, check_topic_id
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.errors import presentable, to_proto
 

@@ -26,14 +26,14 @@ from logd_wire.errors import ErrorCode, InvalidRecordError, InvalidRequestError,
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 
 from logd.metadata.image import TopicImage
-from logd.rpc.api import Connection
-from logd.rpc.checks import (
+from logd.node.checks import (
     INT64_MAX,
     check_acks,
     check_count,
     check_partition,
     check_range,
 )
+from logd.rpc.api import Connection
 from logd.rpc.edge import Edge, Operation
 from logd.runtime.records.outcomes import Chunk
 

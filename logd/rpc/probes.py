@@ -14,8 +14,8 @@ from google.protobuf.message import Message
 from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection, reflection_pb2
 
+from logd.node.admission import Calls
 from logd.rpc.binding import Context, abort, peer_of, told
-from logd.rpc.calls import Calls
 from logd.rpc.parsing import parse_request
 from logd.rpc.transport import Handler
 

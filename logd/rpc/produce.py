@@ -17,8 +17,7 @@ from typing import Final
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, OutcomeUnknownError
 
-from logd.rpc.api import ServerStream
-from logd.rpc.checks import (
+from logd.node.checks import (
     check_acks,
     check_batch_size,
     check_count,
@@ -26,6 +25,7 @@ from logd.rpc.checks import (
     check_partition,
     check_topic_id,
 )
+from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.errors import presentable, to_proto
 from logd.runtime.records.outcomes import ProduceOutcome

@@ -13,8 +13,8 @@ from logd.consensus.log_types import Role
 from logd.metadata import AddVoter, RaiseLevel, RemoveNode, ReplaceNode
 from logd.metadata.image import ClusterImage
 from logd.model.ids import ID_BYTES, DirectoryId, LogIndex, NodeId, format_id
+from logd.node.checks import INT32_MAX, INT64_MAX, check_range
 from logd.rpc.api import Connection
-from logd.rpc.checks import INT32_MAX, INT64_MAX, check_range
 from logd.rpc.edge import Edge, Operation
 from logd.rpc.handshake import nodes
 from logd.runtime.cluster.node_removal import submit_in_steps

@@ -11,10 +11,10 @@ from google.protobuf.internal import api_implementation
 from logd_wire.errors import ConfigError
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
 
+from logd.node.admission import CallLimits, Calls
 from logd.observe import RequestMeters
 from logd.rpc.api import Methods
 from logd.rpc.binding import bind
-from logd.rpc.calls import CallLimits, Calls
 from logd.rpc.memory import Memory
 from logd.rpc.probes import Probes
 from logd.rpc.transport import Transport

@@ -10,11 +10,11 @@ from typing import TypeVar
 
 from logd import __version__
 from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.node.node import Node
 from logd.rpc.edge import Edge
 from logd.rpc.methods import build_methods
-from logd.rpc.peer import build_peer_methods
-from logd.rpc.peer_transport import RpcPeerTransport
-from logd.runtime.node import Node
+from logd.rpc.peers.handlers import build_peer_methods
+from logd.rpc.peers.transport import RpcPeerTransport
 from logd.runtime.ports import Ports
 from logd.runtime.quorum.voters import voters_of
 from logd.storage.memory_files import MemoryFiles

@@ -19,8 +19,8 @@ from logd_wire.errors import (
 from logd_wire.errors import TimeoutError as LogdTimeoutError
 from logd_wire.joined import Outgoing
 
+from logd.node.admission import shutting_down
 from logd.rpc.api import ClientGone, Connection, Methods, StreamMethod, UnaryMethod
-from logd.rpc.calls import shutting_down
 from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.parsing import parse_request
 

@@ -29,7 +29,7 @@ from logd.metadata import (
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId
 from logd.model.node_config import load_node_config
 from logd.model.topic_config import TopicConfig, parse_topic_config
-from logd.runtime.broker import CopyStats
+from logd.node.broker import CopyStats
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
@@ -155,7 +155,7 @@ class MemorySession:
 
 
 class FakeBroker:
-    """Has the surface of `logd.runtime.broker.Broker`.
+    """Has the surface of `logd.node.broker.Broker`.
 
     `hold`: produced batches wait in `held` until `answer_held`. `failures`: what a method raises,
     by its name.

@@ -16,7 +16,7 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError
 from logd_wire.limits import MESSAGE_BYTES_MAX, MIB
 
-from logd.rpc import peer_codec as codec
+from logd.rpc.peers import codec
 from tests.support.peer_values import NO_RECORD
 from tests.support.rpc_attacks import Case, connected, expect_status
 from tests.support.rpc_forge import field, many, nested_groups

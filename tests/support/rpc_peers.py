@@ -15,9 +15,9 @@ from logd.consensus.messages import Body, HeartbeatRequest, Message
 from logd.metadata import ProducerIdBlock
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.rpc.api import Methods
-from logd.rpc.peer import PEER_SERVICES, build_peer_methods
-from logd.rpc.peer_codec import PEER_RESPONSES
-from logd.rpc.peer_transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
+from logd.rpc.peers.codec import PEER_RESPONSES
+from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
+from logd.rpc.peers.transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
 from logd.rpc.server import RpcServer
 from logd.runtime.adapters import SystemClock, SystemRng
 from logd.runtime.peers import (

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from logd.app import running_node
 from logd.model.node_config import load_node_config
-from logd.runtime.node import Node
+from logd.node.node import Node
 from tests.support.rpc_broker import FakeBroker
 from tests.support.rpc_server import serving
 

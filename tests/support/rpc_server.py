@@ -16,8 +16,8 @@ from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire.errors import LogdError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from logd.node.admission import CallLimits
 from logd.rpc.api import Methods
-from logd.rpc.calls import CallLimits
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.errors import ERROR_TRAILER, from_proto
 from logd.rpc.methods import SERVICES, build_methods

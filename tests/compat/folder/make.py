@@ -18,7 +18,7 @@ from logd_wire import Compression, WireRecord, encode_batch
 
 from logd.app import running_node
 from logd.model.node_config import NodeConfig, load_node_config
-from logd.runtime.node import Node
+from logd.node.node import Node
 
 TIME_MS = 1_700_000_000_000
 TOPIC = "orders"

@@ -9,7 +9,7 @@ import pytest
 from logd_wire import WireRecord, decode_batch, iter_headers
 
 from logd.app import running_node
-from logd.runtime.broker import Broker
+from logd.node.broker import Broker
 from tests.compat.folder.make import (
     CODECS,
     PARTITIONS,

@@ -24,8 +24,8 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 
 from logd.app import running_node
 from logd.model.node_config import load_node_config
+from logd.node.node import Node
 from logd.observe import METRICS
-from logd.runtime.node import Node
 from tests.integration.http.conftest import Answer, Client
 from tests.support.nodes import free_port
 from tests.support.rpc_server import eventually

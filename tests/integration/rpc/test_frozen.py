@@ -18,7 +18,7 @@ from logd_client._transport.grpc import (
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError, TimeoutError
 
-from logd.rpc.peer_transport import PEER_CHANNEL_OPTIONS
+from logd.rpc.peers.transport import PEER_CHANNEL_OPTIONS
 from tests.support.proxy import BreakingProxy
 from tests.support.rpc_server import Serving
 

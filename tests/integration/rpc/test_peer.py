@@ -21,10 +21,10 @@ from logd.consensus.log_types import LOG_START, Entry
 from logd.consensus.messages import AppendRequest, TimeoutNow
 from logd.metadata import DeleteTopic
 from logd.model.ids import ClusterId, LogIndex, NodeId, Term
-from logd.rpc import peer_codec as codec
 from logd.rpc.api import Methods, ServerStream, StreamMethod
-from logd.rpc.peer import PEER_SERVICES, build_peer_methods
-from logd.rpc.peer_outbox import CONNECTED
+from logd.rpc.peers import codec
+from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
+from logd.rpc.peers.outbox import CONNECTED
 from logd.rpc.server import RpcServer
 from logd.runtime.peers import (
     Identified,

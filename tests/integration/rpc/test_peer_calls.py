@@ -22,9 +22,9 @@ from logd_wire.errors import (
 
 from logd.consensus.log_types import LOG_START, SnapshotMeta
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc import peer_codec as codec
 from logd.rpc.api import Connection, Methods, UnaryMethod
-from logd.rpc.peer import PEER_LIMITS, PEER_SERVICES, build_peer_methods
+from logd.rpc.peers import codec
+from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
 from logd.runtime.peers import (
     ChunkTaken,

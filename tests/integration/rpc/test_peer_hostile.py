@@ -10,8 +10,8 @@ import pytest
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.limits import MIB
 
-from logd.rpc import peer_codec as codec
-from logd.rpc import peer_values
+from logd.rpc.peers import codec
+from logd.rpc.peers import values as peer_values
 from tests.integration.rpc.test_memory import settle
 from tests.support.rpc_attacks import Case
 from tests.support.rpc_hostile_peers import SENDER, peer_cases

@@ -19,9 +19,9 @@ from logd_wire.errors import ConfigError
 from logd.app import running_node
 from logd.consensus import Role
 from logd.model.node_config import NodeConfig, load_node_config
-from logd.rpc import peer_codec as codec
-from logd.rpc import peer_values
-from logd.runtime.node import Node
+from logd.node.node import Node
+from logd.rpc.peers import codec
+from logd.rpc.peers import values as peer_values
 from tests.support.nodes import environment, free_port
 from tests.support.rpc_attacks import connected
 from tests.support.rpc_hostile_peers import SENDER

@@ -10,10 +10,10 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, NetworkE
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.model.ids import ClusterId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.rpc import replica_codec as codec
 from logd.rpc.api import Methods, ServerStream, StreamMethod
-from logd.rpc.peer_codec import REPLICATE, Route
-from logd.rpc.replica_streams import PeerReplicaStream
+from logd.rpc.peers import replica_codec as codec
+from logd.rpc.peers.codec import REPLICATE, Route
+from logd.rpc.peers.replica_streams import PeerReplicaStream
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaSource
 from tests.support.rpc_attacks import connected
 from tests.support.rpc_peers import FakePeerHandler, Member, heartbeat, identity, members

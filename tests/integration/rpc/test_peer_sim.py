@@ -12,10 +12,10 @@ import pytest
 from logd_wire.errors import NetworkError, TimeoutError
 
 from logd.model.ids import ClusterId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.rpc.peer import build_peer_methods
-from logd.rpc.peer_codec import RAFT
-from logd.rpc.peer_link import BACKOFF_MS_MAX, BACKOFF_MS_MIN, Backoff
-from logd.rpc.peer_transport import RpcPeerTransport
+from logd.rpc.peers.codec import RAFT
+from logd.rpc.peers.handlers import build_peer_methods
+from logd.rpc.peers.link import BACKOFF_MS_MAX, BACKOFF_MS_MIN, Backoff
+from logd.rpc.peers.transport import RpcPeerTransport
 from logd.runtime.peers import Identify
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
 from logd.testing.clock import SimClock

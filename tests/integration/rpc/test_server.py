@@ -24,9 +24,9 @@ from logd_wire.errors import (
     ShuttingDownError,
 )
 
+from logd.node.admission import CallLimits
 from logd.rpc import transport
 from logd.rpc.api import Connection, Methods, UnaryMethod
-from logd.rpc.calls import CallLimits
 from logd.rpc.methods import SERVICES
 from logd.rpc.server import RpcServer, transport_options
 from tests.support.rpc_broker import FakeBroker

@@ -21,7 +21,7 @@ from logd.metadata import (
     ReplaceNode,
 )
 from logd.model.ids import NodeId
-from logd.runtime.broker import Broker
+from logd.node.broker import Broker
 from logd.testing import MemoryCluster, run
 from logd.testing.clients import MemoryConsumer
 from logd.testing.cluster import peers_of

@@ -16,9 +16,9 @@ from logd.groups import FetchOffsets, OffsetCommitted
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import load_node_config
+from logd.node.node import Node
 from logd.runtime.groups.coordinator import partition_of
 from logd.runtime.groups.log import encode_decision
-from logd.runtime.node import Node
 
 GROUPS, PARTITIONS, ROUNDS = 20, 100, 10
 

@@ -77,7 +77,7 @@ BUGS = (
         "r06: the marker is written after an error",
         "r06",
         ON_DISK,
-        "logd/runtime/node.py",
+        "logd/node/node.py",
         "        clean = in_order and self.failure is None\n",
         "        clean = True\n",
     ),

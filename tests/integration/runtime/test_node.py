@@ -22,9 +22,9 @@ from logd_wire.errors import (
 
 from logd.model.ids import TopicPartitionId
 from logd.model.node_config import load_node_config
+from logd.node.broker import Broker
+from logd.node.node import Node
 from logd.runtime.adapters import SystemClock, SystemRng, TaskSpawn, ThreadDisk
-from logd.runtime.broker import Broker
-from logd.runtime.node import Node
 from logd.runtime.ports import Ports
 from logd.storage import Files, MemoryFiles, RealFiles
 

@@ -310,7 +310,7 @@ BUGS = (
     ),
     Bug(
         "a copy is not compacted now",
-        "logd/runtime/broker.py",
+        "logd/node/broker.py",
         "                found = self._partitions.copy_of(key, self.image)\n",
         "                found = self._find(key, -1)\n",
         COMPACTED_TESTS,

@@ -17,9 +17,9 @@ from logd.consensus.log_types import Entry, LogPoint
 from logd.consensus.messages import AppendRequest, Body, Message, TimeoutNow
 from logd.metadata import Command, Reply
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
-from logd.rpc import peer_codec as codec
-from logd.rpc import peer_values
 from logd.rpc.parsing import parse_request
+from logd.rpc.peers import codec
+from logd.rpc.peers import values as peer_values
 from logd.runtime.peers import PeerAnswer, PeerCall, PeerIdentity, Submit, Submitted
 from tests.support.peer_values import (
     NO_RECORD,

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from logd.consensus.log_types import Entry, LogPoint
 from logd.consensus.messages import AppendRequest, Body, HeartbeatRequest
 from logd.model.ids import LogIndex, Term
-from logd.rpc.peer_outbox import APART, CONNECTED, FRAME, Outbox, OutboxLimits, size_of
+from logd.rpc.peers.outbox import APART, CONNECTED, FRAME, Outbox, OutboxLimits, size_of
 
 SMALL = OutboxLimits(10, 1_000)
 

@@ -19,9 +19,9 @@ from logd_wire.errors import (
 from logd_wire.joined import Outgoing
 
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.rpc import replica_codec as codec
 from logd.rpc.parsing import parse_request
-from logd.rpc.peer_codec import Route
+from logd.rpc.peers import replica_codec as codec
+from logd.rpc.peers.codec import Route
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
 from tests.support.peer_values import INT32_MAX, INT64_MAX, ids, strategy_for

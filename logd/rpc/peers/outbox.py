@@ -16,7 +16,7 @@ from logd_wire.limits import MESSAGE_BYTES_MAX, MIB
 from logd.consensus import ENTRY_BYTES_MAX
 from logd.consensus.log_types import LogPoint
 from logd.consensus.messages import AppendRequest, Body
-from logd.rpc.peer_codec import ENTRIES_MAX, FRAME_MESSAGES_MAX
+from logd.rpc.peers.codec import ENTRIES_MAX, FRAME_MESSAGES_MAX
 
 
 class Size(NamedTuple):

@@ -15,8 +15,8 @@ from logd_wire.errors import LogdError
 from logd.consensus import Role
 from logd.metadata import ClusterImage, MetadataSettings
 from logd.model.ids import NO_NODE, NodeId
+from logd.node.broker import Broker
 from logd.observe import QuorumStatus
-from logd.runtime.broker import Broker
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.records.disk_driver import DiskDriver

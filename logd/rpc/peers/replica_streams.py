@@ -13,10 +13,9 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import InvalidRequestError, NetworkError
 
 from logd.rpc.api import ServerStream
-from logd.rpc.peer_codec import REPLICATE, Route
-from logd.rpc.peer_link import is_cancelled
-from logd.rpc.peer_values import malformed
-from logd.rpc.replica_codec import (
+from logd.rpc.peers.codec import REPLICATE, Route
+from logd.rpc.peers.link import is_cancelled
+from logd.rpc.peers.replica_codec import (
     FRAME_PARTITIONS_MAX,
     decode_chunks,
     decode_positions,
@@ -26,6 +25,7 @@ from logd.rpc.replica_codec import (
     frames_of,
     introduce,
 )
+from logd.rpc.peers.values import malformed
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
 
 

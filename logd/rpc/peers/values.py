@@ -23,7 +23,7 @@ from logd.model.ids import (
     NodeId,
     Term,
 )
-from logd.rpc.checks import INT64_MAX, check_range
+from logd.node.checks import INT64_MAX, check_range
 from logd.runtime.peers import PeerIdentity
 
 #: Version of the service that this software speaks.

@@ -6,9 +6,9 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
 
 from logd.model.ids import TopicId, TopicPartitionId
-from logd.rpc import peer_values as values
-from logd.rpc.checks import INT32_MAX
+from logd.node.checks import INT32_MAX
 from logd.rpc.errors import from_proto, presentable, to_proto
+from logd.rpc.peers import values
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
 
 

@@ -10,10 +10,10 @@ from logd_wire.joined import JoinedMessage
 from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd.model.ids import LeaderEpoch, TopicId, TopicPartitionId
-from logd.rpc import peer_values as values
-from logd.rpc.checks import INT32_MAX
+from logd.node.checks import INT32_MAX
 from logd.rpc.errors import from_proto, to_proto
-from logd.rpc.peer_codec import Route
+from logd.rpc.peers import values
+from logd.rpc.peers.codec import Route
 from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
 
 #: Positions or chunks of one frame.

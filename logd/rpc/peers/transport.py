@@ -17,9 +17,9 @@ from logd_wire.errors import InvalidRequestError, NetworkError
 
 from logd.consensus.messages import Message
 from logd.model.ids import NodeId
-from logd.rpc.peer_codec import Route, decode_answer, encode_call
-from logd.rpc.peer_link import PeerLink, is_cancelled
-from logd.rpc.replica_streams import PeerReplicaStream
+from logd.rpc.peers.codec import Route, decode_answer, encode_call
+from logd.rpc.peers.link import PeerLink, is_cancelled
+from logd.rpc.peers.replica_streams import PeerReplicaStream
 from logd.runtime.peers import PeerAnswer, PeerCall, PeerIdentity
 from logd.runtime.ports import Clock, Rng
 

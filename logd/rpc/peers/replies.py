@@ -25,7 +25,7 @@ from logd.metadata import (
     VoterSet,
 )
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
-from logd.rpc import peer_values as values
+from logd.rpc.peers import values
 from logd.runtime.quorum.record_codec import node_message, partition_message, voters_message
 
 

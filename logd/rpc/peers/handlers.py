@@ -6,9 +6,9 @@ from typing import Final
 
 from logd_proto.v1 import peer_pb2 as pb
 
+from logd.node.admission import CallLimits
 from logd.rpc.api import Connection, Methods, ServerStream, StreamMethod, UnaryMethod
-from logd.rpc.calls import CallLimits
-from logd.rpc.peer_codec import (
+from logd.rpc.peers.codec import (
     ASK_BOUNDS,
     HEARTBEAT,
     IDENTIFY,
@@ -26,8 +26,8 @@ from logd.rpc.peer_codec import (
     decode_messages,
     encode_answer,
 )
-from logd.rpc.peer_values import malformed
-from logd.rpc.replica_streams import PeerReplicaSource
+from logd.rpc.peers.replica_streams import PeerReplicaSource
+from logd.rpc.peers.values import malformed
 from logd.runtime.peers import PeerHandler
 
 #: Full names of the services that `build_peer_methods` answers.

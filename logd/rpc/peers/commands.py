@@ -45,8 +45,8 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
-from logd.rpc import peer_values as values
-from logd.rpc.checks import INT32_MAX
+from logd.node.checks import INT32_MAX
+from logd.rpc.peers import values
 from logd.runtime.peers import UNKNOWN_COMMAND
 
 

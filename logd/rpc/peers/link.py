@@ -20,8 +20,8 @@ from logd_wire.errors import LogdError, NetworkError
 
 from logd.consensus.messages import Body
 from logd.model.ids import NodeId
-from logd.rpc.peer_codec import RAFT, Route, encode_body, encode_introduction
-from logd.rpc.peer_outbox import APART, CONNECTED, Outbox
+from logd.rpc.peers.codec import RAFT, Route, encode_body, encode_introduction
+from logd.rpc.peers.outbox import APART, CONNECTED, Outbox
 from logd.runtime.ports import Clock, Rng
 
 logger = logging.getLogger("logd.peer")

@@ -23,12 +23,12 @@ from logd_wire.errors import ConfigError, LogdError, StorageFailedError, Storage
 from logd.metadata import MetadataMachine, MetadataSettings
 from logd.model.ids import ClusterId, DirectoryId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.node.broker import Broker, NodeIdentity
+from logd.node.gauges import Gauges, measure
 from logd.observe import Meters
-from logd.runtime.broker import Broker, NodeIdentity
 from logd.runtime.cluster.formation import Formation
 from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
-from logd.runtime.gauges import Gauges, measure
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.ports import Ports

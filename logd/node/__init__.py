@@ -1,0 +1,1 @@
+"""The service layer that every protocol edge calls. Start with `broker`."""

@@ -1,0 +1,1 @@
+"""gRPC between nodes: `handlers` answers other nodes, and `transport` calls them."""
