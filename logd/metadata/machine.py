@@ -11,7 +11,7 @@ The decisions themselves are functions of image, settings and command, by subjec
 
 from __future__ import annotations
 
-from typing import Final, assert_never, overload
+from typing import Final, TypeVar, assert_never, cast
 
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
@@ -19,18 +19,16 @@ from logd.metadata.commands import (
     AddVoter,
     AllocateProducerIds,
     AlterTopic,
+    AnyCommand,
     BalanceLeaders,
     ChangePartition,
-    ClusterLevel,
     Command,
     CreateTopic,
     DeleteTopic,
     ElectLeaders,
     FenceNode,
     FormCluster,
-    NodeRemoval,
     Outcome,
-    PartitionChanges,
     ProducerIdBlock,
     RaiseLevel,
     ReassignPartition,
@@ -44,12 +42,11 @@ from logd.metadata.commands import (
     TransferLeader,
     UnfenceNode,
     UpdateVoter,
-    VoterSet,
 )
 from logd.metadata.damage import report_damage
 from logd.metadata.elections import preferred, settled
 from logd.metadata.ends import report_ends
-from logd.metadata.image import ClusterImage, NodeImage, TopicImage
+from logd.metadata.image import ClusterImage
 from logd.metadata.levels import raise_level, within_level
 from logd.metadata.nodes import fence, register, remove, replace_node, report_version, unfence
 from logd.metadata.partitions import change_leaders, change_partition, transfer_leader
@@ -57,7 +54,6 @@ from logd.metadata.reassignment import reassign
 from logd.metadata.records import (
     ClusterFormed,
     MetadataRecord,
-    PartitionImage,
     ProducerIdsAllocated,
 )
 from logd.metadata.refusals import check_id
@@ -67,6 +63,8 @@ from logd.metadata.topics import alter_topic, create_topic, delete_topic
 from logd.metadata.voters import add_voter, update_voter
 from logd.model.ids import ClusterId, format_id
 from logd.model.units import INT64_MAX
+
+R = TypeVar("R", bound=Reply)
 
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
 _EMPTY: Final = ClusterImage()
@@ -92,49 +90,14 @@ class MetadataMachine:
         """Return to `image`: the records replayed after it will not be committed."""
         self._image = image
 
-    @overload
-    def handle(self, command: FormCluster, now_ms: int) -> Outcome[ClusterId]: ...
-
-    @overload
-    def handle(
-        self, command: RegisterNode | FenceNode | UnfenceNode | ReportVersion, now_ms: int
-    ) -> Outcome[NodeImage]: ...
-
-    @overload
-    def handle(
-        self, command: CreateTopic | DeleteTopic | AlterTopic, now_ms: int
-    ) -> Outcome[TopicImage]: ...
-
-    @overload
-    def handle(self, command: AllocateProducerIds, now_ms: int) -> Outcome[ProducerIdBlock]: ...
-
-    @overload
-    def handle(
-        self, command: ChangePartition | TransferLeader | ReassignPartition, now_ms: int
-    ) -> Outcome[PartitionImage]: ...
-
-    @overload
-    def handle(self, command: AddVoter | UpdateVoter, now_ms: int) -> Outcome[VoterSet]: ...
-
-    @overload
-    def handle(self, command: RemoveNode | ReplaceNode, now_ms: int) -> Outcome[NodeRemoval]: ...
-
-    @overload
-    def handle(
-        self, command: ReportDamage | ReportEnds | ElectLeaders | BalanceLeaders, now_ms: int
-    ) -> Outcome[PartitionChanges]: ...
-
-    @overload
-    def handle(self, command: RaiseLevel, now_ms: int) -> Outcome[ClusterLevel]: ...
-
-    @overload
-    def handle(self, command: Command, now_ms: int) -> Outcome[Reply]: ...
-
-    def handle(self, command: Command, now_ms: int) -> Outcome[Reply]:  # noqa: C901, PLR0912 - dispatch
+    def handle(self, command: Command[R], now_ms: int) -> Outcome[R]:
         """Decide. Raises a LogdError to refuse; the image is the same afterwards either way.
 
         `now_ms` is the time of the decision; no command of today depends on it.
         """
+        return cast("Outcome[R]", self._decide(cast("AnyCommand", command)))
+
+    def _decide(self, command: AnyCommand) -> Outcome[Reply]:  # noqa: C901, PLR0912 - dispatch
         image, settings = self._image, self._settings
         if image.cluster_id is None and not isinstance(command, FormCluster):
             raise InvalidRequestError("the cluster is not formed yet", retriable=True)

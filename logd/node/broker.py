@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import partial
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from logd_wire.errors import (
@@ -49,6 +49,8 @@ from logd.runtime.replicas.cleaner import Cleaner, CompactionOutcome
 from logd.runtime.replicas.partition_stats import PartitionStats
 from logd.runtime.replicas.partitions import Partitions
 from logd.storage import ReadResult
+
+R = TypeVar("R", bound=Reply)
 
 READ_WAIT_MS_MAX = 30_000
 
@@ -138,7 +140,7 @@ class Broker:
         """Whether the controller counts on this node: else it leads and acknowledges nothing."""
         return self._serving()
 
-    async def submit(self, command: Command) -> Reply:
+    async def submit(self, command: Command[R]) -> R:
         """Have the cluster decide on a command, for tools; raises what it is refused with."""
         self.check_running()
         return await self._metadata.submit(command)

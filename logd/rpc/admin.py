@@ -208,8 +208,6 @@ class AdminHandlers:
             topic.topic_id, request.partition, NodeId(request.node_id), request.request_id
         )
         state = await self._edge.broker.submit(command)
-        if not isinstance(state, PartitionImage):
-            raise TypeError(f"TransferLeader was answered by {type(state).__name__}")
         return admin_pb2.TransferLeaderResponse(partition=_placed(state))
 
     async def reassign_partitions(
@@ -244,8 +242,6 @@ class AdminHandlers:
         except Exception as error:
             failure = to_proto(presentable(error, REASSIGN))
             return admin_pb2.ReassignedPartition(error=failure, name=name)
-        if not isinstance(state, PartitionImage):
-            raise TypeError(f"ReassignPartition was answered by {type(state).__name__}")
         return admin_pb2.ReassignedPartition(name=name, partition=_placed(state))
 
     async def describe_config(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final, Generic, Protocol, TypeVar
 
 from logd_wire.errors import LogdError
 
@@ -17,6 +17,8 @@ from logd.consensus.messages import Message
 from logd.metadata import Command, Reply
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.runtime.replica_frames import ReplicaSource, ReplicaStream
+
+R_co = TypeVar("R_co", bound=Reply, covariant=True)
 
 #: Every release refuses a command of a later one with these words: they are part of the protocol.
 UNKNOWN_COMMAND: Final = "a command of no kind that this version knows"
@@ -50,12 +52,12 @@ class Identified:
 class Submit:
     """Decide on a command; only the leader does. Answered by `Submitted`, or refused."""
 
-    command: Command
+    command: Command[Reply]
 
 
 @dataclass(frozen=True, slots=True)
-class Submitted:
-    reply: Reply
+class Submitted(Generic[R_co]):
+    reply: R_co
     #: End index of the log at which the reply holds: a node that has applied so far sees it.
     index: LogIndex
 
@@ -133,7 +135,7 @@ class BoundsTold:
 
 
 PeerCall = Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds
-PeerAnswer = Identified | Submitted | NodeHeartbeatAnswer | ChunkTaken | BoundsTold
+PeerAnswer = Identified | Submitted[Reply] | NodeHeartbeatAnswer | ChunkTaken | BoundsTold
 
 
 class PeerTransport(Protocol):

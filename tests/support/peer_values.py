@@ -20,9 +20,12 @@ from logd.consensus.messages import AppendRequest
 from logd.metadata import (
     ANY_DIRECTORY,
     AllocateProducerIds,
+    AnyCommand,
+    Command,
     ReassignPartition,
     RemoveNode,
     ReplaceNode,
+    Reply,
     TopicImage,
 )
 from logd.model.ids import (
@@ -39,7 +42,7 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
-from logd.runtime.peers import PeerIdentity, SnapshotChunk
+from logd.runtime.peers import PeerIdentity, SnapshotChunk, Submitted
 
 T = TypeVar("T")
 Any_ = st.SearchStrategy[Any]
@@ -230,6 +233,10 @@ def _partitions(how: Drawing) -> st.SearchStrategy[TopicPartitionId]:
 
 
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
+    Command[Reply]: lambda how: _of(AnyCommand, "command", how),
+    Submitted[Reply]: lambda how: st.builds(
+        Submitted, _of(Reply, "reply", how), _of(LogIndex, "index", how)
+    ),
     LogPoint: _points,
     SnapshotMeta: _snapshots,
     AppendRequest: _appends,

@@ -15,6 +15,7 @@ from logd.metadata import (
     AddVoter,
     AllocateProducerIds,
     AlterTopic,
+    AnyCommand,
     BalanceLeaders,
     ChangePartition,
     Command,
@@ -30,6 +31,7 @@ from logd.metadata import (
     RegisterNode,
     RemoveNode,
     ReplaceNode,
+    Reply,
     ReportDamage,
     ReportEnds,
     ReportVersion,
@@ -50,9 +52,10 @@ from logd.rpc.peers import values
 from logd.runtime.peers import UNKNOWN_COMMAND
 
 
-def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dispatch
+def encode_command(command: Command[Reply]) -> pb.Command:  # noqa: C901, PLR0912, PLR0915 - dispatch
     """Return the message of a command."""
     message = pb.Command()
+    assert isinstance(command, AnyCommand)
     match command:
         case FormCluster():
             message.form_cluster.cluster_id = command.cluster_id
@@ -108,9 +111,9 @@ def encode_command(command: Command) -> pb.Command:  # noqa: C901, PLR0912 - dis
     return message
 
 
-def decode_command(message: pb.Command) -> Command:  # noqa: C901, PLR0912 - dispatch
+def decode_command(message: pb.Command) -> AnyCommand:  # noqa: C901, PLR0912 - dispatch
     """Return the command; raises InvalidRequestError when it is none."""
-    command: Command
+    command: AnyCommand
     match message.WhichOneof("kind"):
         case "form_cluster":
             cluster_id = values.id_bytes("cluster_id", message.form_cluster.cluster_id)

@@ -7,24 +7,22 @@ from typing import Final
 
 from logd_wire.errors import InvalidRequestError
 
-from logd.metadata import Command, NodeRemoval, RemoveNode, ReplaceNode, Reply
+from logd.metadata import Command, NodeRemoval, RemoveNode, ReplaceNode
 
 #: Steps after which a removal that is not done is given back to the caller.
 REMOVAL_STEPS_MAX: Final = 8
 
 
 async def submit_in_steps(
-    submit: Callable[[Command], Awaitable[Reply]], command: RemoveNode | ReplaceNode
+    submit: Callable[[Command[NodeRemoval]], Awaitable[NodeRemoval]],
+    command: RemoveNode | ReplaceNode,
 ) -> None:
     """Send a command that takes one step at a time until it is done.
 
     May be repeated, as long as the command names the directory that it means.
     """
     for _ in range(REMOVAL_STEPS_MAX):
-        reply = await submit(command)
-        if not isinstance(reply, NodeRemoval):
-            raise TypeError(f"{type(command).__name__} was answered by {type(reply).__name__}")
-        if reply.done:
+        if (await submit(command)).done:
             return
     raise InvalidRequestError(
         f"node {command.node_id} is not gone yet: its removal takes more steps",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection
-from typing import Final
+from typing import Final, TypeVar
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
@@ -22,7 +22,7 @@ from logd.metadata import (
     ElectLeaders,
     NodeImage,
     NodeSessions,
-    PartitionChanges,
+    Reply,
     ReportVersion,
     SessionTiming,
     UnfenceNode,
@@ -30,11 +30,13 @@ from logd.metadata import (
 )
 from logd.metadata.voters import stale_voters
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.runtime.peers import NodeHeartbeat, PeerTransport, Submitted
+from logd.runtime.peers import NodeHeartbeat, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.signal import Signal, wait_until
+
+R = TypeVar("R", bound=Reply)
 
 _logger = logging.getLogger("logd.controller")
 
@@ -258,20 +260,14 @@ class Controller:
         """Elect what fencing left over, and now and then give leadership back."""
         nodes = dict(self._metadata.image.nodes)
         if nodes != self._settled_nodes:
-            while await self._change_some(ElectLeaders()):
+            while (await self._decide(ElectLeaders())).more:
                 pass
             self._settled_nodes = nodes
         if now_ms >= self._balance_ms and len(nodes) > 1:
-            has_more = await self._change_some(BalanceLeaders())
+            has_more = (await self._decide(BalanceLeaders())).more
             self._balance_ms = now_ms + (BALANCE_STEP_MS if has_more else BALANCE_MS)
 
-    async def _change_some(self, command: ElectLeaders | BalanceLeaders) -> bool:
-        """Have partitions changed; returns whether there are more."""
-        reply = (await self._decide(command)).reply
-        assert isinstance(reply, PartitionChanges), "as the command asks for it"
-        return reply.more
-
-    def _voter_change(self) -> Command | None:
+    def _voter_change(self) -> AddVoter | UpdateVoter | None:
         """The next change of the voter set: moved addresses, then the founder, then who is to
         vote and has caught up."""
         image = self._metadata.image
@@ -300,8 +296,8 @@ class Controller:
             for each in status.progress
         )
 
-    async def _decide(self, command: Command) -> Submitted:
-        return await self._metadata.decide(command, timeout_ms=DECIDE_TIMEOUT_MS)
+    async def _decide(self, command: Command[R]) -> R:
+        return (await self._metadata.decide(command, timeout_ms=DECIDE_TIMEOUT_MS)).reply
 
 
 def _names(image: ClusterImage) -> str:

@@ -5,14 +5,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Final
+from typing import Final, TypeVar, cast
 
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, NotLeaderError
 from logd_wire.errors import TimeoutError as CallTimeoutError
 
-from logd.metadata import Command
+from logd.metadata import Command, Reply
 from logd.runtime.peers import Identify, PeerTransport, Submit, Submitted
 from logd.runtime.ports import Clock
+
+R = TypeVar("R", bound=Reply)
 
 #: How long to wait for an answer to a command that can be repeated.
 ATTEMPT_TIMEOUT_MS: Final = 5_000
@@ -41,11 +43,11 @@ class LeaderCalls:
         #: result is why it failed; None: it did not, or was called off.
         self._checks: dict[str, asyncio.Future[LogdError | None]] = {}
 
-    async def submit(self, command: Command, *, once: bool, timeout_ms: int) -> Submitted:
+    async def submit(self, command: Command[R], *, timeout_ms: int) -> Submitted[R]:
         deadline_ms = self._clock.monotonic_ms() + timeout_ms
         async with self._admitted(timeout_ms):
             left_ms = max(deadline_ms - self._clock.monotonic_ms(), 1)
-            return await self._submit(command, once, left_ms)
+            return await self._submit(command, left_ms)
 
     @asynccontextmanager
     async def _admitted(self, timeout_ms: int) -> AsyncIterator[None]:
@@ -62,13 +64,13 @@ class LeaderCalls:
         finally:
             self._room.release()
 
-    async def _submit(self, command: Command, once: bool, timeout_ms: int) -> Submitted:
+    async def _submit(self, command: Command[R], timeout_ms: int) -> Submitted[R]:
         address = self._leader_address()
         if self._transport is None or not address:
             raise _nobody("the leader of the metadata log is not known")
-        if not once:
+        if not command.repeatable:
             await self._reach(self._transport, address, timeout_ms)
-        attempt_ms = min(timeout_ms, ATTEMPT_TIMEOUT_MS) if once else timeout_ms
+        attempt_ms = min(timeout_ms, ATTEMPT_TIMEOUT_MS) if command.repeatable else timeout_ms
         try:
             answer = await self._transport.call(address, Submit(command), timeout_ms=attempt_ms)
         except (NetworkError, CallTimeoutError):
@@ -76,7 +78,7 @@ class LeaderCalls:
             raise
         assert isinstance(answer, Submitted), "the transport matches answers to calls"
         self._reached = (address, self._clock.monotonic_ms())
-        return answer
+        return cast("Submitted[R]", answer)
 
     async def _reach(self, transport: PeerTransport, address: str, timeout_ms: int) -> None:
         """Check that the leader is reachable, so that a later failure means an unknown outcome."""

@@ -10,8 +10,8 @@ answers when this node has applied the reply's index *and* followed the image (i
 are gone).
 
 A command is sent again where it is known that it was not taken: the node asked did not lead. Where
-that is not known, only commands that are done once however often they are asked for (`ONCE`) are
-sent again; for the others the caller is told that the outcome is unknown.
+that is not known, only a `repeatable` command is sent again; for the others the caller is told that
+the outcome is unknown.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, Protocol, overload
+from typing import Final, Protocol, TypeVar
 
 from logd_wire.errors import (
     ErrorCode,
@@ -37,43 +37,26 @@ from logd_wire.errors import TimeoutError as CallTimeoutError
 from logd.consensus import Committed, Consensus, Role
 from logd.consensus.log_types import Voters
 from logd.metadata import (
-    AddVoter,
-    AllocateProducerIds,
-    AlterTopic,
     ClusterImage,
     Command,
-    CreateTopic,
-    DeleteTopic,
-    ElectLeaders,
-    FenceNode,
-    FormCluster,
     LevelRaised,
     MetadataMachine,
     MetadataRecord,
-    NodeImage,
     NodeRemoval,
-    ProducerIdBlock,
-    RaiseLevel,
-    ReassignPartition,
-    RegisterNode,
-    RemoveNode,
-    ReplaceNode,
     Reply,
-    TopicImage,
-    TransferLeader,
-    UnfenceNode,
-    UpdateVoter,
     VotersChanged,
     replay,
 )
 from logd.metadata.levels import controller_too_old
-from logd.model.ids import ClusterId, LogIndex, NodeId, Term
+from logd.model.ids import LogIndex, NodeId, Term
 from logd.runtime.peers import UNKNOWN_COMMAND, Submitted
 from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from logd.runtime.quorum.voters import to_voters
 from logd.runtime.signal import Level, Signal, ended, wait_until
+
+R = TypeVar("R", bound=Reply)
 
 _logger = logging.getLogger("logd.metadata")
 
@@ -86,37 +69,12 @@ LEADER_RETRY_MS: Final = 100
 #: which is to hear that nothing was done, and asks again.
 LEADERLESS_MS: Final = 2_500
 
-#: Commands that name what they ask for by an id or a final state: asked twice, they are done once,
-#: and answered as the first time. (A block of producer ids whose answer was lost is not used by
-#: anybody, so that asking again is as good.) Others are of them if they have a request id, or name
-#: the directory that is to go.
-ONCE: Final = (
-    FormCluster,
-    RegisterNode,
-    CreateTopic,
-    AllocateProducerIds,
-    AddVoter,
-    UpdateVoter,
-    FenceNode,
-    UnfenceNode,
-    ElectLeaders,
-    RaiseLevel,
-)
-
 #: Brings the node from one committed image to the next; raises LogdError to be called again.
 Follow = Callable[[ClusterImage, ClusterImage], Awaitable[None]]
 #: Called with every committed image, in between two pieces of work of the node.
 OnImage = Callable[[ClusterImage, LogIndex], None]
 #: Returns once every node in service has shown that its registered process still runs.
 RollCall = Callable[[], Awaitable[None]]
-
-
-def _is_once(command: Command) -> bool:
-    if isinstance(command, DeleteTopic | AlterTopic | TransferLeader | ReassignPartition):
-        return bool(command.request_id)
-    if isinstance(command, RemoveNode | ReplaceNode):
-        return bool(command.directory_id)
-    return isinstance(command, ONCE)
 
 
 def _unknown(error: LogdError) -> OutcomeUnknownError:
@@ -152,11 +110,11 @@ class MetadataLog(Consensus, Protocol):
 class Leader(Protocol):
     """The node that leads the metadata log, when it is another one."""
 
-    async def submit(self, command: Command, *, once: bool, timeout_ms: int) -> Submitted:
+    async def submit(self, command: Command[R], *, timeout_ms: int) -> Submitted[R]:
         """Have it decide.
 
         Raises NotLeaderError when nobody took the command, its refusal, and NetworkError,
-        TimeoutError or OutcomeUnknownError when nobody knows. `once`: it may be sent twice.
+        TimeoutError or OutcomeUnknownError when nobody knows.
         """
         ...
 
@@ -271,38 +229,9 @@ class MetadataDriver:
 
     # --- commands ----------------------------------------------------------------------------
 
-    @overload
     async def submit(
-        self, command: FormCluster, *, follow: bool = ..., timeout_ms: int = ...
-    ) -> ClusterId: ...
-
-    @overload
-    async def submit(
-        self, command: RegisterNode, *, follow: bool = ..., timeout_ms: int = ...
-    ) -> NodeImage: ...
-
-    @overload
-    async def submit(
-        self,
-        command: CreateTopic | DeleteTopic | AlterTopic,
-        *,
-        follow: bool = ...,
-        timeout_ms: int = ...,
-    ) -> TopicImage: ...
-
-    @overload
-    async def submit(
-        self, command: AllocateProducerIds, *, follow: bool = ..., timeout_ms: int = ...
-    ) -> ProducerIdBlock: ...
-
-    @overload
-    async def submit(
-        self, command: Command, *, follow: bool = ..., timeout_ms: int = ...
-    ) -> Reply: ...
-
-    async def submit(
-        self, command: Command, *, follow: bool = True, timeout_ms: int = SUBMIT_TIMEOUT_MS
-    ) -> Reply:
+        self, command: Command[R], *, follow: bool = True, timeout_ms: int = SUBMIT_TIMEOUT_MS
+    ) -> R:
         """Have a command decided on, and answer once the decision holds and this node sees it.
 
         With `follow` false the node's logs are not waited for; a removal that is done is not waited
@@ -323,7 +252,7 @@ class MetadataDriver:
                 refusal: LogdError = error
             except (NetworkError, CallTimeoutError, OutcomeUnknownError) as error:
                 refusal = doubt = _unknown(error)
-                if not _is_once(command):
+                if not command.repeatable:
                     raise doubt from error
             except LogdError as error:
                 if doubt is None:
@@ -340,17 +269,19 @@ class MetadataDriver:
         await self._wait_seen(submitted.index, follow, deadline_ms)
         return reply
 
-    async def _submit_once(self, command: Command, timeout_ms: int) -> Submitted:
+    async def _submit_once(self, command: Command[R], timeout_ms: int) -> Submitted[R]:
         if self._consensus.role is Role.LEADER:
             return await self.decide(command, timeout_ms=timeout_ms)
         try:
-            return await self._leader.submit(command, once=_is_once(command), timeout_ms=timeout_ms)
+            return await self._leader.submit(command, timeout_ms=timeout_ms)
         except InvalidRequestError as error:
             if UNKNOWN_COMMAND in error.message:
                 raise controller_too_old(self._image, self._consensus.leader_id) from error
             raise
 
-    async def decide(self, command: Command, *, timeout_ms: int = SUBMIT_TIMEOUT_MS) -> Submitted:
+    async def decide(
+        self, command: Command[R], *, timeout_ms: int = SUBMIT_TIMEOUT_MS
+    ) -> Submitted[R]:
         """Decide on a command here; answers once the decision is committed.
 
         Raises NotLeaderError (nothing was done), what the machine refuses with, and

@@ -8,7 +8,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError
 
-from logd.metadata import ChangePartition, Member, PartitionImage
+from logd.metadata import ChangePartition, Member
 from logd.model.ids import NodeId
 from logd.replication import ProposeIsr
 from logd.runtime.ports import Clock, Spawn
@@ -72,7 +72,6 @@ class IsrProposals:
             reply = await self._metadata.submit(
                 command, follow=False, timeout_ms=PROPOSE_TIMEOUT_MS
             )
-            assert isinstance(reply, PartitionImage), "as the command asks for it"
             _logger.info("%s: in sync are %s", partition.name, list(reply.isr))
         except LogdError as error:
             members = [member.node_id for member in command.isr]

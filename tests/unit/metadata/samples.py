@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import get_args
+
 import pytest
 from hypothesis import strategies as st
 from logd_wire.errors import LogdError
@@ -65,8 +67,10 @@ def registration(node_id: int, incarnation: str = "1", **changes: str) -> Regist
 
 
 def run(machine: MetadataMachine, command: Command) -> Reply:
-    """Decide and replay, as a leader does."""
+    """Decide and replay, as a leader does. The reply has the type that the command declares."""
     outcome = machine.handle(command, NOW_MS)
+    (declared,) = get_args(type(command).__orig_bases__[0])
+    assert type(outcome.reply) is getattr(declared, "__supertype__", declared)
     machine.replay(*outcome.records)
     return outcome.reply
 

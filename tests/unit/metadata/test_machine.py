@@ -18,6 +18,7 @@ from logd.metadata import (
     AddVoter,
     AllocateProducerIds,
     AlterTopic,
+    AnyCommand,
     BalanceLeaders,
     ChangePartition,
     ClusterImage,
@@ -113,7 +114,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         RaiseLevel(7),
         ReportVersion(NodeId(1), b"i" * 16, 7),
     ]
-    assert {type(command) for command in commands} == set(get_args(Command)) - {FormCluster}
+    assert {type(command) for command in commands} == set(get_args(AnyCommand)) - {FormCluster}
     for command in commands:
         assert "not formed" in refused(machine, command).message
 

@@ -15,7 +15,7 @@ from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
 from logd.consensus.log_types import Entry, LogPoint
 from logd.consensus.messages import AppendRequest, Body, Message, TimeoutNow
-from logd.metadata import Command, Reply
+from logd.metadata import AnyCommand, Reply
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.rpc.parsing import parse_request
 from logd.rpc.peers import codec
@@ -36,7 +36,7 @@ ROUTE = codec.Route(ME, NodeId(2))
 BODIES = get_args(Body)
 CALLS = get_args(PeerCall)
 ANSWERS = get_args(PeerAnswer)
-COMMANDS = get_args(Command)
+COMMANDS = get_args(AnyCommand)
 REPLIES = get_args(Reply)
 
 

@@ -53,7 +53,7 @@ def run(scenario: Callable[[SlowPeer, LeaderCalls], Coroutine[Any, Any, None]]) 
 
 async def submit(calls: LeaderCalls, timeout_ms: int = 5_000) -> Submitted | LogdError:
     try:
-        return await calls.submit(DeleteTopic("t"), once=False, timeout_ms=timeout_ms)
+        return await calls.submit(DeleteTopic("t"), timeout_ms=timeout_ms)
     except LogdError as error:
         return error
 

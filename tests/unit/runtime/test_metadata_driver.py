@@ -102,8 +102,8 @@ class OtherLeader:
         self.answers: list[Submitted | LogdError] = []
         self.asked: list[tuple[Command, bool]] = []
 
-    async def submit(self, command: Command, *, once: bool, timeout_ms: int) -> Submitted:
-        self.asked.append((command, once))
+    async def submit(self, command: Command, *, timeout_ms: int) -> Submitted:
+        self.asked.append((command, command.repeatable))
         answer = self.answers.pop(0)
         if isinstance(answer, LogdError):
             raise answer
