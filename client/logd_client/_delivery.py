@@ -138,23 +138,41 @@ class BulkDelivery(BulkHandle):
         return self._outcomes()
 
 
+def by_batch(delivery: BulkDelivery) -> list[tuple[RecordMetadata, int]]:
+    """`delivery.result()` as the first record and the count of each batch, which costs far less.
+
+    No other thread may have sent meanwhile: the records of a batch must be consecutive.
+    """
+    wait_for_batches(delivery._batches(), None)
+    if not delivery._are_whole():
+        return [(metadata, 1) for metadata in delivery._metadata()]
+    runs = delivery._runs
+    first = dict(zip(runs[-4::-4], runs[-3::-4], strict=True))
+    last_run = dict(zip(runs[::4], range(0, len(runs), 4), strict=True))
+    return [
+        (batch.metadata(first[batch]), runs[at + 1] + runs[at + 2] - first[batch])
+        for batch, at in last_run.items()
+    ]
+
+
 class AsyncBulkDelivery(BulkHandle):
     """Records of one `send_many` under way; await them."""
 
     __slots__ = ()
 
     def __await__(self) -> Generator[object, None, list[RecordMetadata]]:
-        for batch in self._batches():
-            if not batch.done:
-                yield from await_batch(batch).__await__()
+        yield from self._wait().__await__()
         return self._metadata()
 
     async def outcomes(self) -> list[RecordMetadata | LogdError]:
         """Like awaiting the handle, but a record that has failed has its error in its place."""
+        await self._wait()
+        return self._outcomes()
+
+    async def _wait(self) -> None:
         for batch in self._batches():
             if not batch.done:
                 await await_batch(batch)
-        return self._outcomes()
 
 
 def wait_for_batches(batches: list[ProducerBatch], timeout: float | None) -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import field
-from operator import attrgetter
 from typing import NamedTuple
 
 from logd_client import BulkDelivery, Producer, RecordMetadata
+from logd_client._delivery import by_batch
 from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     ConfigError,
@@ -30,6 +30,9 @@ _RATE_SLICES_PER_SECOND = 20
 #: With so many refused lines the fault is not that of single lines, and sending stops.
 _REFUSED_MAX = 100
 
+#: Records with consecutive offsets: the first one, and their number.
+_Spans = list[tuple[RecordMetadata, int]]
+
 
 @dataclass()
 class Sent:
@@ -42,21 +45,18 @@ class Sent:
     durable: bool = True
     located: bool = True
 
-    def add(self, metadata: list[RecordMetadata], size_bytes: int) -> None:
+    def add(self, spans: _Spans, size_bytes: int) -> None:
         """Count the records of one `send_many`."""
         self.size_bytes += size_bytes
-        self.records += len(metadata)
-        if metadata and metadata[0].offset < 0:
-            self.located = False
-            return
-        self.durable = self.durable and all(map(attrgetter("durable"), metadata))
-        by_partition: defaultdict[int, list[int]] = defaultdict(list)
-        for item in metadata:
-            by_partition[item.partition].append(item.offset)
-        for partition, offsets in by_partition.items():
-            place, low, high = (metadata[0].topic, partition), min(offsets), max(offsets)
+        for head, length in spans:
+            self.records += length
+            if head.offset < 0:
+                self.located = False
+                continue
+            self.durable = self.durable and head.durable
+            place, low, high = (head.topic, head.partition), head.offset, head.offset + length - 1
             first, last, count = self.ranges.get(place, (low, high, 0))
-            self.ranges[place] = (min(first, low), max(last, high), count + len(offsets))
+            self.ranges[place] = (min(first, low), max(last, high), count + length)
 
 
 class _Flight(NamedTuple):
@@ -158,28 +158,28 @@ class Sender:
         flying = self._flying
         while flying and (self.accepted - self._counted > leave or flying[0].delivery.done()):
             try:
-                metadata = flying[0].delivery.result()
+                spans = by_batch(flying[0].delivery)
             except LogdError:
-                metadata = None
+                spans = None
             with deferred():
-                self._count_oldest(metadata)
+                self._count_oldest(spans)
             self._on_progress(self.sent.records, self.sent.size_bytes)
             if self._failure is not None:
                 raise self._failure
             if len(self.refused) >= _REFUSED_MAX:
                 raise self._refusal()
 
-    def _count_oldest(self, metadata: list[RecordMetadata] | None = None) -> None:
-        """`metadata`: of all its records, where they are known to be acknowledged."""
+    def _count_oldest(self, spans: _Spans | None = None) -> None:
+        """`spans`: of all its records, where they are known to be acknowledged."""
         delivery, numbers, sizes = self._flying.popleft()
         self._counted += len(numbers)
-        if metadata is not None:
-            self.sent.add(metadata, sum(sizes))
+        if spans is not None:
+            self.sent.add(spans, sum(sizes))
             return
-        metadata, size_bytes = [], 0
+        spans, size_bytes = [], 0
         for outcome, number, size in zip(delivery.outcomes(), numbers, sizes, strict=True):
             if not isinstance(outcome, LogdError):
-                metadata.append(outcome)
+                spans.append((outcome, 1))
                 size_bytes += size
             elif isinstance(outcome, InvalidRecordError | RecordTooLargeError):
                 self.refused.append(number)
@@ -187,7 +187,7 @@ class Sender:
             else:
                 self.unacknowledged.append(number)
                 self._failure = self._failure or outcome
-        self.sent.add(metadata, size_bytes)
+        self.sent.add(spans, size_bytes)
 
     def _refusal(self) -> LogdError:
         return InvalidRecordError(f"the node refused records for {self.topic}")
