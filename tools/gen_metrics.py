@@ -18,61 +18,56 @@ A node answers over HTTP on its admin port, `listeners.admin` (127.0.0.1:7180):
 
 | Path | Answer |
 | --- | --- |
-| `/healthz`, `/livez` | 200 as long as the process answers at all: restart it when it does not. |
-| `/readyz` | 200 when the node can do its work, else 503; the JSON body lists the `reasons`, \
+| `/healthz`, `/livez` | 200 while the process responds. Restart the node if it does not. |
+| `/readyz` | 200 when the node can serve, else 503; the JSON body lists the `reasons`, \
 each with a `name` for programs and a `message` for people. Send clients elsewhere meanwhile. |
-| `/metrics` | What is below, for Prometheus; OpenMetrics where `Accept` asks for it. |
+| `/metrics` | The metrics below, in Prometheus's format, or OpenMetrics if `Accept` asks for it. |
 
-The port answers from before the start until after the stop, so that a long recovery can be told
-from a dead process. There is nothing to write on it. It has no encryption and no authentication:
-leave it on the loopback interface unless the network is trusted. What it says of health names no
-topic, no path and nothing that clients sent; the metrics name topics.
+The port also answers during start and stop, so a long recovery does not look like a dead process.
+It is read-only, without encryption or authentication: keep it on the loopback interface unless the
+network is trusted. Health replies contain no topic, path or client data. Metrics name topics and
+groups.
 
-When `listeners.admin` is not configured and its port is taken, as by another node on the same
-machine, the node takes a free port and logs it: nobody asked for this one. A configured address
-that is taken ends the start with an error; port 0 is any free port; empty is no port. Name the port
-of each node where something scrapes several nodes of one machine.
+If `listeners.admin` is not set and the default port is taken, the node uses a free port and logs
+it. A configured address that is taken fails the start. Port 0 picks a free port, and an empty
+address disables the server. To scrape several nodes on one machine, configure each port.
 
-`logd cluster health --local` asks `/readyz` and says in words and with its exit code what it found,
-which is all that a container's health check needs; without `--local` it asks the whole cluster over
-gRPC, as its clients see it.
+[`logd cluster health`](operations.md#health-checks-and-logs) checks a node or a cluster from a
+shell.
 
 ## Reasons not to be ready
 
 | Name | Meaning |
 | --- | --- |
-| `starting` | The node recovers what is on its disk. |
-| `no_cluster` | It has waited for 30 s or more for nodes that are not there, and still waits: the \
-message names them and says what to do. |
-| `joining` | It waits for the cluster, follows the metadata log to its end, opens its partitions, \
-and is not counted on yet. |
+| `starting` | The node is recovering its data. |
+| `no_cluster` | The node has waited at least 30 s for other nodes, which the message names. |
+| `joining` | The node is finding the cluster, catching up on metadata, or opening partitions. |
 | `no_leader` | No leader of the metadata quorum is known. |
 | `not_caught_up` | The metadata log is not applied to its end yet. |
 | `not_registered` | The cluster does not list this node. |
-| `fenced` | The controller does not count on this node: it leads and acknowledges nothing. |
+| `fenced` | The controller has fenced this node: it leads and acknowledges nothing. |
 | `no_session` | The controller does not answer this node, which has fenced itself. |
-| `disk_full` | Less than `disk.free_bytes_min` is free; produce is refused, reading goes on. |
+| `disk_full` | Less than `disk.free_bytes_min` is free; produce is refused, reads continue. |
 | `disk_stalled` | A write or sync has been under way for more than five seconds. |
-| `disk_silent` | The disk did not tell its free space within two seconds. |
+| `disk_silent` | The disk did not report its free space within two seconds. |
 | `failed` | A storage error ended the node; it is about to exit. |
 | `stopping` | The node was told to stop. |
 
 ## Metrics
 
-Series by `topic` and by `partition` can be switched off (`metrics.per_partition`) and are bounded
-(`metrics.partitions_max`): the first topics, and the first partitions, have series of their own.
-The traffic of all other topics is counted together under `topic=""`, so that a sum over all topics
-is that of the node. A topic's series end with its last partition here. There are no labels with
-names of clients. Counters begin at 0 with every start of the node.
+`metrics.per_partition` switches the series by topic and partition on or off. Only the first
+`metrics.partitions_max` topics and partitions get their own. The traffic of other topics counts
+under `topic=""`, so the sum over all topics is the node's total. A topic's series end when its last
+replica leaves the node. No label names a client. Counters restart at 0 with the node.
 
 | Name | Type | Labels | Meaning |
 | --- | --- | --- | --- |
 """
 
 _TAIL = """
-Besides there are `process_*` and `python_gc_*` of prometheus-client.
+prometheus-client adds `process_*` and `python_gc_*`.
 
-## To be alerted by
+## Alerts
 
 | When | Expression |
 | --- | --- |

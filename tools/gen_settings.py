@@ -24,21 +24,24 @@ milliseconds and bytes, as in Kafka. *Dynamic* settings can be changed while the
 _NODE = """
 ## Node
 
-From the highest to the lowest: flag, environment, file (`logd serve --config logd.toml`), default.
-`logd serve --print-config` shows each value and where it comes from; an unknown name is an error.
-In the environment a setting has the name that stands under its own.
+Flags override the environment, which overrides the file (`logd serve --config logd.toml`).
+`logd serve --print-config` shows each value and its source. An unknown name is an error.
+The table gives each setting's name and its environment variable.
 """
 
 _ALIASES = """
-These names of Kafka's, and of the sections of the file, mean the same:
+### Aliases
+
+The node also accepts the names on the left, most of which are Kafka's. The docs use those on the
+right.
 
 """
 
 _TOPIC = """
 ## Topic
 
-`logd topic create NAME -c name=value`, `logd topic alter NAME -c name=value`, and
-`[topic_defaults]` in the file of the node.
+Set these with `-c name=value` in `logd topic create` or `logd topic alter`. `[topic_defaults]` in
+the node's file changes their defaults.
 """
 
 

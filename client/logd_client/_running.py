@@ -246,7 +246,7 @@ class Run:
     def failed(self, work: Work, batch: BatchView[Any, Any] | None, error: Exception) -> Failure:
         """The handler raised; the first record that is not resolved is the one that failed.
 
-        The partition goes nowhere before `settle_failure`, except back for another attempt.
+        For a dead letter, the partition stays held until `sent_away` or `put_back`.
         """
         record = self._failing(work, batch)
         tp = work.reader.tp

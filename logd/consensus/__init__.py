@@ -1,4 +1,12 @@
-"""Consensus: an agreed log, as a pure core and the seam that the runtime implements."""
+"""Consensus: a Raft core without I/O, and the interface that the runtime builds on it.
+
+Start with `raft`, which shows the driver's loop, and `roles`, which lists states and events. Users
+of the replicated log need only `api`.
+
+in every role  `member`, `log`, `outbox`, `catch_up`
+by role        `follower`, `election`, `leader` (with `progress`, `reads`, `rounds`)
+values         `messages`, `log_types`, `ready`, `timing`
+"""
 
 from __future__ import annotations
 

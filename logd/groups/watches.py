@@ -69,8 +69,8 @@ class Watches:
         """Look at what a member owes after a decision.
 
         It has the rebalance timeout from the heartbeat on in which it says the epoch that told it
-        to give up, and as long to say that. When it has not it is `deaf`, and may deliver until its
-        session ends: nothing of it is taken before.
+        to give up, and as long to say that. If it does not, `is_deaf` holds: it may deliver until
+        its session ends, and keeps its partitions until then.
         """
         watch = self._watches[member.group_id, member.member_id]
         if not owes(current, target):

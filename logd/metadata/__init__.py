@@ -1,4 +1,13 @@
-"""The metadata machine: topics, partitions, nodes, voters and producer ids of the cluster."""
+"""The metadata machine: topics, partitions, nodes, voters and producer ids of the cluster.
+
+Start with `machine`. It checks one of the `commands` against the `image`, and returns `records` and
+a reply. Only `replay` applies records to an image; `snapshot` turns an image back into records.
+
+topics      `topics`, `placement`
+partitions  `partitions`, `elections`, `reassignment`, `damage`, `ends`
+nodes       `nodes`, `voters`, `sessions`, `levels`
+retries     `requests`
+"""
 
 from __future__ import annotations
 

@@ -208,8 +208,8 @@ class ChangePartition(Command[PartitionImage]):
     node is not taken: the partition stays as it is, at its next partition epoch.
 
     Who is proposed has to have every record that the leader acknowledges from then on, until the
-    partition is committed at another partition epoch, or the proposal is refused. No copy of one
-    that was refused can be taken later, wherever it was kept.
+    partition is committed at another partition epoch, or the proposal is refused. A refused
+    proposal can never be applied later, even if the network delivers it again.
     """
 
     topic_id: TopicId

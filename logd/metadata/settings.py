@@ -25,7 +25,8 @@ class MetadataSettings:
     replication_factor_max: int = 32_767
     #: So many partitions change in one entry at most; the rest waits for `ElectLeaders`.
     changes_per_entry_max: int = 2_000
-    #: So many leaderships go back to preferred leaders with one `BalanceLeaders`.
+    #: Leaderships that one `BalanceLeaders` returns to preferred leaders. Each leader change syncs
+    #: an epoch file, so many at once would stall writes.
     balanced_at_once: int = 10
 
     def min_insync_replicas(self, topic: TopicImage) -> int:

@@ -26,13 +26,13 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "node.id",
             Kind.INTEGER,
             "1",
-            "Number of this node, unique in the cluster and fixed for the life of its data.",
+            "Id of this node, unique in the cluster and fixed for its data directory.",
             maximum=NODE_ID_MAX,
         ),
     ),
     (
         "node.data_dir",
-        Setting("node.data_dir", Kind.TEXT, "logd-data", "Folder that holds everything stored."),
+        Setting("node.data_dir", Kind.TEXT, "logd-data", "Directory for all stored data."),
     ),
     (
         "node.rack",
@@ -44,7 +44,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "node.heartbeat_ms",
             Kind.DURATION,
             "250ms",
-            "How often a node tells the controller that it lives.",
+            "Interval of a node's heartbeats to the controller.",
             minimum=10,
             maximum=_HOUR_MS,
         ),
@@ -55,9 +55,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "node.session_ms",
             Kind.DURATION,
             "1500ms",
-            "A node of which the controller hears nothing for so long is fenced, sooner when its "
-            "process is gone; a node that does not hear from the controller for so long fences "
-            "itself.",
+            "The controller fences a node after this time without a heartbeat, or sooner if its "
+            "process is gone. A node fences itself after this time without a reply.",
             minimum=20,
             maximum=_HOUR_MS,
         ),
@@ -68,8 +67,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.grpc",
             Kind.ADDRESS,
             "127.0.0.1:7171",
-            "Address for clients. There is no encryption and no authentication yet: leave it on "
-            "the loopback interface unless the network is trusted.",
+            "Address for clients. It has no encryption and no authentication: keep it on the "
+            "loopback interface unless the network is trusted.",
         ),
     ),
     (
@@ -87,9 +86,9 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.outside",
             Kind.ADDRESS,
             "",
-            "A second address for clients, those that see the nodes under other addresses than "
-            "`listeners.advertised`, such as from outside a container network; empty: none. There "
-            "is no encryption and no authentication here either.",
+            "Second address for clients that cannot use `listeners.advertised`, such as those "
+            "outside a container network; empty: none. It has no encryption and no "
+            "authentication.",
         ),
     ),
     (
@@ -98,9 +97,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.outside_advertised",
             Kind.PEERS,
             "",
-            "Where clients that come through `listeners.outside` find each node: "
-            "`1@localhost:17171,2@localhost:17172`, the same on each of them, in the file also an "
-            "array of texts.",
+            "Node addresses for clients of `listeners.outside`, the same on every node: "
+            "`1@localhost:17171,2@localhost:17172`, or a TOML array of strings.",
         ),
     ),
     (
@@ -109,9 +107,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.peer",
             Kind.ADDRESS,
             "",
-            "Address for the other nodes of the cluster; empty: this node is the whole cluster. "
-            "There is no encryption and no authentication yet: only the cluster's own nodes may "
-            "reach it.",
+            "Address for the other nodes; empty: a single node. It has no encryption and no "
+            "authentication, so only the cluster's nodes may reach it.",
         ),
     ),
     (
@@ -120,8 +117,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.peer_advertised",
             Kind.ADDRESS,
             "",
-            "Address that other nodes are told to connect to; empty: what `cluster.peers` says of "
-            "this node, else `listeners.peer`.",
+            "Address that other nodes are told to connect to; empty: this node's entry in "
+            "`cluster.peers`, else `listeners.peer`.",
         ),
     ),
     (
@@ -130,9 +127,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "listeners.admin",
             Kind.ADDRESS,
             "127.0.0.1:7180",
-            "Address for health and metrics over HTTP; empty: none. When it is not configured and "
-            "the port is taken, as by another node on this machine, a free port is used and "
-            "logged. Like `listeners.grpc`, it is for trusted networks.",
+            "Address for health and metrics over HTTP, for trusted networks; empty: none. If it "
+            "is not set and the default port is taken, the node uses a free port and logs it.",
         ),
     ),
     (
@@ -141,7 +137,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "cluster.id",
             Kind.ID,
             "",
-            "Identity of the cluster; empty: what the data folder says, or a new one.",
+            "Id of the cluster; empty: the id in the data directory, or a new one.",
         ),
     ),
     (
@@ -150,10 +146,9 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "cluster.peers",
             Kind.PEERS,
             "",
-            "The nodes that begin the cluster and vote, the same on each of them, with the "
-            "addresses of their peer listeners: `1@node1:7172,2@node2:7172`, in the file also an "
-            "array of texts. A node that joins later names them and itself. Empty: this node "
-            "begins a cluster by itself.",
+            "The founding voters with their peer addresses, the same on each: "
+            "`1@node1:7172,2@node2:7172`, or a TOML array of strings. A node that joins later "
+            "lists them and itself. Empty: this node founds a cluster alone.",
         ),
     ),
     (
@@ -162,7 +157,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "replication.lag_ms_max",
             Kind.DURATION,
             "3s",
-            "How long a replica may not have caught up with its leader before it is out of sync.",
+            "A follower that has not caught up for this long leaves the in-sync set.",
             minimum=100,
             maximum=_HOUR_MS,
         ),
@@ -173,7 +168,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "raft.heartbeat_ms",
             Kind.DURATION,
             "100ms",
-            "How often the leader of the metadata log tells the other voters that it lives.",
+            "Interval of the Raft leader's heartbeats.",
             minimum=10,
             maximum=_HOUR_MS,
         ),
@@ -184,8 +179,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "raft.election_timeout_ms_min",
             Kind.DURATION,
             "600ms",
-            "A voter that hears of no leader for a time drawn between this and the most campaigns; "
-            "more than two heartbeats.",
+            "Lower bound of the random election timeout; more than two Raft heartbeats.",
             minimum=20,
             maximum=_HOUR_MS,
         ),
@@ -196,7 +190,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "raft.election_timeout_ms_max",
             Kind.DURATION,
             "1200ms",
-            "The most of that; a leader that hears of no majority for so long steps down.",
+            "Upper bound of the election timeout. A leader steps down after this time without "
+            "contact to a majority.",
             minimum=20,
             maximum=_HOUR_MS,
         ),
@@ -207,7 +202,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "retention.check.interval.ms",
             Kind.DURATION,
             "5m",
-            "How often retention by time and size is applied.",
+            "How often retention is applied.",
             minimum=10,
         ),
     ),
@@ -217,8 +212,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "disk.free_bytes_min",
             Kind.SIZE,
             "64MiB",
-            "With less free space on the disk, produce is refused until there is more; reading "
-            "goes on.",
+            "Free space below which produce is refused. Reads continue.",
         ),
     ),
     (
@@ -227,7 +221,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "producer.ids.max",
             Kind.INTEGER,
             "10000",
-            "Idempotent producers remembered for one partition; the one idle longest goes first.",
+            "Idempotent producers remembered for each partition; the longest idle is evicted.",
             minimum=1,
             maximum=1_000_000,
         ),
@@ -238,7 +232,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "log.cleaner.enable",
             Kind.BOOLEAN,
             "true",
-            "Whether this node compacts by itself; without it only on `logd topic compact`.",
+            "Whether the node compacts automatically. `logd topic compact` works either way.",
         ),
     ),
     (
@@ -257,8 +251,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "log.cleaner.dedupe.buffer.size",
             Kind.SIZE,
             "128MiB",
-            "Memory for the keys of one pass of the cleaner; what does not fit waits for the next "
-            "pass. About 26 bytes for a key with the compiled codec.",
+            "Memory for the keys of one compaction pass, about 26 bytes each with the compiled "
+            "codec. Remaining keys wait for the next pass.",
             minimum=64 * KIB,
             maximum=64 * 1024 * MIB,
         ),
@@ -269,8 +263,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "log.cleaner.io.max.bytes.per.second",
             Kind.SIZE,
             "32MiB",
-            "Bytes that the cleaner reads and writes in a second, so that it leaves the disk to "
-            "others; -1: no limit.",
+            "Bytes that compaction may read and write in a second; -1: no limit.",
             minimum=-1,
         ),
     ),
@@ -289,7 +282,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "num.partitions",
             Kind.INTEGER,
             "1",
-            "Partitions of a new topic that does not say.",
+            "Default number of partitions of a new topic.",
             minimum=1,
             maximum=PARTITIONS_PER_TOPIC_MAX,
         ),
@@ -300,7 +293,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "default.replication.factor",
             Kind.INTEGER,
             "-1",
-            "Replicas of a new topic that does not say; -1: one for each node, at most 3.",
+            "Default number of replicas of a new topic; -1: one for each voter, at most 3.",
             minimum=-1,
             maximum=_INT32_MAX,
         ),
@@ -311,9 +304,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "groups.session_timeout_ms_default",
             Kind.DURATION,
             "45s",
-            "How long a member of a consumer group may be silent when it does not say; then its "
-            "partitions are given to others. Members call six times in it, and every five "
-            "seconds at least.",
+            "Session timeout of a group member that requests none. A member sends six heartbeats "
+            "in a session, and at least one every five seconds.",
             minimum=100,
             maximum=_HOUR_MS,
         ),
@@ -346,8 +338,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "groups.offsets_retention_ms",
             Kind.DURATION,
             "7d",
-            "Committed offsets of a group without members are forgotten so long after its last "
-            "member had gone and after their commit. A group with members keeps them.",
+            "How long an empty group keeps an offset, counted from its commit or the last "
+            "member's exit, whichever is later. A group with members keeps its offsets.",
             minimum=1_000,
         ),
     ),
@@ -357,7 +349,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "groups.members_max",
             Kind.INTEGER,
             "1000",
-            "Members of one consumer group.",
+            "Maximum members of one consumer group.",
             minimum=1,
             maximum=10_000,
         ),
@@ -377,7 +369,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "metrics.partitions_max",
             Kind.INTEGER,
             "1000",
-            "Topics, and partitions, that have series of their own: the first that there were.",
+            "Maximum topics, and partitions, with their own series, in order of arrival.",
             maximum=100_000,
         ),
     ),
@@ -387,7 +379,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.produce_bytes",
             Kind.SIZE,
             "64MiB",
-            "Batches accepted and not yet answered, of all connections together.",
+            "Maximum size of the unacknowledged batches of all connections.",
             minimum=BATCH_BYTES_MAX,
         ),
     ),
@@ -397,7 +389,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.produce_bytes_per_connection",
             Kind.SIZE,
             "16MiB",
-            "The same of one connection; reading from it stops above.",
+            "Unacknowledged bytes above which the node stops reading from a connection.",
             minimum=BATCH_BYTES_MAX,
         ),
     ),
@@ -407,7 +399,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.fetch_bytes",
             Kind.SIZE,
             "64MiB",
-            "Batches read and not yet taken by consumers, of all connections together.",
+            "Maximum size of the batches that wait to be sent to consumers.",
             minimum=BATCH_BYTES_MAX,
         ),
     ),
@@ -417,7 +409,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.connections",
             Kind.INTEGER,
             "4000",
-            "Client connections at one time.",
+            "Maximum concurrent client connections.",
             minimum=1,
             maximum=_INT32_MAX,
         ),
@@ -428,7 +420,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.streams_per_connection",
             Kind.INTEGER,
             "100",
-            "Calls and streams at one time on one connection.",
+            "Maximum concurrent calls and streams on one connection.",
             minimum=1,
             maximum=_INT32_MAX,
         ),

@@ -33,9 +33,9 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "cleanup.policy",
         Kind.CHOICE,
         "delete",
-        "What happens to old records: `delete` removes whole segments by age, size and number, "
-        "`compact` keeps the newest record of each key and none without a key, `compact,delete` "
-        "does both; empty keeps everything for ever.",
+        "`delete` removes whole segments by age, size and record count. `compact` keeps the "
+        "newest record of each key, and none without a key. `compact,delete` does both. Empty "
+        "keeps everything.",
         dynamic=True,
         choices=("delete", "compact", "compact,delete", ""),
     ),
@@ -51,8 +51,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "delete.retention.ms",
         Kind.DURATION,
         "24h",
-        "How long a record without value stays after compaction first met it, so that readers who "
-        "come from the start see the deletion of its key.",
+        "How long a tombstone stays after its first compaction, so that consumers see it.",
         dynamic=True,
     ),
     Setting(
@@ -67,17 +66,16 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         FLUSH,
         Kind.FLUSH,
         "batch",
-        "When written records are made durable: `batch` before they are acknowledged, "
-        "`interval:10ms` at the latest so long after, `none` when the operating system likes. All "
-        "nodes go by one value, as with `min.insync.replicas`; a new one holds once each of them "
-        "has heard of it, a moment after the change.",
+        "When records are synced: `batch` before the acknowledgement, `interval:10ms` within that "
+        "time, `none` when the operating system decides. A change takes effect once every "
+        "replica's node has received it.",
         dynamic=True,
     ),
     Setting(
         "index.interval.bytes",
         Kind.SIZE,
         "4096",
-        "About one index entry for so many bytes of records.",
+        "Approximate distance between index entries.",
         dynamic=True,
         maximum=_INT32_MAX,
     ),
@@ -85,8 +83,8 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "max.compaction.lag.ms",
         Kind.DURATION,
         "7d",
-        "A compacted partition with a record that was appended longer ago, and not looked at "
-        "since, is compacted whatever the share of such records.",
+        "A partition is compacted, whatever its dirty ratio, once an uncompacted record was "
+        "appended this long ago.",
         dynamic=True,
         minimum=1,
     ),
@@ -110,7 +108,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "message.timestamp.type",
         Kind.CHOICE,
         "CreateTime",
-        "A record's time is the producer's. The time of the append is kept beside it.",
+        "Records keep the producer's timestamp. The append time is stored separately.",
         dynamic=True,
         choices=("CreateTime",),
     ),
@@ -118,24 +116,22 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "min.cleanable.dirty.ratio",
         Kind.RATIO,
         "0.5",
-        "A partition is compacted when so large a share of its bytes was not looked at yet.",
+        "Share of uncompacted bytes at which a partition is compacted.",
         dynamic=True,
     ),
     Setting(
         "min.compaction.lag.ms",
         Kind.DURATION,
         "0",
-        "A record stays at least so long after it was appended, also when a newer one of its key "
-        "follows.",
+        "Minimum time after its append before compaction may remove a record.",
         dynamic=True,
     ),
     Setting(
         MIN_ISR,
         Kind.INTEGER,
         "1",
-        "With acks=all, the least number of in-sync replicas. When not set, 2 for topics with 3 "
-        "replicas or more. All nodes go by one value: a default is given to new topics as their "
-        "own, and a change of it reaches no topic that is there.",
+        "Minimum in-sync replicas for acks=all. If not set, 2 for topics with 3 replicas or more. "
+        "A node's default is copied into new topics, so changing it affects no existing topic.",
         dynamic=True,
         minimum=1,
         maximum=_INT32_MAX,
@@ -144,7 +140,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "retention.bytes",
         Kind.SIZE,
         "-1",
-        "Old segments go while a partition without them is at least so large; -1: no limit.",
+        "Old segments are deleted while the partition keeps at least this size; -1: no limit.",
         dynamic=True,
         minimum=-1,
     ),
@@ -152,8 +148,8 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "retention.ms",
         Kind.DURATION,
         "7d",
-        "Segments go when their newest record is older; -1: no limit. A record time in the future, "
-        "or older than this when it was appended, counts for nothing: the time of the append does.",
+        "A segment is deleted when its newest record is older; -1: no limit. The append time "
+        "replaces a timestamp that is in the future, or had already expired at the append.",
         dynamic=True,
         minimum=-1,
     ),
@@ -161,8 +157,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "retention.records",
         Kind.INTEGER,
         "-1",
-        "Old segments go while a partition without them spans at least so many offsets; -1: no "
-        "limit.",
+        "Old segments are deleted while the partition keeps this many offsets; -1: no limit.",
         dynamic=True,
         minimum=-1,
     ),
@@ -170,7 +165,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "segment.bytes",
         Kind.SIZE,
         "64MiB",
-        "A segment file that would grow beyond is closed and the next one begun.",
+        "A segment is rolled before it exceeds this size.",
         dynamic=True,
         minimum=KIB,
         maximum=_INT32_MAX,
@@ -179,8 +174,7 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "segment.ms",
         Kind.DURATION,
         "7d",
-        "A segment whose first record was appended so long ago is closed and the next one begun, "
-        "with or without traffic.",
+        "A segment is rolled this long after its first append, even on an idle topic.",
         dynamic=True,
         minimum=1,
     ),
@@ -188,8 +182,8 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "validate",
         Kind.CHOICE,
         "header",
-        "What is checked of a batch before it is taken: `header` and checksum, or all `records`, "
-        "which costs the node the decoding. Compacted topics are checked in full always.",
+        "`header` checks a produced batch's header and checksum. `records` also decodes it, which "
+        "costs CPU. Compacted topics always check records.",
         dynamic=True,
         choices=("header", "records"),
     ),

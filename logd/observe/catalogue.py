@@ -41,31 +41,31 @@ def _histogram(name: str, doc: str, *labels: str) -> Metric:
 
 
 _NODE: Final = (
-    _gauge("logd_build_info", "Always 1; the labels say what runs.", "version"),
+    _gauge("logd_build_info", "Always 1; the label gives the version.", "version"),
     _gauge(
         "logd_node_info", "Always 1; the labels say which node this is.", "node_id", "cluster_id"
     ),
     _gauge("logd_node_up", "1 while /readyz answers that the node is ready, else 0."),
     _gauge(
         "logd_node_fenced",
-        "1 while the controller does not count on this node, or does not answer it, else 0.",
+        "1 while this node is fenced or has no controller session, else 0.",
     ),
-    _gauge("logd_uptime_seconds", "Time since the process took up its work."),
-    _gauge("logd_start_duration_seconds", "How long the last start took, from nothing to serving."),
+    _gauge("logd_uptime_seconds", "Time since the process started."),
+    _gauge("logd_start_duration_seconds", "Time from the last start until the node served."),
     _gauge("logd_disk_free_bytes", "Free space on the disk of the data directory."),
     _gauge(
         "logd_disk_free_min_bytes",
-        "Below so much free space produce is refused (disk.free_bytes_min).",
+        "Free space below which produce is refused (disk.free_bytes_min).",
     ),
-    _gauge("logd_open_connections", "Client connections with at least one call under way."),
-    _gauge("logd_calls_under_way", "Calls and streams of clients under way."),
+    _gauge("logd_open_connections", "Client connections with at least one active call."),
+    _gauge("logd_calls_under_way", "Active client calls and streams."),
     _gauge(
         "logd_budget_held_bytes",
-        "Bytes of batches in memory: `produce` not answered yet, `fetch` not taken yet.",
+        "Bytes of batches in memory: unacknowledged for `produce`, unsent for `fetch`.",
         "budget",
     ),
-    _gauge("logd_budget_limit_bytes", "The most that the budget may hold.", "budget"),
-    _gauge("logd_writer_queue", "Batches and other work that wait for the one writer."),
+    _gauge("logd_budget_limit_bytes", "Size of the budget.", "budget"),
+    _gauge("logd_writer_queue", "Batches and other operations queued for the writer."),
 )
 
 _TRAFFIC: Final = (
@@ -78,13 +78,13 @@ _TRAFFIC: Final = (
     _counter("logd_produced_batches_total", "Batches appended.", "topic"),
     _counter(
         "logd_produced_duplicates_total",
-        "Batches that came again and were answered as the first time.",
+        "Retried batches that were deduplicated.",
         "topic",
     ),
     _counter("logd_fetched_bytes_total", "Bytes of batches read for consumers.", "topic"),
     _counter(
         "logd_fetched_records_total",
-        "Offsets that consumers were taken on by: records, unless some were compacted away.",
+        "Offsets covered by fetched batches, including those removed by compaction.",
         "topic",
     ),
     _counter(
@@ -96,9 +96,9 @@ _TRAFFIC: Final = (
     ),
     _histogram(
         "logd_request_duration_seconds",
-        "Time to answer. `Produce`: from the batch being read off its stream until it is as"
-        " durable as its topic promises. `Fetch`: from data being there until the transport has"
-        " taken it. `Read` may wait for records, as the caller asked it to.",
+        "Time to answer. `Produce`: from receiving a batch until it is as durable as its topic "
+        "requires. `Fetch`: from data being available until the transport takes it. `Read` "
+        "includes the wait that the caller requested.",
         "api",
         "outcome",
     ),
@@ -123,35 +123,35 @@ _PARTITIONS: Final = (
         "Partitions on this node that have no series of their own (metrics.partitions_max).",
     ),
     _gauge("logd_cluster_nodes", "Registered nodes of the cluster, fenced or not."),
-    _gauge("logd_cluster_fenced_nodes", "Registered nodes that the controller does not count on."),
+    _gauge("logd_cluster_fenced_nodes", "Registered nodes that are fenced."),
     _gauge("logd_cluster_leaderless_partitions", "Partitions of the cluster without a leader."),
     _gauge(
         "logd_cluster_under_replicated_partitions",
-        "Partitions of the cluster of which a replica is not in sync.",
+        "Partitions of the cluster with an out-of-sync replica.",
     ),
     _gauge(
         "logd_cluster_under_min_isr_partitions",
-        "Partitions of the cluster that are led, with fewer replicas in sync than "
+        "Partitions of the cluster with a leader but fewer in-sync replicas than "
         "min.insync.replicas: acks=all is refused.",
     ),
     _gauge(
         "logd_partition_high_watermark",
-        "End of what consumers may read.",
+        "End offset of the readable records.",
         "topic",
         "partition",
     ),
-    _gauge("logd_partition_start_offset", "First offset there is.", "topic", "partition"),
+    _gauge("logd_partition_start_offset", "Log start offset.", "topic", "partition"),
     _gauge(
         "logd_partition_end_offset",
-        "End of what is written here, durable or not.",
+        "Log end offset on this node, synced or not.",
         "topic",
         "partition",
     ),
     _gauge("logd_partition_size_bytes", "Size of the log on this node.", "topic", "partition"),
     _gauge("logd_partition_segments", "Segments of the log.", "topic", "partition"),
     _gauge("logd_partition_leader", "Id of the leading node; -1: none.", "topic", "partition"),
-    _gauge("logd_partition_replicas", "Replicas that there should be.", "topic", "partition"),
-    _gauge("logd_partition_isr", "Replicas that are in sync.", "topic", "partition"),
+    _gauge("logd_partition_replicas", "Assigned replicas.", "topic", "partition"),
+    _gauge("logd_partition_isr", "In-sync replicas.", "topic", "partition"),
     _gauge(
         "logd_partition_under_replicated",
         "1 when a replica is not in sync, else 0.",
@@ -170,12 +170,12 @@ _RECOVERY: Final = (
     _gauge("logd_damaged_partitions", "Partitions on this node with known damage."),
     _gauge(
         "logd_recovery_clean_logs",
-        "Partition logs that were opened without looking through them, after a clean stop.",
+        "Partition logs opened without a scan, after a clean stop.",
     ),
-    _gauge("logd_recovery_scanned_bytes", "Bytes looked through when the logs were opened."),
+    _gauge("logd_recovery_scanned_bytes", "Bytes scanned when the logs were opened."),
     _gauge(
         "logd_recovery_kept_bytes",
-        "Bytes from beyond the ledger that were whole, copied and kept.",
+        "Intact bytes recovered from beyond the ledger.",
     ),
     _gauge("logd_recovery_cut_bytes", "Bytes of torn tails that were cut off."),
 )
@@ -184,21 +184,21 @@ _GROUPS: Final = (
     _gauge("logd_groups", "Consumer groups that this node coordinates."),
     _gauge(
         "logd_groups_loading_partitions",
-        "Partitions of __consumer_offsets that this node leads and does not answer for yet.",
+        "Partitions of __consumer_offsets that this node leads and is still loading.",
     ),
     _gauge("logd_group_members", "Members of a group, from its coordinator.", "group"),
     _gauge(
         "logd_group_lag_records",
-        "Records that a group has not finished, from its coordinator, measured every ten seconds; "
-        "-1: nothing is committed, or the partition's leader does not say.",
+        "Records after a group's committed offset, measured by its coordinator every ten seconds; "
+        "-1: no commit, or no reply from the partition's leader.",
         "group",
         "topic",
         "partition",
     ),
     _gauge(
         "logd_group_lag_seconds",
-        "How long ago the first record was appended that a group has not finished, 0 when there is "
-        "none; as logd_group_lag_records.",
+        "Time since the append of the first record after a group's committed offset, or 0 without "
+        "one; otherwise like logd_group_lag_records.",
         "group",
         "topic",
         "partition",
@@ -210,22 +210,21 @@ _QUORUM: Final = (
     _gauge("logd_raft_term", "Term of the metadata quorum, as this node knows it."),
     _gauge("logd_raft_leader", "Id of the quorum's leader; -1: none is known."),
     _gauge("logd_raft_voters", "Nodes that vote."),
-    _gauge("logd_raft_commit_index", "End of what is committed, as this node knows it."),
-    _gauge("logd_raft_applied_index", "End of what this node has applied."),
+    _gauge("logd_raft_commit_index", "Commit index known to this node."),
+    _gauge("logd_raft_applied_index", "Applied index of this node."),
     _gauge(
         "logd_raft_applied_lag_entries",
-        "Entries that are committed, as this node knows it, and not applied here yet.",
+        "Committed entries that this node has not applied yet.",
     ),
     _gauge(
         "logd_raft_replication_lag_entries",
-        "Entries of the metadata log that a node is known to lack; only from the leader, which"
-        " lacks none itself.",
+        "Entries of the metadata log that a node lacks. Only the leader reports it.",
         "node_id",
     ),
     _gauge("logd_raft_end_index", "End of this node's metadata log, committed or not."),
     _gauge(
         "logd_raft_caught_up",
-        "1 once this node has applied what was committed when it came to know a leader.",
+        "1 once this node has applied the entries committed before it found a leader.",
     ),
 )
 

@@ -1,4 +1,16 @@
-"""The storage engine: partition logs, ledger and data directory over a small file protocol."""
+"""The storage engine: partition logs, ledger and data directory over a small file protocol.
+
+Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
+docs/on-disk-format.md describes the bytes.
+
+appending       `writing`, `copying`, `inside`, `sync`, `segment`, `epochs`, `producers`
+opening         `fresh`, `recovery`, `tail`, `walk`, `damage`
+deleting        `retention`, `clock_guard`, `truncation`, `deletion`, `cleaner`
+small files     `layout`, `sidecar`, `checkpoint`, `snapshots`
+the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`
+file systems    `files` is the protocol; `real_files` and `memory_files` implement it
+offline tools   `dump`, `inspect`
+"""
 
 from __future__ import annotations
 

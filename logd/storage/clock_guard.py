@@ -11,7 +11,7 @@ Append times and ages are counted on it.
     braked    They are further apart: one of the two is wrong. Nothing may go by age.
       -> close when the wall clock comes back,
       -> close when it has run 24 h without another jump: it is believed, the steady clock is set to
-         it, and everything that is there counts as no older than this moment (`trusted_since`).
+         it, and all existing records count as no older than this moment (`trusted_since_ms`).
 
 Across a restart: with the machine still up the steady clock goes on as if nothing had happened.
 After a boot there is only the wall clock. Ahead of what was saved by up to 3 days it is believed;

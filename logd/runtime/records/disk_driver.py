@@ -84,9 +84,8 @@ class _Written:
 class DiskDriver:
     """Owns all writing to the logs of one data directory.
 
-    `free_bytes` is asked before every round; appends that
-    would leave less than `free_bytes_min` are refused with StorageFullError before they are
-    written, unless their log may use that reserve.
+    `free_bytes` is called before every round. An append that would leave less than
+    `free_bytes_min` is refused with StorageFullError, unless its log may use that reserve.
     """
 
     def __init__(
