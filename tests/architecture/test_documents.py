@@ -1,6 +1,8 @@
 from __future__ import annotations
 
+import re
 import tomllib
+from posixpath import normpath
 
 import logd_client
 import pytest
@@ -148,3 +150,25 @@ def test_the_page_of_limits_is_true() -> None:
         if f"| `{setting.name}` | " in page:
             default = setting.default.replace("MiB", " MiB")
             assert f"| `{setting.name}` | {default} |" in page
+
+
+def dead_links(pages: dict[str, str]) -> list[str]:
+    """The relative links in `pages` (path -> text) whose file or heading does not exist."""
+    dead = []
+    for path, text in pages.items():
+        for file, anchor in re.findall(r"\]\(([\w./-]*)(?:#([\w-]+))?\)", text):
+            target = normpath(f"{path}/../{file}") if file else path
+            headings = re.findall(r"^#+ (.+)", pages.get(target, "").lower(), re.MULTILINE)
+            anchors = [re.sub(r"[^\w -]", "", heading).replace(" ", "-") for heading in headings]
+            if not (anchor in anchors if anchor else (ROOT / target).exists()):
+                dead.append(f"{path}: {file}#{anchor}")
+    return dead
+
+
+def test_every_link_has_a_target() -> None:
+    assert dead_links({s.path: s.text for s in text_files() if s.path.endswith(".md")}) == []
+
+
+def test_a_dead_link_is_seen() -> None:
+    page = "## A node's `id`\n[a](#a-nodes-id) [b](../LICENSE) [c](#gone) [d](gone.md)"
+    assert dead_links({"docs/x.md": page}) == ["docs/x.md: #gone", "docs/x.md: gone.md#"]
