@@ -89,7 +89,7 @@ async def _client_listener(node: Node, watch: NodeWatch) -> AsyncIterator[None]:
     listeners = node.config.listeners
     offload = ThreadOffload()
     try:
-        inside = Edge(node.broker, node.ports.clock, offload, requests=node.meters.requests)
+        inside = Edge(node.services, node.ports.clock, offload, requests=node.meters.requests)
         async with _listener(node, inside, "grpc") as calls:
             _announce(node.config)
             async with AsyncExitStack() as stack:

@@ -10,7 +10,7 @@ from typing import Any, Final, Literal, TypedDict
 
 from logd_wire import BatchBuilder, Compression
 from logd_wire.errors import ConfigError
-from logd_wire.limits import BATCH_BYTES_MAX, CLIENT_ID_CHARACTERS_MAX
+from logd_wire.limits import BATCH_BYTES_MAX, CLIENT_ID_CHARACTERS_MAX, NAME_CHARACTERS_MAX
 
 from logd_client._core.accumulator import BatchingConfig
 from logd_client._core.fetch_state import FetchConfig
@@ -22,7 +22,6 @@ from logd_client._engine.producer import ProducerConfig
 from logd_client.values import Partitioner
 
 DEFAULT_PORT: Final = 7171
-GROUP_NAME_CHARACTERS_MAX: Final = 249
 
 Acks = Literal[0, 1, "all"]
 CompressionName = Literal["none", "gzip", "lz4", "zstd", "snappy"]
@@ -243,11 +242,11 @@ def group_config(
 def _name_of(option: str, value: object) -> None:
     if (
         not isinstance(value, str)
-        or not 0 < len(value) <= GROUP_NAME_CHARACTERS_MAX
+        or not 0 < len(value) <= NAME_CHARACTERS_MAX
         or not _is_utf8(value)
     ):
         raise ConfigError(
-            f"{option} is {value!r}", hint=f"text of 1 to {GROUP_NAME_CHARACTERS_MAX} characters"
+            f"{option} is {value!r}", hint=f"text of 1 to {NAME_CHARACTERS_MAX} characters"
         )
 
 

@@ -32,7 +32,9 @@ DECOMPRESSED_BYTES_MAX: Final = 64 * MIB
 #: One gRPC message, on both ends.
 MESSAGE_BYTES_MAX: Final = 16 * MIB
 
-TOPIC_NAME_CHARACTERS_MAX: Final = 249
+#: Topic names, and the ids of groups, members and instances.
+NAME_CHARACTERS_MAX: Final = 249
+TOPIC_NAME_CHARACTERS_MAX: Final = NAME_CHARACTERS_MAX
 CLIENT_ID_CHARACTERS_MAX: Final = 255
 PARTITIONS_PER_TOPIC_MAX: Final = 10_000
 #: Batches of one producer id that are remembered per partition; more may not be in flight.

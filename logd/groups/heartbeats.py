@@ -18,31 +18,19 @@ from logd.groups.records import MemberKept
 from logd.groups.requests import JOINING, LEAVING_STATIC, Heartbeat
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import Subscriptions
-from logd.model.names import INTERNAL_PREFIX, check_topic_name
+from logd.model.names import INTERNAL_PREFIX, check_group_id, check_member_id, check_topic_name
 
-GROUP_ID_CHARACTERS_MAX: Final = 249
-MEMBER_ID_CHARACTERS_MAX: Final = 249
 PATTERN_CHARACTERS_MAX: Final = 1_000
-
-
-def check_group_id(group_id: str) -> None:
-    """Raise InvalidGroupError unless a group may be called so."""
-    if not group_id.strip() or len(group_id) > GROUP_ID_CHARACTERS_MAX:
-        raise InvalidGroupError(
-            f"{group_id[:64]!r} cannot name a group",
-            hint=f"use 1 to {GROUP_ID_CHARACTERS_MAX} characters, not only spaces",
-        )
 
 
 def check_heartbeat(request: Heartbeat, settings: GroupSettings, known: Subscriptions) -> None:
     """Raise InvalidGroupError or InvalidRequestError for what no member says."""
     check_group_id(request.group_id)
-    if not 1 <= len(request.member_id) <= MEMBER_ID_CHARACTERS_MAX:
-        raise InvalidRequestError("a member id has 1 to 249 characters")
+    check_member_id("member_id", request.member_id)
     if request.member_epoch < LEAVING_STATIC:
         raise InvalidRequestError(f"no member is in epoch {request.member_epoch}")
-    if request.instance_id is not None and not 1 <= len(request.instance_id) <= 249:
-        raise InvalidRequestError("an instance id has 1 to 249 characters")
+    if request.instance_id is not None:
+        check_member_id("instance_id", request.instance_id)
     if request.topics is not None and len(request.topics) > settings.topics_max:
         raise InvalidRequestError(
             f"a subscription to {len(request.topics)} topics",

@@ -17,7 +17,6 @@ from logd_wire.errors import (
 from logd.groups.descriptions import described, listed
 from logd.groups.group import Group
 from logd.groups.heartbeats import (
-    check_group_id,
     check_heartbeat,
     check_instance,
     described_anew,
@@ -72,6 +71,7 @@ from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import NewPattern, Subscriptions, Topics
 from logd.groups.watches import Watches
 from logd.model.ids import TopicPartitionId
+from logd.model.names import check_group_id
 
 
 class Groups:

@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import Final
 
 from logd_wire.errors import ErrorCode, UnknownTopicError
+from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.metadata.records import (
     BASE_VERSION,
@@ -163,7 +164,8 @@ class ClusterImage:
         topic_id = self.topic_ids.get(name)
         if topic_id is None:
             raise UnknownTopicError(
-                f"topic {name[:249]!a} does not exist", hint="create it, or check the spelling"
+                f"topic {name[:NAME_CHARACTERS_MAX]!a} does not exist",
+                hint="create it, or check the spelling",
             )
         return self.topics[topic_id]
 

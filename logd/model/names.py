@@ -1,12 +1,12 @@
-"""Rules for topic names."""
+"""Rules for the names of topics, groups and members."""
 
 from __future__ import annotations
 
 import re
 from typing import Final
 
-from logd_wire.errors import InvalidRequestError, InvalidTopicNameError
-from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
+from logd_wire.errors import InvalidGroupError, InvalidRequestError, InvalidTopicNameError
+from logd_wire.limits import NAME_CHARACTERS_MAX, TOPIC_NAME_CHARACTERS_MAX
 
 _NAME: Final = re.compile(r"[a-zA-Z0-9._-]+", re.ASCII)
 #: Topics of the system itself begin so.
@@ -44,6 +44,24 @@ def check_not_internal(name: str, what: str) -> None:
         raise InvalidRequestError(
             f"topic {_shown(name)} is the system's own and cannot be {what}",
             hint="only the nodes write and shape it; it can be described and consumed",
+        )
+
+
+def check_group_id(group_id: str) -> None:
+    """Refuse what cannot name a group."""
+    if not group_id.strip() or len(group_id) > NAME_CHARACTERS_MAX or not group_id.isprintable():
+        raise InvalidGroupError(
+            f"{group_id[:64]!a} cannot name a group",
+            hint=f"use 1 to {NAME_CHARACTERS_MAX} characters that can be printed",
+        )
+
+
+def check_member_id(what: str, text: str) -> None:
+    """Refuse what cannot be a member id or an instance id; `what` names the field."""
+    if not text or len(text) > NAME_CHARACTERS_MAX or not text.isprintable():
+        raise InvalidRequestError(
+            f"{what} {text[:64]!a} is none",
+            hint=f"use 1 to {NAME_CHARACTERS_MAX} characters that can be printed",
         )
 
 

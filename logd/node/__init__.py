@@ -1,1 +1,13 @@
-"""The service layer that every protocol edge calls. Start with `broker`."""
+"""The service layer that every protocol edge calls. Start with `services`.
+
+node                               starts and stops one node; `gauges` measures it
+services                           the four services, as an edge receives them
+records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
+writer                             the write path of one stream, with its byte budget
+access                             rights
+broker                             the runtime behind one facade, without checks; not for edges
+caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
+admission, accepting               for listeners: calls under way, and TCP connections
+
+No module imports one above it, and none knows a wire protocol.
+"""

@@ -1,4 +1,4 @@
-"""What the edges see of a node: produce, fetch, offsets, administration."""
+"""The runtime of one node behind one facade. It trusts its arguments: edges call `services`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from enum import StrEnum
 from functools import partial
 from typing import Literal, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
@@ -35,6 +34,8 @@ from logd.metadata import (
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId, TopicPartitionId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.topic_config import TopicConfig
+from logd.node.caller import Operation
+from logd.node.limits import READ_WAIT_MS_MAX
 from logd.observe import Meters
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.ports import Clock, Disk, Rng
@@ -52,8 +53,6 @@ from logd.storage import ReadResult
 
 R = TypeVar("R", bound=Reply)
 
-READ_WAIT_MS_MAX = 30_000
-
 
 @dataclass(frozen=True, slots=True)
 class NodeIdentity:
@@ -70,17 +69,6 @@ class CopyStats(NamedTuple):
     size_bytes: int
     segments: int
     compaction: str
-
-
-class Operation(StrEnum):
-    """What a caller wants to do; every edge asks `authorize` before it does it."""
-
-    READ = "read"
-    WRITE = "write"
-    DESCRIBE = "describe"
-    CREATE = "create"
-    ALTER = "alter"
-    DELETE = "delete"
 
 
 class Broker:
@@ -186,7 +174,7 @@ class Broker:
     # --- produce and fetch -------------------------------------------------------------------
 
     def produce_budget(self, peer: str) -> ConnectionBudget:
-        """The budget of the connection from `peer`; the edge holds on to it."""
+        """The budget of the connection from `peer`; it lives as long as it is referenced."""
         budget = self._connection_budgets.get(peer)
         if budget is None:
             budget = ConnectionBudget(

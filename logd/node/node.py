@@ -25,6 +25,7 @@ from logd.model.ids import ClusterId, DirectoryId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.broker import Broker, NodeIdentity
 from logd.node.gauges import Gauges, measure
+from logd.node.services import Services
 from logd.observe import Meters
 from logd.runtime.cluster.formation import Formation
 from logd.runtime.cluster.membership import Membership
@@ -55,6 +56,8 @@ class Node:
     """
 
     broker: Broker
+    #: What protocol edges call; it appears with `broker`.
+    services: Services
 
     def __init__(
         self,
@@ -276,6 +279,7 @@ class Node:
             rng=ports.rng,
             meters=self.meters,
         )
+        self.services = Services(self.broker, ports.clock)
 
     def _replicate(self, member: Membership) -> None:
         """Let partitions be led and copied here, as this member of the cluster."""

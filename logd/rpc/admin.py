@@ -2,90 +2,54 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import Iterable
 from functools import lru_cache
-from typing import Final, TypeVar
+from typing import Final
 
 from logd_proto.v1 import admin_pb2
 from logd_wire.errors import (
-    ErrorCode,
-    InvalidConfigError,
-    InvalidRequestError,
     LogdError,
-    NotLeaderError,
     UnknownTopicError,
-    error_for,
 )
-from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX, TOPIC_NAME_CHARACTERS_MAX
+from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
-from logd.metadata import ReassignPartition, TransferLeader
 from logd.metadata.image import TopicImage
 from logd.metadata.records import PartitionImage
-from logd.model.ids import NodeId, TopicId
-from logd.model.names import check_topic_name
 from logd.model.node_settings import SETTINGS_BY_NAME
 from logd.model.topic_config import (
     TopicConfigEntry,
     durability_in_words,
-    topic_config_entries,
 )
-from logd.node.checks import (
-    INT32_MAX,
-    INT64_MAX,
-    check_count,
-    check_drawn_id,
-    check_name,
-    check_partition,
-    check_range,
-)
-from logd.rpc.api import Connection
-from logd.rpc.edge import Edge, Operation
-from logd.rpc.errors import presentable, to_proto
+from logd.node.caller import Caller
+from logd.node.incidents import presentable
+from logd.node.topics import Move
+from logd.rpc.edge import Edge
+from logd.rpc.errors import to_proto
 from logd.runtime.replicas.cleaner import CompactionOutcome
-from logd.runtime.replicas.partition_stats import PartitionStats
-
-T = TypeVar("T")
 
 DESCRIBE: Final = "/logd.v1.Admin/DescribeTopics"
 TRIM: Final = "/logd.v1.Admin/TrimTopic"
 COMPACT: Final = "/logd.v1.Admin/CompactTopic"
-#: Shorter than clients wait for an answer; they ask again.
-COMPACT_WAIT_MS_MAX: Final = 20_000
 REASSIGN: Final = "/logd.v1.Admin/ReassignPartitions"
-TOPICS_MAX: Final = 10_000
-#: Partitions that are described without a pause: all other requests wait.
-DESCRIBED_AT_ONCE: Final = 50
-#: Partitions that one call moves.
-REASSIGNED_MAX: Final = 1_000
-CONFIG_ENTRIES_MAX: Final = 100
-CONFIG_KEY_CHARACTERS_MAX: Final = 100
-CONFIG_VALUE_CHARACTERS_MAX: Final = 4_096
-#: Replicas are held by nodes, whose number is far below this.
-REPLICATION_FACTOR_MAX: Final = 100
 
 
 class AdminHandlers:
     """The calls of this family."""
 
     def __init__(self, edge: Edge) -> None:
-        self._edge = edge
+        self._topics = edge.services.topics
+        self._cluster = edge.services.cluster
 
     async def create_topic(
-        self, request: admin_pb2.CreateTopicRequest, connection: Connection
+        self, request: admin_pb2.CreateTopicRequest, caller: Caller
     ) -> admin_pb2.CreateTopicResponse:
         """Create one topic, or only check that it could be."""
-        check_topic_name(request.name)
-        self._edge.authorize_topic(connection, Operation.CREATE, request.name)
-        _check_partitions(request.partitions)
-        _check_replication_factor(request.replication_factor)
-        _check_config(request.config)
-        check_drawn_id("topic_id", request.topic_id)
-        topic = await self._edge.broker.create_topic(
+        topic = await self._topics.create(
+            caller,
             request.name,
             partitions=request.partitions,
-            replication_factor=request.replication_factor or -1,
+            replication_factor=request.replication_factor,
             config=dict(request.config),
             validate_only=request.validate_only,
             topic_id=request.topic_id,
@@ -94,32 +58,18 @@ class AdminHandlers:
         return admin_pb2.CreateTopicResponse(topic=described)
 
     async def delete_topic(
-        self, request: admin_pb2.DeleteTopicRequest, connection: Connection
+        self, request: admin_pb2.DeleteTopicRequest, caller: Caller
     ) -> admin_pb2.DeleteTopicResponse:
         """Delete one topic."""
-        check_name(request.name)
-        self._edge.authorize_topic(connection, Operation.DELETE, request.name)
-        check_drawn_id("request_id", request.request_id)
-        broker = self._edge.broker
-        topic_id = await broker.delete_topic(request.name, request_id=request.request_id)
+        topic_id = await self._topics.delete(caller, request.name, request_id=request.request_id)
         return admin_pb2.DeleteTopicResponse(topic_id=topic_id)
 
     async def alter_topic(
-        self, request: admin_pb2.AlterTopicRequest, connection: Connection
+        self, request: admin_pb2.AlterTopicRequest, caller: Caller
     ) -> admin_pb2.AlterTopicResponse:
         """Change configuration or add partitions, all or nothing."""
-        check_name(request.name)
-        self._edge.authorize_topic(connection, Operation.ALTER, request.name)
-        _check_partitions(request.partitions)
-        _check_config(request.set_config)
-        _check_config(dict.fromkeys(request.delete_config, ""))
-        both = sorted(set(request.set_config) & set(request.delete_config))
-        if both:
-            raise InvalidRequestError(
-                f"{both[0]} is both set and given back to its default", hint="ask for one of them"
-            )
-        check_drawn_id("request_id", request.request_id)
-        topic = await self._edge.broker.alter_topic(
+        topic = await self._topics.alter(
+            caller,
             request.name,
             set_config=dict(request.set_config),
             delete_config=list(request.delete_config),
@@ -131,127 +81,63 @@ class AdminHandlers:
         return admin_pb2.AlterTopicResponse(topic=described)
 
     async def describe_topics(
-        self, request: admin_pb2.DescribeTopicsRequest, connection: Connection
+        self, request: admin_pb2.DescribeTopicsRequest, caller: Caller
     ) -> admin_pb2.DescribeTopicsResponse:
         """Describe the named topics in the order asked, or all by name."""
-        check_count("topics", len(request.names), TOPICS_MAX)
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
-        names = list(request.names) or [
-            topic.name
-            for topic in self._edge.image.topics_by_name()
-            if request.include_internal or not topic.internal
-        ]
+        names = self._topics.names(caller, request.names, internal=request.include_internal)
         return admin_pb2.DescribeTopicsResponse(
             topics=[
-                await self._described(name, connection, copies=request.copies)
-                async for name in self._in_turns(names, 1)
+                await self._described(name, caller, copies=request.copies) async for name in names
             ]
         )
 
-    async def _in_turns(self, items: Sequence[T], at_once: int) -> AsyncIterator[T]:
-        """All of them; after each few, whatever else waits has its turn."""
-        for number, item in enumerate(items, 1):
-            yield item
-            if number % at_once == 0:
-                await self._edge.clock.sleep_ms(0)
-
     async def trim_topic(
-        self, request: admin_pb2.TrimTopicRequest, connection: Connection
+        self, request: admin_pb2.TrimTopicRequest, caller: Caller
     ) -> admin_pb2.TrimTopicResponse:
         """Trim prefixes, each partition on its own."""
-        topic = self._edge.topic(connection, Operation.DELETE, request.name)
-        check_count("partitions", len(request.partitions), PARTITIONS_PER_TOPIC_MAX)
-        before: dict[int, int] = {}
-        for wanted in request.partitions:
-            check_partition(wanted.partition)
-            check_range("before_offset", wanted.before_offset, -1, INT64_MAX)
-            if wanted.partition in before:
-                raise InvalidRequestError(f"partition {wanted.partition} is named twice")
-            before[wanted.partition] = wanted.before_offset
-        if not before:
-            raise InvalidRequestError("no partitions", hint="name the partitions to trim")
-        results = await self._edge.broker.trim(topic.name, before)
+        before = [(wanted.partition, wanted.before_offset) for wanted in request.partitions]
+        results = await self._topics.trim(caller, request.name, before)
         return admin_pb2.TrimTopicResponse(
-            partitions=[_trimmed(number, results[number]) for number in before]
+            partitions=[_trimmed(number, results[number]) for number, _ in before]
         )
 
     async def compact_topic(
-        self, request: admin_pb2.CompactTopicRequest, connection: Connection
+        self, request: admin_pb2.CompactTopicRequest, caller: Caller
     ) -> admin_pb2.CompactTopicResponse:
         """Compact partitions, each on its own."""
-        topic = self._edge.topic(connection, Operation.ALTER, request.name)
-        check_count("partitions", len(request.partitions), PARTITIONS_PER_TOPIC_MAX)
-        for partition in request.partitions:
-            check_partition(partition)
-        if len(set(request.partitions)) < len(request.partitions):
-            raise InvalidRequestError("a partition is named twice")
-        check_range("wait_ms", request.wait_ms, 0, INT64_MAX)
-        outcomes = await self._edge.broker.compact(
-            topic.name,
-            list(request.partitions),
-            now=request.now,
-            wait_ms=min(request.wait_ms, COMPACT_WAIT_MS_MAX),
+        outcomes = await self._topics.compact(
+            caller, request.name, request.partitions, now=request.now, wait_ms=request.wait_ms
         )
         return admin_pb2.CompactTopicResponse(
             partitions=[_compacted(number, outcome) for number, outcome in outcomes.items()]
         )
 
     async def transfer_leader(
-        self, request: admin_pb2.TransferLeaderRequest, connection: Connection
+        self, request: admin_pb2.TransferLeaderRequest, caller: Caller
     ) -> admin_pb2.TransferLeaderResponse:
         """Let another in-sync replica lead a partition."""
-        topic = self._edge.topic(connection, Operation.ALTER, request.name)
-        check_partition(request.partition)
-        check_range("node_id", request.node_id, 0, INT32_MAX)
-        check_drawn_id("request_id", request.request_id)
-        command = TransferLeader(
-            topic.topic_id, request.partition, NodeId(request.node_id), request.request_id
+        state = await self._topics.transfer_leader(
+            caller, request.name, request.partition, request.node_id, request_id=request.request_id
         )
-        state = await self._edge.broker.submit(command)
         return admin_pb2.TransferLeaderResponse(partition=_placed(state))
 
     async def reassign_partitions(
-        self, request: admin_pb2.ReassignPartitionsRequest, connection: Connection
+        self, request: admin_pb2.ReassignPartitionsRequest, caller: Caller
     ) -> admin_pb2.ReassignPartitionsResponse:
         """Move replicas, each partition on its own."""
-        check_count("partitions", len(request.partitions), REASSIGNED_MAX)
-        if not request.partitions:
-            raise InvalidRequestError("no partitions", hint="name the partitions to move")
-        named = [(wanted.name, wanted.partition) for wanted in request.partitions]
-        if len(set(named)) < len(named):
-            raise InvalidRequestError("a partition is named twice")
-        decided = (self._reassigned(wanted, connection) for wanted in request.partitions)
-        return admin_pb2.ReassignPartitionsResponse(partitions=await asyncio.gather(*decided))
-
-    async def _reassigned(
-        self, wanted: admin_pb2.PartitionReassignment, connection: Connection
-    ) -> admin_pb2.ReassignedPartition:
-        name = wanted.name[:TOPIC_NAME_CHARACTERS_MAX]
-        try:
-            topic = self._edge.topic(connection, Operation.ALTER, wanted.name)
-            check_partition(wanted.partition)
-            check_count("replicas", len(wanted.replicas), REPLICATION_FACTOR_MAX)
-            for node_id in wanted.replicas:
-                check_range("node_id", node_id, 0, INT32_MAX)
-            check_drawn_id("request_id", wanted.request_id)
-            replicas = tuple(map(NodeId, wanted.replicas)) or None
-            command = ReassignPartition(
-                topic.topic_id, wanted.partition, replicas, wanted.request_id
-            )
-            state = await self._edge.broker.submit(command)
-        except Exception as error:
-            failure = to_proto(presentable(error, REASSIGN))
-            return admin_pb2.ReassignedPartition(error=failure, name=name)
-        return admin_pb2.ReassignedPartition(name=name, partition=_placed(state))
+        moves = [
+            Move(wanted.name, wanted.partition, wanted.replicas, wanted.request_id)
+            for wanted in request.partitions
+        ]
+        results = await self._topics.reassign(caller, moves)
+        return admin_pb2.ReassignPartitionsResponse(partitions=map(_reassigned, moves, results))
 
     async def describe_config(
-        self, _request: admin_pb2.DescribeConfigRequest, connection: Connection
+        self, _request: admin_pb2.DescribeConfigRequest, caller: Caller
     ) -> admin_pb2.DescribeConfigResponse:
         """This node's configuration."""
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
         entries = []
-        for entry in sorted(self._edge.broker.config_entries):
-            name, value, source = entry
+        for name, value, source in self._cluster.settings(caller):
             setting = SETTINGS_BY_NAME.get(name)
             entries.append(
                 admin_pb2.ConfigEntry(
@@ -265,13 +151,14 @@ class AdminHandlers:
         return admin_pb2.DescribeConfigResponse(entries=entries)
 
     async def _described(
-        self, name: str, connection: Connection, *, copies: bool
+        self, name: str, caller: Caller, *, copies: bool
     ) -> admin_pb2.TopicDescription:
         try:
-            topic = self._edge.topic(connection, Operation.DESCRIBE, name)
+            topic = self._topics.describe(caller, name)
             described = await self._description(topic)
             if copies:
-                await self._add_copies(topic, described)
+                async for partition, node_id, stats in self._topics.copies_of(topic):
+                    described.partitions[partition].copies.add(node_id=node_id, **stats._asdict())
             return described
         except Exception as error:
             failure = to_proto(presentable(error, DESCRIBE))
@@ -292,10 +179,9 @@ class AdminHandlers:
 
     async def _description(self, topic: TopicImage) -> admin_pb2.TopicDescription:
         partitions = []
-        async for state in self._in_turns(topic.partitions, DESCRIBED_AT_ONCE):
+        async for state, stats in self._topics.partitions_of(topic):
             described = _placed(state)
             partitions.append(described)
-            stats = await self._measured(topic.topic_id, state)
             if stats is None:
                 # Asked from its leader, by whoever wants to know.
                 described.start_offset = described.end_offset = -1
@@ -318,37 +204,16 @@ class AdminHandlers:
             )
         return self._with_config(topic, partitions)
 
-    async def _measured(self, topic_id: TopicId, state: PartitionImage) -> PartitionStats | None:
-        """What this node can say of a partition; None: nothing, or nothing yet."""
-        if not self._edge.broker.measures(state):
-            return None
-        try:
-            return await self._edge.broker.describe_partition(topic_id, state.partition)
-        except NotLeaderError:
-            return None
-
-    async def _add_copies(self, topic: TopicImage, described: admin_pb2.TopicDescription) -> None:
-        """How this node's own copies stand."""
-        async for partition in self._in_turns(described.partitions, DESCRIBED_AT_ONCE):
-            stats = await self._edge.broker.describe_copy(topic.topic_id, partition.partition)
-            if stats is not None:
-                node_id = self._edge.broker.identity.node_id
-                partition.copies.add(node_id=node_id, **stats._asdict())
-
     def _with_config(
         self, topic: TopicImage, partitions: Iterable[admin_pb2.PartitionDescription]
     ) -> admin_pb2.TopicDescription:
-        defaults = self._edge.broker.config.topic_defaults
-        replicas = topic.replication_factor
-        config = self._edge.broker.topic_config(topic)
-        entries = topic_config_entries(topic.config, defaults=defaults, replication_factor=replicas)
         return admin_pb2.TopicDescription(
             name=topic.name,
             topic_id=topic.topic_id,
             internal=topic.internal,
             partitions=partitions,
-            config=map(_entry, entries),
-            durability=durability_in_words(config, replicas),
+            config=map(_entry, self._topics.settings_of(topic)),
+            durability=durability_in_words(self._topics.config_of(topic), topic.replication_factor),
         )
 
 
@@ -398,31 +263,9 @@ def _compacted(
     )
 
 
-def _check_partitions(partitions: int) -> None:
-    if not 0 <= partitions <= PARTITIONS_PER_TOPIC_MAX:
-        raise error_for(
-            ErrorCode.INVALID_PARTITIONS,
-            f"a topic cannot have {partitions} partitions",
-            hint=f"ask for 1 to {PARTITIONS_PER_TOPIC_MAX}",
-        )
-
-
-def _check_replication_factor(replication_factor: int) -> None:
-    if not -1 <= replication_factor <= REPLICATION_FACTOR_MAX:
-        raise error_for(
-            ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"a topic cannot have {replication_factor} replicas",
-            hint="ask for as many as there are nodes, or for 0, the default",
-        )
-
-
-def _check_config(config: Mapping[str, str]) -> None:
-    """Refuse what no setting can be by its size alone; the names and values the broker checks."""
-    check_count("settings", len(config), CONFIG_ENTRIES_MAX)
-    for name, value in config.items():
-        if len(name) > CONFIG_KEY_CHARACTERS_MAX or not name.isprintable():
-            raise InvalidConfigError(
-                f"{name[:64]!a} is no setting", hint="docs/settings.md lists every setting"
-            )
-        if len(value) > CONFIG_VALUE_CHARACTERS_MAX:
-            raise InvalidConfigError(f"{name}: {len(value)} characters are too many")
+def _reassigned(move: Move, result: PartitionImage | Exception) -> admin_pb2.ReassignedPartition:
+    name = move.name[:TOPIC_NAME_CHARACTERS_MAX]
+    if isinstance(result, Exception):
+        failure = to_proto(presentable(result, REASSIGN))
+        return admin_pb2.ReassignedPartition(error=failure, name=name)
+    return admin_pb2.ReassignedPartition(name=name, partition=_placed(result))

@@ -1,4 +1,4 @@
-"""The edge without gRPC: methods as tables, streams and connections as protocols.
+"""The edge without gRPC: methods as tables, streams as protocols.
 
 The same tables are bound to a gRPC server by `logd.rpc.server` and to an in-memory network by
 `logd.testing`, so that a simulation runs the edge as it is.
@@ -13,17 +13,11 @@ from typing import Any, Protocol
 from google.protobuf.message import Message
 from logd_wire.joined import Outgoing
 
+from logd.node.caller import Caller
+
 
 class ClientGone(Exception):
     """The client gave the call up, or its connection broke; nobody is left to answer."""
-
-
-@dataclass(frozen=True, slots=True)
-class Connection:
-    """Who is calling: `peer` is one transport connection, as text that may be logged."""
-
-    peer: str
-    principal: str = "anonymous"
 
 
 class ServerStream(Protocol):
@@ -32,7 +26,7 @@ class ServerStream(Protocol):
     When the client is gone, both methods raise ClientGone, or the handler is cancelled.
     """
 
-    connection: Connection
+    caller: Caller
 
     async def read(self) -> Message | None:
         """The next request; None when the client ended its side in good order.
@@ -55,7 +49,7 @@ class UnaryMethod:
     """
 
     request_type: type[Message]
-    handler: Callable[[Any, Connection], Awaitable[Message]]
+    handler: Callable[[Any, Caller], Awaitable[Message]]
     waits: bool = False
 
 

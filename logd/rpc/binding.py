@@ -20,9 +20,11 @@ from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd.node.admission import Calls, shutting_down
+from logd.node.caller import Caller
+from logd.node.incidents import presentable
 from logd.observe import ApiMeter, RequestMeters
-from logd.rpc.api import ClientGone, Connection, Methods, StreamMethod, UnaryMethod
-from logd.rpc.errors import details_of, presentable, status_of, trailers
+from logd.rpc.api import ClientGone, Methods, StreamMethod, UnaryMethod
+from logd.rpc.errors import details_of, status_of, trailers
 from logd.rpc.memory import Memory
 from logd.rpc.parsing import parse_request
 from logd.rpc.transport import Handler
@@ -85,7 +87,7 @@ def _unary(
             with calls.admitted(peer):
                 request = parse_request(method.request_type, data)
                 del data
-                work = method.handler(request, Connection(peer))
+                work = method.handler(request, Caller(peer))
                 if not method.waits:
                     return _serialized(await work)
                 return _serialized(await _unless_stopped(work, calls))
@@ -155,7 +157,7 @@ def _stream(
         peer = peer_of(context)
         try:
             with calls.admitted(peer):
-                stream = GrpcStream(context, method.request_type, Connection(peer), memory)
+                stream = GrpcStream(context, method.request_type, Caller(peer), memory)
                 with calls.told_to_stop(stream):
                     await method.handler(stream)
                 return
@@ -177,11 +179,11 @@ class GrpcStream:
         self,
         context: Context,
         request_type: type[Message],
-        connection: Connection,
+        caller: Caller,
         memory: Memory,
     ) -> None:
         self._memory = memory
-        self.connection = connection
+        self.caller = caller
         self._context = context
         self._request_type = request_type
         self._loop = asyncio.get_running_loop()

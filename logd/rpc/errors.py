@@ -2,21 +2,16 @@
 
 Inside a stream's response an error travels as `logd.v1.Error`. A call that ends with an error has
 a gRPC status, so that generic tools understand it, and the same `logd.v1.Error` in the trailer
-`logd-error-bin`, which is what clients of ours read. An exception that nobody foresaw is logged
-in full under a number; the peer is told the number and nothing else.
+`logd-error-bin`, which is what clients of ours read.
 """
 
 from __future__ import annotations
 
-import itertools
-import logging
 from typing import Final
 
 import grpc
 from logd_proto.v1 import common_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, error_for
-
-logger = logging.getLogger(__name__)
 
 #: Trailer with the serialized `logd.v1.Error`.
 ERROR_TRAILER: Final = "logd-error-bin"
@@ -82,8 +77,6 @@ _STATUS: Final[dict[ErrorCode, grpc.StatusCode]] = {
     ErrorCode.INVALID_PATTERN: grpc.StatusCode.INVALID_ARGUMENT,
 }
 
-_incidents = itertools.count(1)
-
 
 def status_of(code: ErrorCode) -> grpc.StatusCode:
     """The gRPC status that stands for `code`; every code of the cluster has one."""
@@ -138,25 +131,6 @@ def details_of(error: LogdError) -> str:
     text = (error.message + hint).encode("ascii", "backslashreplace").decode()
     return (
         text if len(text) <= DETAILS_CHARACTERS_MAX else text[: DETAILS_CHARACTERS_MAX - 3] + "..."
-    )
-
-
-def presentable(error: BaseException, where: str) -> LogdError:
-    """Return what the peer may be told about `error`, which happened in `where`.
-
-    Errors of the cluster pass. Everything else, errors of the client's half of the catalogue
-    included, is a defect of the node: it is logged with its trace, and the peer learns only the
-    number under which the log has it.
-    """
-    if isinstance(error, LogdError) and error.code in _STATUS:
-        return error
-    if isinstance(error, LogdError) and error.code is ErrorCode.TIMEOUT:
-        return error_for(ErrorCode.REQUEST_TIMED_OUT, error.message, hint=error.hint)
-    incident = next(_incidents)
-    logger.error("incident %d in %s", incident, where, exc_info=error)
-    return LogdError(
-        f"internal error in {where}, incident {incident}",
-        hint="the node's log has the details under this number",
     )
 
 

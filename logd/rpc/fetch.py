@@ -14,17 +14,10 @@ from logd_wire.errors import LogdError
 from logd_wire.joined import JoinedMessage
 from logd_wire.limits import MIB
 
-from logd.node.checks import (
-    INT32_MAX,
-    INT64_MAX,
-    check_leader_epoch,
-    check_partition,
-    check_range,
-    check_topic_id,
-)
+from logd.node.incidents import presentable
 from logd.rpc.api import ServerStream
-from logd.rpc.edge import Edge, Operation
-from logd.rpc.errors import presentable, to_proto
+from logd.rpc.edge import Edge
+from logd.rpc.errors import to_proto
 from logd.runtime.records.fetch_session import FetchFrame
 from logd.runtime.signal import until_either_ends
 
@@ -34,16 +27,14 @@ METHOD: Final = "/logd.v1.Log/Fetch"
 RESPONSE_BYTES: Final = MIB
 #: What a frame has besides its records: most of it is the text of an error, if it has one.
 FRAME_OVERHEAD_BYTES: Final = 128
-MAX_WAIT_MS_MAX: Final = 60_000
 
 
 class FetchStream:
     """One stream: one task applies requests to the session, the other writes frames."""
 
     def __init__(self, edge: Edge, stream: ServerStream) -> None:
-        self._edge = edge
         self._stream = stream
-        self._session = edge.broker.fetch_session(stream.connection.peer)
+        self._reader = edge.services.records.reader(stream.caller)
         self._configured = False
         #: Both tasks write: frames the one, refusals the other.
         self._write_lock = asyncio.Lock()
@@ -53,7 +44,7 @@ class FetchStream:
         try:
             await until_either_ends(self._apply_requests(), self._push_frames())
         finally:
-            self._session.close()
+            self._reader.close()
 
     async def _apply_requests(self) -> None:
         while (request := await self._stream.read()) is not None:
@@ -62,42 +53,26 @@ class FetchStream:
 
     async def _apply(self, request: log_pb2.FetchRequest) -> None:
         if not self._configured:
-            self._configure(request)
+            self._reader.configure(
+                min_bytes=request.min_bytes,
+                max_wait_ms=request.max_wait_ms,
+                partition_max_bytes=request.partition_max_bytes,
+            )
             self._configured = True
         for subscription_id in request.remove:
-            self._session.remove(subscription_id)
+            self._reader.remove(subscription_id)
         for wanted in request.add:
-            try:
-                self._check(wanted)
-            except LogdError as error:
-                await self._refuse(wanted, error)
-                continue
-            self._session.add(
+            refusal = self._reader.add(
                 wanted.subscription_id,
                 wanted.topic_id,
                 wanted.partition,
                 wanted.offset,
                 wanted.leader_epoch,
             )
+            if refusal is not None:
+                await self._refuse(wanted, refusal)
         if request.credit_bytes:
-            self._session.grant(request.credit_bytes)
-
-    def _configure(self, request: log_pb2.FetchRequest) -> None:
-        check_range("min_bytes", request.min_bytes, 0, INT32_MAX)
-        check_range("max_wait_ms", request.max_wait_ms, 0, MAX_WAIT_MS_MAX)
-        check_range("partition_max_bytes", request.partition_max_bytes, 0, INT32_MAX)
-        self._session.configure(
-            min_bytes=request.min_bytes,
-            max_wait_ms=request.max_wait_ms,
-            partition_max_bytes=request.partition_max_bytes,
-        )
-
-    def _check(self, wanted: log_pb2.FetchPartition) -> None:
-        check_topic_id(wanted.topic_id)
-        check_partition(wanted.partition)
-        check_range("offset", wanted.offset, 0, INT64_MAX)
-        check_leader_epoch(wanted.leader_epoch)
-        self._edge.authorize_topic_id(self._stream.connection, Operation.READ, wanted.topic_id)
+            self._reader.grant(request.credit_bytes)
 
     async def _refuse(self, wanted: log_pb2.FetchPartition, error: LogdError) -> None:
         response = log_pb2.FetchResponse()
@@ -114,13 +89,13 @@ class FetchStream:
             await self._stream.write(response)
 
     async def _push_frames(self) -> None:
-        while frames := await self._session.next_frames():
+        while frames := await self._reader.next_frames():
             frames.reverse()
             async with self._write_lock:
                 while frames:
                     # Not kept in a variable: while a client stalls, one copy of the data is enough.
                     await self._stream.write(next_response(frames))
-            self._session.sent()
+            self._reader.sent()
 
 
 def next_response(frames: list[FetchFrame]) -> JoinedMessage:

@@ -6,26 +6,20 @@ from typing import Final
 
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire import limits
-from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, UnknownTopicError
+from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.image import ClusterImage, TopicImage
-from logd.model.ids import TopicId, format_id, parse_id
+from logd.model.ids import format_id, parse_id
+from logd.node.caller import Caller
 from logd.node.checks import (
     INT32_MAX,
-    check_count,
-    check_name,
     check_range,
-    check_text,
-    check_topic_id,
 )
-from logd.rpc.api import Connection
-from logd.rpc.edge import Edge, Operation
+from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 
 PROTOCOL_VERSION_MIN: Final = 1
 PROTOCOL_VERSION_MAX: Final = 1
-#: Names and ids in one request.
-TOPICS_MAX: Final = 10_000
 
 LIMITS: Final = log_pb2.Limits(
     record_bytes_max=limits.RECORD_BYTES_MAX,
@@ -44,15 +38,12 @@ class HandshakeHandlers:
     def __init__(self, edge: Edge) -> None:
         self._edge = edge
 
-    async def hello(
-        self, request: log_pb2.HelloRequest, connection: Connection
-    ) -> log_pb2.HelloResponse:
+    async def hello(self, request: log_pb2.HelloRequest, caller: Caller) -> log_pb2.HelloResponse:
         """Check that both sides understand each other, and tell who answers."""
-        check_text("client_software", request.client_software)
-        check_text("client_id", request.client_id)
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
+        identity = self._edge.services.cluster.hello(
+            caller, request.client_software, request.client_id
+        )
         _check_protocol_version(request.protocol_version)
-        identity = self._edge.broker.identity
         if request.expected_cluster_id:
             _check_cluster(request.expected_cluster_id, identity.cluster_id)
         return log_pb2.HelloResponse(
@@ -65,67 +56,35 @@ class HandshakeHandlers:
         )
 
     async def get_metadata(
-        self, request: log_pb2.GetMetadataRequest, connection: Connection
+        self, request: log_pb2.GetMetadataRequest, caller: Caller
     ) -> log_pb2.GetMetadataResponse:
         """Describe the cluster and the topics asked for, each with its own error."""
-        edge = self._edge
-        edge.authorize_cluster(connection, Operation.DESCRIBE)
-        check_count("topics", len(request.topics) + len(request.topic_ids), TOPICS_MAX)
-        if request.all_topics and (request.topics or request.topic_ids):
-            raise InvalidRequestError(
-                "all_topics is set, and topics are named", hint="ask for one or the other"
-            )
-        topics = await self._named(list(request.topics), request.allow_auto_create, connection)
-        topics += [self._by_id(topic_id, connection) for topic_id in request.topic_ids]
-        # Read in one go with the image: the index says how new the image is.
-        image, quorum = edge.image, edge.broker.quorum
-        if request.all_topics:
-            topics = [self._describe(topic) for topic in image.topics_by_name()]
+        view, found = await self._edge.services.topics.metadata(
+            caller,
+            request.topics,
+            request.topic_ids,
+            all_topics=request.all_topics,
+            auto_create=request.allow_auto_create,
+        )
+        quorum = view.quorum
         return log_pb2.GetMetadataResponse(
-            cluster_id=format_id(edge.broker.identity.cluster_id),
+            cluster_id=format_id(view.identity.cluster_id),
             controller_id=quorum.leader_id,
             controller_epoch=quorum.term,
             metadata_index=quorum.applied_index,
-            nodes=nodes(self._edge, image),
-            topics=topics,
+            nodes=nodes(self._edge, view.image),
+            topics=[self._answered(asked, answer) for asked, answer in found],
         )
 
-    async def _named(
-        self, names: list[str], allow_auto_create: bool, connection: Connection
-    ) -> list[log_pb2.TopicMetadata]:
-        """One entry for each name. Names that cannot be topics never reach the broker."""
-        edge = self._edge
-        operation = Operation.CREATE if allow_auto_create else Operation.DESCRIBE
-        refused: dict[str, LogdError] = {}
-        for name in names:
-            try:
-                check_name(name)
-                edge.authorize_topic(connection, operation, name)
-            except LogdError as error:
-                refused[name] = error
-        asked = [name for name in dict.fromkeys(names) if name not in refused]
-        found = await edge.broker.metadata_for(asked, allow_auto_create) if asked else []
-        # Another one may have taken long: all are looked at again, at one moment.
-        answers = {
-            name: _as_of_now(edge.image, name, answer)
-            for name, answer in zip(asked, found, strict=True)
-        }
-        answers.update(refused)
-        return [self._answered(name, answers[name]) for name in names]
-
-    def _answered(self, name: str, answer: TopicImage | LogdError) -> log_pb2.TopicMetadata:
-        if isinstance(answer, LogdError):
-            shown = name[: limits.TOPIC_NAME_CHARACTERS_MAX]
-            return log_pb2.TopicMetadata(error=to_proto(answer), name=shown)
-        return self._describe(answer)
-
-    def _by_id(self, topic_id: bytes, connection: Connection) -> log_pb2.TopicMetadata:
-        try:
-            check_topic_id(topic_id)
-            self._edge.authorize_topic_id(connection, Operation.DESCRIBE, topic_id)
-            return self._describe(self._edge.image.topic(TopicId(topic_id)))
-        except LogdError as error:
-            return log_pb2.TopicMetadata(error=to_proto(error), topic_id=topic_id[:16])
+    def _answered(
+        self, asked: str | bytes, answer: TopicImage | LogdError
+    ) -> log_pb2.TopicMetadata:
+        if not isinstance(answer, LogdError):
+            return self._describe(answer)
+        if isinstance(asked, bytes):
+            return log_pb2.TopicMetadata(error=to_proto(answer), topic_id=asked[:16])
+        shown = asked[: limits.TOPIC_NAME_CHARACTERS_MAX]
+        return log_pb2.TopicMetadata(error=to_proto(answer), name=shown)
 
     def _describe(self, topic: TopicImage) -> log_pb2.TopicMetadata:
         """A topic as clients see it."""
@@ -143,7 +102,7 @@ class HandshakeHandlers:
                 )
                 for state in topic.partitions
             ],
-            batch_bytes_max=self._edge.broker.topic_config(topic).max_message_bytes,
+            batch_bytes_max=self._edge.services.topics.config_of(topic).max_message_bytes,
         )
 
 
@@ -155,15 +114,6 @@ def nodes(edge: Edge, image: ClusterImage) -> list[common_pb2.Node]:
         )
         for _, node in sorted(image.nodes.items())
     ]
-
-
-def _as_of_now(
-    image: ClusterImage, name: str, answer: TopicImage | LogdError
-) -> TopicImage | LogdError:
-    try:
-        return image.topic_named(name)
-    except UnknownTopicError as error:
-        return answer if isinstance(answer, LogdError) else error
 
 
 def _check_protocol_version(version: int) -> None:

@@ -25,7 +25,7 @@ SERVICES: Final = (LOG_SERVICE, ADMIN_SERVICE, GROUP_SERVICE)
 
 
 def build_methods(edge: Edge) -> Methods:
-    """Return the handlers of all services over one broker."""
+    """Return the handlers of all services over one node."""
     handshake, plain, offsets = HandshakeHandlers(edge), PlainHandlers(edge), OffsetHandlers(edge)
     log = {
         "Hello": UnaryMethod(log_pb2.HelloRequest, handshake.hello),

@@ -20,29 +20,16 @@ from logd_wire import (
     decode_records,
     encode_batch,
     iter_headers,
-    partition_for_key,
 )
-from logd_wire.errors import ErrorCode, InvalidRecordError, InvalidRequestError, LogdError
+from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 
-from logd.metadata.image import TopicImage
-from logd.node.checks import (
-    INT64_MAX,
-    check_acks,
-    check_count,
-    check_partition,
-    check_range,
-)
-from logd.rpc.api import Connection
-from logd.rpc.edge import Edge, Operation
+from logd.node.caller import Caller
+from logd.node.records import PlainRecords
+from logd.rpc.edge import Edge
 from logd.runtime.records.outcomes import Chunk
 
-APPEND_RECORDS_MAX: Final = 10_000
-READ_RECORDS_MAX: Final = 10_000
 READ_RECORDS_DEFAULT: Final = 100
-READ_WAIT_MS_MAX: Final = 30_000
-#: Encoded bytes taken from the log for one Read.
-READ_CHUNK_BYTES: Final = MIB
 #: Plain bytes after which one Read stops; at least one record is answered.
 READ_ANSWER_BYTES: Final = 8 * MIB
 
@@ -59,32 +46,20 @@ class PlainHandlers:
         self._decoding = asyncio.Lock()
 
     async def append(
-        self, request: log_pb2.AppendRequest, connection: Connection
+        self, request: log_pb2.AppendRequest, caller: Caller
     ) -> log_pb2.AppendResponse:
         """Encode the records as one batch, append it, and answer when it is acknowledged."""
-        edge = self._edge
-        topic = edge.topic(connection, Operation.WRITE, request.topic)
-        check_acks(request.acks)
-        if not request.records:
-            raise InvalidRequestError("no records", hint="send at least one record")
-        check_count("records", len(request.records), APPEND_RECORDS_MAX)
-        partition = _partition_of(topic, request)
         size = request.ByteSize()
-        budget = edge.broker.produce_budget(connection.peer)
-        await budget.acquire(size)
-        handed_over = False
-        try:
-            batch = await self._encoded(request, size)
-            outcome = edge.broker.produce(
-                topic.topic_id, partition, batch, leader_epoch=-1, acks=request.acks or -1
-            )
-            outcome.add_done_callback(lambda _: budget.release(size))
-            handed_over = True
-        finally:
-            if not handed_over:
-                budget.release(size)
-        # Shielded: a caller who leaves must not cancel what the broker is about to answer.
-        result = await asyncio.shield(outcome)
+        records = PlainRecords(
+            count=len(request.records),
+            size=size,
+            keys=(record.key if record.HasField("key") else None for record in request.records),
+            encode=partial(self._encoded, request, size),
+        )
+        named = request.partition if request.HasField("partition") else None
+        partition, result = await self._edge.services.records.append(
+            caller, request.topic, named, records, acks=request.acks
+        )
         return log_pb2.AppendResponse(
             partition=partition,
             base_offset=result.base_offset,
@@ -99,22 +74,14 @@ class PlainHandlers:
             return await self._edge.offload(work)
         return work()
 
-    async def read(
-        self, request: log_pb2.ReadRequest, connection: Connection
-    ) -> log_pb2.ReadResponse:
+    async def read(self, request: log_pb2.ReadRequest, caller: Caller) -> log_pb2.ReadResponse:
         """Read records from an offset on; may wait for the first one."""
-        edge = self._edge
-        topic = edge.topic(connection, Operation.READ, request.topic)
-        check_partition(request.partition)
-        check_range("offset", request.offset, 0, INT64_MAX)
-        check_range("max_records", request.max_records, 0, READ_RECORDS_MAX)
-        check_range("max_wait_ms", request.max_wait_ms, 0, READ_WAIT_MS_MAX)
-        topic.partition(request.partition)
-        chunk = await edge.broker.read(
-            topic.topic_id,
+        chunk = await self._edge.services.records.read(
+            caller,
+            request.topic,
             request.partition,
             request.offset,
-            bytes_max=READ_CHUNK_BYTES,
+            max_records=request.max_records,
             wait_ms=request.max_wait_ms,
         )
         count = request.max_records or READ_RECORDS_DEFAULT
@@ -137,23 +104,6 @@ class PlainHandlers:
 class _Batch(NamedTuple):
     position: int
     header: BatchHeader
-
-
-def _partition_of(topic: TopicImage, request: log_pb2.AppendRequest) -> int:
-    """The partition that is named, or the one that the keys lead to."""
-    if request.HasField("partition"):
-        check_partition(request.partition)
-        return topic.partition(request.partition).partition
-    numbers = {
-        partition_for_key(record.key, len(topic.partitions)) if record.HasField("key") else 0
-        for record in request.records
-    }
-    if len(numbers) > 1:
-        raise InvalidRequestError(
-            f"the records' keys lead to {len(numbers)} partitions of {topic.name}",
-            hint="name the partition, or send one request for each key",
-        )
-    return numbers.pop()
 
 
 def _encode(records: Sequence[common_pb2.Record], now_ms: int) -> bytes:

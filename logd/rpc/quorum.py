@@ -6,26 +6,17 @@ from collections.abc import Iterator
 from typing import Final
 
 from logd_proto.v1 import admin_pb2
-from logd_wire.errors import InvalidRequestError
-from logd_wire.limits import MIB
 
 from logd.consensus.log_types import Role
-from logd.metadata import AddVoter, RaiseLevel, RemoveNode, ReplaceNode
-from logd.metadata.image import ClusterImage
-from logd.model.ids import ID_BYTES, DirectoryId, LogIndex, NodeId, format_id
-from logd.node.checks import INT32_MAX, INT64_MAX, check_range
-from logd.rpc.api import Connection
-from logd.rpc.edge import Edge, Operation
+from logd.model.ids import LogIndex, format_id
+from logd.node.caller import Caller
+from logd.node.cluster import ClusterView
+from logd.rpc.edge import Edge
 from logd.rpc.handshake import nodes
-from logd.runtime.cluster.node_removal import submit_in_steps
-from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.quorum.record_descriptions import describe_payload
 
-ENTRIES_MAX: Final = 1_000
 ENTRIES_DEFAULT: Final = 100
-#: Payload bytes after which one answer ends; it has at least one entry.
-ENTRIES_BYTES: Final = MIB
 
 _ROLES: Final = {
     Role.FOLLOWER: admin_pb2.QUORUM_ROLE_FOLLOWER,
@@ -40,34 +31,34 @@ class QuorumHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._edge = edge
+        self._cluster = edge.services.cluster
 
     # ---- looking ---------------------------------------------------------------------------
 
     async def describe_cluster(
-        self, _request: admin_pb2.DescribeClusterRequest, connection: Connection
+        self, _request: admin_pb2.DescribeClusterRequest, caller: Caller
     ) -> admin_pb2.DescribeClusterResponse:
         """Identity, nodes and controller, as this node knows them."""
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
-        identity = self._edge.broker.identity
-        image, status = self._edge.image, self._edge.broker.quorum
+        view = self._cluster.describe(caller)
+        identity, image, status = view.identity, view.image, view.quorum
         return admin_pb2.DescribeClusterResponse(
             cluster_id=format_id(identity.cluster_id),
             controller_id=status.leader_id,
             node_id=identity.node_id,
             version=identity.version,
             nodes=nodes(self._edge, image),
-            members=_members(self._edge, image, status),
+            members=_members(self._edge, view),
             metadata_index=status.applied_index,
             controller_epoch=status.term,
             level=image.level,
         )
 
     async def describe_quorum(
-        self, _request: admin_pb2.DescribeQuorumRequest, connection: Connection
+        self, _request: admin_pb2.DescribeQuorumRequest, caller: Caller
     ) -> admin_pb2.DescribeQuorumResponse:
         """This node's part in the quorum."""
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
-        identity, status = self._edge.broker.identity, self._edge.broker.quorum
+        view = self._cluster.describe(caller)
+        identity, status = view.identity, view.quorum
         return admin_pb2.DescribeQuorumResponse(
             cluster_id=format_id(identity.cluster_id),
             node_id=identity.node_id,
@@ -102,19 +93,12 @@ class QuorumHandlers:
         )
 
     async def read_raft_log(
-        self, request: admin_pb2.ReadRaftLogRequest, connection: Connection
+        self, request: admin_pb2.ReadRaftLogRequest, caller: Caller
     ) -> admin_pb2.ReadRaftLogResponse:
         """A page of this node's metadata log."""
-        self._edge.authorize_cluster(connection, Operation.DESCRIBE)
-        check_range("start_index", request.start_index, 0, INT64_MAX)
-        check_range("max_entries", request.max_entries, 0, ENTRIES_MAX)
-        broker = self._edge.broker
-        entries = await broker.read_raft_log(
-            LogIndex(request.start_index),
-            entries_max=request.max_entries or ENTRIES_DEFAULT,
-            bytes_max=ENTRIES_BYTES,
+        entries, status = await self._cluster.read_raft_log(
+            caller, request.start_index, request.max_entries or ENTRIES_DEFAULT
         )
-        status = broker.quorum
         following = entries[-1].entry.next_index if entries else request.start_index
         return admin_pb2.ReadRaftLogResponse(
             entries=[_entry(stored, status.commit_index) for stored in entries],
@@ -127,80 +111,43 @@ class QuorumHandlers:
     # ---- members ---------------------------------------------------------------------------
 
     async def add_node(
-        self, request: admin_pb2.AddNodeRequest, connection: Connection
+        self, request: admin_pb2.AddNodeRequest, caller: Caller
     ) -> admin_pb2.AddNodeResponse:
         """Make a node a voter."""
-        self._edge.authorize_cluster(connection, Operation.ALTER)
-        node_id = _node_id(request.node_id)
-        await self._edge.broker.submit(AddVoter(node_id))
-        return admin_pb2.AddNodeResponse(voters=_voter_ids(self._edge.image))
+        voters = await self._cluster.add_node(caller, request.node_id)
+        return admin_pb2.AddNodeResponse(voters=voters)
 
     async def remove_node(
-        self, request: admin_pb2.RemoveNodeRequest, connection: Connection
+        self, request: admin_pb2.RemoveNodeRequest, caller: Caller
     ) -> admin_pb2.RemoveNodeResponse:
         """Take a node out."""
-        self._edge.authorize_cluster(connection, Operation.ALTER)
-        node_id = _node_id(request.node_id)
-        command = RemoveNode(node_id, self._directory(node_id, request.directory_id))
-        await submit_in_steps(self._edge.broker.submit, command)
-        return admin_pb2.RemoveNodeResponse(voters=_voter_ids(self._edge.image))
+        voters = await self._cluster.remove_node(caller, request.node_id, request.directory_id)
+        return admin_pb2.RemoveNodeResponse(voters=voters)
 
     async def replace_node(
-        self, request: admin_pb2.ReplaceNodeRequest, connection: Connection
+        self, request: admin_pb2.ReplaceNodeRequest, caller: Caller
     ) -> admin_pb2.ReplaceNodeResponse:
         """Strike out a lost directory."""
-        self._edge.authorize_cluster(connection, Operation.ALTER)
-        node_id = _node_id(request.node_id)
-        command = ReplaceNode(
-            node_id,
-            self._directory(node_id, request.directory_id),
-            accept_data_loss=request.accept_data_loss,
+        voters = await self._cluster.replace_node(
+            caller, request.node_id, request.directory_id, accept_data_loss=request.accept_data_loss
         )
-        await submit_in_steps(self._edge.broker.submit, command)
-        return admin_pb2.ReplaceNodeResponse(voters=_voter_ids(self._edge.image))
+        return admin_pb2.ReplaceNodeResponse(voters=voters)
 
     async def raise_level(
-        self, request: admin_pb2.RaiseLevelRequest, connection: Connection
+        self, request: admin_pb2.RaiseLevelRequest, caller: Caller
     ) -> admin_pb2.RaiseLevelResponse:
         """Bring the cluster's level to at least the one that is asked for."""
-        self._edge.authorize_cluster(connection, Operation.ALTER)
-        check_range("level", request.level, 1, INT32_MAX)
-        await self._edge.broker.submit(RaiseLevel(request.level))
-        return admin_pb2.RaiseLevelResponse(level=self._edge.image.level)
-
-    def _directory(self, node_id: NodeId, asked: bytes) -> DirectoryId:
-        """The directory that is meant, named now, so that later steps mean the same one."""
-        if asked:
-            if len(asked) != ID_BYTES:
-                raise InvalidRequestError(
-                    f"directory_id has {len(asked)} bytes", hint="DescribeCluster tells it"
-                )
-            return DirectoryId(asked)
-        node = self._edge.image.nodes.get(node_id)
-        return DirectoryId(b"") if node is None else node.directory_id
+        level = await self._cluster.raise_level(caller, request.level)
+        return admin_pb2.RaiseLevelResponse(level=level)
 
 
-def _node_id(number: int) -> NodeId:
-    check_range("node_id", number, 0, INT32_MAX)
-    return NodeId(number)
-
-
-def _voter_ids(image: ClusterImage) -> list[int]:
-    return [voter.node_id for voter in image.voters]
-
-
-def _members(
-    edge: Edge, image: ClusterImage, status: ConsensusStatus
-) -> Iterator[admin_pb2.NodeDescription]:
+def _members(edge: Edge, view: ClusterView) -> Iterator[admin_pb2.NodeDescription]:
     """Registered nodes, voters that are not registered, and nodes that have yet to join, by id."""
+    image, status = view.image, view.quorum
     voters = {voter.node_id: voter for voter in status.voters}
     progress = {each.node_id: each for each in status.progress}
     left = {node.node_id for node in image.removed.values()}
-    peers = {
-        peer.node_id: peer.address
-        for peer in edge.broker.config.cluster.peers
-        if peer.node_id not in left
-    }
+    peers = {node_id: address for node_id, address in view.peers.items() if node_id not in left}
     for node_id in sorted({*image.nodes, *voters, *peers}):
         described = admin_pb2.NodeDescription(
             id=node_id,
@@ -223,7 +170,7 @@ def _members(
                 described.directory_id = voters[node_id].directory_id
             else:
                 described.peer_address = peers[node_id]
-        if status.role is Role.LEADER and node_id == edge.broker.identity.node_id:
+        if status.role is Role.LEADER and node_id == view.identity.node_id:
             described.lag, described.heard = 0, True
         elif (known := progress.get(node_id)) is not None:
             described.lag = max(0, status.end_index - known.match_index)

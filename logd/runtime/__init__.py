@@ -1,6 +1,6 @@
 """The drivers: asyncio code that joins the machines, storage and the outside world.
 
-Start with `node`, which starts and stops everything else, and `broker`, which the edges call.
+`logd.node` starts, stops and calls them. Start with `records.partition`.
 
 cluster       finds or founds the cluster, joins it, and stays a member
 groups        has a machine for each partition of `__consumer_offsets` that this node leads

@@ -161,7 +161,7 @@ class SimProcess:
         if self.peer_address:
             self.network.listen(self.peer_address, build_peer_methods(node.peers, voters_of))
         await node.start()
-        edge = Edge(node.broker, self.clock, self._offload)
+        edge = Edge(node.services, self.clock, self._offload)
         self.network.listen(self.address, build_methods(edge))
         self.up = True
         self.trace("node up")

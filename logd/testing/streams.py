@@ -20,7 +20,8 @@ from logd_wire.errors import TimeoutError as LogdTimeoutError
 from logd_wire.joined import Outgoing
 
 from logd.node.admission import shutting_down
-from logd.rpc.api import ClientGone, Connection, Methods, StreamMethod, UnaryMethod
+from logd.node.caller import Caller
+from logd.rpc.api import ClientGone, Methods, StreamMethod, UnaryMethod
 from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.parsing import parse_request
 
@@ -221,7 +222,7 @@ class _NodeStream:
     """The node's end of one bidirectional stream: implements `ServerStream`."""
 
     def __init__(self, side: ServerSide, client: ClientStream, name: str, method: StreamMethod):
-        self.connection = side.identity
+        self.caller = side.identity
         self.inbox = _Inbox()
         self.window = _Window(side.connection.window_bytes)
         self._side = side
@@ -248,7 +249,7 @@ class _NodeStream:
 
     def break_off(self) -> None:
         """The client is gone: what was not read is lost, nothing more is sent."""
-        gone = ClientGone(f"{self.connection.peer} is gone")
+        gone = ClientGone(f"{self.caller.peer} is gone")
         self.inbox.end(gone, at_once=True)
         self.window.fail(gone)
 
@@ -258,7 +259,7 @@ class ServerSide:
 
     def __init__(self, connection: Wire) -> None:
         self.connection = connection
-        self.identity = Connection(connection.peer)
+        self.identity = Caller(connection.peer)
         self._methods: Methods | None = None
         self._streams: dict[int, _NodeStream] = {}
         self._tasks: dict[int, asyncio.Task[None]] = {}

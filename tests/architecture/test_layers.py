@@ -18,6 +18,7 @@ PACKAGES = [
     "logd/testing",
     "logd/rpc",
     "logd/http",
+    "logd/node",
     "logd/runtime/cluster",
     "logd/runtime/groups",
     "logd/runtime/replicas",
@@ -39,7 +40,8 @@ PACKAGES = [
 MODULES = [
     "logd/__main__.py",
     "logd/app.py",
-    *(f"logd/runtime/{name}.py" for name in ("node", "gauges", "broker", "ports", "peers")),
+    *(f"logd/node/{path.name}" for path in (ROOT / "logd/node").glob("*.py")),
+    *(f"logd/runtime/{name}.py" for name in ("ports", "peers")),
     "logd/runtime/quorum/record_codec.py",
     "logd/runtime/groups/codec.py",
 ]
@@ -91,6 +93,10 @@ def test_a_tree_without_imports_keeps_every_contract(tmp_path: Path) -> None:
         ("layers", "logd/observe/x.py", "import logd.consensus"),
         ("layers", "logd/added/__init__.py", ""),
         ("runtime-layers", "logd/runtime/records/x.py", "import logd.runtime.groups"),
+        ("layers", "logd/node/x.py", "import logd.rpc"),
+        ("node-layers", "logd/node/broker.py", "import logd.node.access"),
+        ("node", "logd/node/x.py", "import logd_proto.v1"),
+        ("edges", "logd/rpc/x.py", "import logd.node.broker"),
         ("client-layers", "client/logd_client/_core/x.py", "import logd_client._engine"),
         ("distributions", "client/logd_client/x.py", "import logd.model"),
         ("distributions", "client/logd_wire/x.py", "import logd_client"),

@@ -120,7 +120,7 @@ MUTANTS = (
     ),
     Mutant(
         "a-chosen-address-may-be-another",
-        "http/server",
+        "node/accepting",
         "            if not or_any_port:\n",
         "            if False:\n",
         _PROTOCOL,
@@ -295,7 +295,7 @@ MUTANTS = (
     ),
     Mutant(
         "failed-batches-count-as-done",
-        "rpc/produce",
+        "node/writer",
         "self._meter.failed(failure.code.name, ",
         "self._meter.succeeded(",
         _NODE,

@@ -17,6 +17,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd.node.admission import CallLimits
+from logd.node.services import Services
 from logd.rpc.api import Methods
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.errors import ERROR_TRAILER, from_proto
@@ -62,7 +63,9 @@ def connect(port: int, options: Iterable[tuple[str, Any]] = ()) -> grpc.aio.Chan
 
 def method_table(broker: FakeBroker | None = None) -> Methods:
     """The handlers of the edge, without a server."""
-    return build_methods(Edge(cast(Any, broker), SystemClock(), ThreadOffload()))
+    return build_methods(
+        Edge(Services(cast(Any, broker), SystemClock()), SystemClock(), ThreadOffload())
+    )
 
 
 @asynccontextmanager
@@ -74,7 +77,7 @@ async def serving(
     """Run the edge over `broker` on a free port."""
     broker = broker or FakeBroker()
     offload = offload or ThreadOffload()
-    edge = Edge(cast(Any, broker), SystemClock(), offload)
+    edge = Edge(Services(cast(Any, broker), SystemClock()), SystemClock(), offload)
     server = RpcServer(build_methods(edge), services=SERVICES, limits=limits)
     port = await server.start("127.0.0.1:0")
     channel = connect(port)

@@ -7,7 +7,8 @@ from logd_wire.errors import LogdError
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.node.checks import INT32_MAX
-from logd.rpc.errors import from_proto, presentable, to_proto
+from logd.node.incidents import presentable
+from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.peers import values
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
 

@@ -7,7 +7,8 @@ from typing import Final
 from logd_proto.v1 import peer_pb2 as pb
 
 from logd.node.admission import CallLimits
-from logd.rpc.api import Connection, Methods, ServerStream, StreamMethod, UnaryMethod
+from logd.node.caller import Caller
+from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
 from logd.rpc.peers.codec import (
     ASK_BOUNDS,
     HEARTBEAT,
@@ -70,7 +71,7 @@ class PeerHandlers:
         if route is not None:
             await self._handler.on_replicate(route.sender, route.receiver, source)
 
-    async def call(self, request: CallRequest, _connection: Connection) -> CallResponse:
+    async def call(self, request: CallRequest, _caller: Caller) -> CallResponse:
         """Answer any of the calls."""
         sender = decode_caller(request)
         return encode_answer(await self._handler.on_call(sender, decode_call(request)))

@@ -261,9 +261,9 @@ async def test_a_stop_ends_whoever_is_just_coming(turns: int) -> None:
 async def test_without_a_file_descriptor_one_more_is_taken_later(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("logd.http.server._ACCEPT_PAUSE_S", 0.05)
+    monkeypatch.setattr("logd.node.accepting._ACCEPT_PAUSE_S", 0.05)
     async with web() as served:
-        real = served.server._listening
+        real = served.server._acceptor._listening
 
         class Exhausted:
             """Refuses the first accept, as a process without free descriptors does."""
@@ -279,7 +279,7 @@ async def test_without_a_file_descriptor_one_more_is_taken_later(
             def __getattr__(self, name: str) -> object:
                 return getattr(real, name)
 
-        monkeypatch.setattr(served.server, "_listening", Exhausted())
+        monkeypatch.setattr(served.server._acceptor, "_listening", Exhausted())
         assert (await served.ask(GET)).status == 200
     assert "Too many open files" in caplog.text
 

@@ -21,7 +21,8 @@ from logd_wire.errors import (
     error_for,
 )
 
-from logd.rpc.errors import details_of, from_proto, presentable, status_of, to_proto, trailers
+from logd.node.incidents import presentable
+from logd.rpc.errors import details_of, from_proto, status_of, to_proto, trailers
 from tests.support.rpc_broker import frame
 from tests.support.rpc_server import (
     ADMIN,

@@ -22,7 +22,8 @@ from logd_wire.errors import (
 
 from logd.consensus.log_types import LOG_START, SnapshotMeta
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc.api import Connection, Methods, UnaryMethod
+from logd.node.caller import Caller
+from logd.rpc.api import Methods, UnaryMethod
 from logd.rpc.peers import codec
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
@@ -105,7 +106,7 @@ async def test_a_call_ends_in_time_or_for_want_of_a_node() -> None:
 
 
 async def test_an_answer_that_makes_no_sense_is_no_answer() -> None:
-    async def odd(_request: object, _connection: Connection) -> ProtoMessage:
+    async def odd(_request: object, _caller: Caller) -> ProtoMessage:
         return pb.SnapshotChunkResponse(position=-1)
 
     async with members(1) as (one,):

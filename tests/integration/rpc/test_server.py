@@ -25,8 +25,9 @@ from logd_wire.errors import (
 )
 
 from logd.node.admission import CallLimits
+from logd.node.caller import Caller
 from logd.rpc import transport
-from logd.rpc.api import Connection, Methods, UnaryMethod
+from logd.rpc.api import Methods, UnaryMethod
 from logd.rpc.methods import SERVICES
 from logd.rpc.server import RpcServer, transport_options
 from tests.support.rpc_broker import FakeBroker
@@ -136,7 +137,7 @@ async def test_calls_that_have_ended_do_not_count() -> None:
     in_flight, rounds = 40, 5
     gate = asyncio.Event()
 
-    async def answer(_request: Message, _connection: Connection) -> Message:
+    async def answer(_request: Message, _caller: Caller) -> Message:
         await gate.wait()
         return log_pb2.HelloResponse()
 

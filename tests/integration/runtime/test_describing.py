@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 from logd_proto.v1 import admin_pb2
 
-from logd.rpc.admin import DESCRIBED_AT_ONCE, AdminHandlers
-from logd.rpc.api import Connection
+from logd.node.caller import Caller
+from logd.node.services import Services
+from logd.node.topics import DESCRIBED_AT_ONCE
+from logd.rpc.admin import AdminHandlers
 from logd.rpc.edge import Edge
 from logd.testing import MemoryCluster, run
 
@@ -29,9 +31,11 @@ def test_others_have_their_turn_while_partitions_are_described(copies: bool, rou
         await cluster.create_topic("t", partitions=2 * DESCRIBED_AT_ONCE)
         clock: Any = CountingClock()
         offload: Any = None
-        handlers = AdminHandlers(Edge(cluster.processes[1].node.broker, clock, offload))
+        handlers = AdminHandlers(
+            Edge(Services(cluster.processes[1].node.broker, clock), clock, offload)
+        )
         request = admin_pb2.DescribeTopicsRequest(names=["t"], copies=copies)
-        response = await handlers.describe_topics(request, Connection("test"))
+        response = await handlers.describe_topics(request, Caller("test"))
         assert len(response.topics[0].partitions) == 2 * DESCRIBED_AT_ONCE
         assert clock.pauses == [0] * (2 * rounds + 1), "after each few partitions, and the topic"
 

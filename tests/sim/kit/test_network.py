@@ -13,7 +13,8 @@ from logd_proto.v1 import log_pb2
 from logd_wire.errors import NetworkError, OffsetOutOfRangeError, TimeoutError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
-from logd.rpc.api import Connection, Methods, ServerStream, StreamMethod, UnaryMethod
+from logd.node.caller import Caller
+from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
 from logd.testing.loop import VirtualLoop
 from logd.testing.network import LinkProfile, SimConnection, SimNetwork
 from logd.testing.rng import SimRng
@@ -24,14 +25,14 @@ HELLO = "/test/Hello"
 NODE = "node:1"
 
 
-async def hello(request: log_pb2.HelloRequest, connection: Connection) -> Message:
+async def hello(request: log_pb2.HelloRequest, caller: Caller) -> Message:
     if request.client_id == "slow":
         await asyncio.sleep(60)
     if request.client_id == "refuse":
         raise OffsetOutOfRangeError("offset 9 is gone", hint="seek", next_offset=12)
     if request.client_id == "bug":
         raise ValueError("not a LogdError")
-    return log_pb2.HelloResponse(cluster_id=request.client_id, version=connection.peer)
+    return log_pb2.HelloResponse(cluster_id=request.client_id, version=caller.peer)
 
 
 async def echo(stream: ServerStream) -> None:

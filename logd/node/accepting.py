@@ -1,0 +1,106 @@
+"""A listening TCP socket, for edges that handle their own connections.
+
+An `asyncio.Server` that is closed between an accept and the next turn of its loop forgets the
+connection without closing it, and the client waits for ever. `Acceptor` hands it over at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+
+from logd_wire.errors import (
+    ConfigError,
+)
+
+_logger = logging.getLogger("logd.node")
+
+#: Without a file descriptor for one more connection, the next attempt is so much later.
+_ACCEPT_PAUSE_S = 1.0
+#: `fileno()` of a socket that was closed.
+_CLOSED = -1
+
+
+class Acceptor:
+    """Listens for the setting `listeners.NAME`. `serve` owns each new, non-blocking socket."""
+
+    def __init__(self, name: str, serve: Callable[[socket.socket], None], *, backlog: int) -> None:
+        self._name = name
+        self._serve = serve
+        self._backlog = backlog
+
+    async def start(self, address: str, *, or_any_port: bool = False) -> str:
+        """Listen on "host:port" and return it with the real port; raises ConfigError.
+
+        Port 0 means any free one; `or_any_port` falls back to that.
+        """
+        host, _, port = address.rpartition(":")
+        try:
+            bound = await _bind(host, int(port), self._backlog)
+        except OSError as error:
+            if not or_any_port:
+                raise _unavailable(address, self._name) from error
+            try:
+                bound = await _bind(host, 0, self._backlog)
+            except OSError:
+                raise _unavailable(address, self._name) from error
+        self._listening = bound
+        self._accept_from_now_on()
+        return f"{host}:{bound.getsockname()[1]}"
+
+    def close(self) -> None:
+        """Stop listening; idempotent. Accepted connections stay open."""
+        if self._listening.fileno() != _CLOSED:
+            self._accept_no_more()
+            self._listening.close()
+
+    def _accept_from_now_on(self) -> None:
+        self._later: asyncio.TimerHandle | None = None
+        asyncio.get_running_loop().add_reader(self._listening, self._accept)
+
+    def _accept_no_more(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._listening)
+        if self._later is not None:
+            self._later.cancel()
+
+    def _accept(self) -> None:
+        """Take up one connection that is waiting."""
+        try:
+            accepted, _ = self._listening.accept()
+        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            return
+        except OSError as error:
+            _logger.error("cannot accept a connection to the %s port: %s", self._name, error)
+            self._accept_no_more()
+            loop = asyncio.get_running_loop()
+            self._later = loop.call_later(_ACCEPT_PAUSE_S, self._accept_from_now_on)
+            return
+        accepted.setblocking(False)
+        self._serve(accepted)
+
+
+async def _bind(host: str, port: int, backlog: int) -> socket.socket:
+    loop = asyncio.get_running_loop()
+    found = await loop.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM)
+    family, kind, protocol, _, address = found[0]
+    bound = socket.socket(family, kind, protocol)
+    try:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        bound.bind(address)
+        # A second socket could be bound to the same port, until one of them listens.
+        bound.listen(backlog)
+    except OSError:
+        bound.close()
+        raise
+    bound.setblocking(False)
+    return bound
+
+
+def _unavailable(address: str, name: str) -> ConfigError:
+    return ConfigError(
+        f"cannot listen on {address}",
+        hint="another process may have the port, or the address is not this machine's: check"
+        f" listeners.{name}, or leave it empty",
+    )

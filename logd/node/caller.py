@@ -1,0 +1,25 @@
+"""Who is calling, and what for."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """The origin of a request. `peer` names one transport connection and may be logged."""
+
+    peer: str
+    principal: str = "anonymous"
+
+
+class Operation(StrEnum):
+    """What a caller wants to do to a topic, a group or the cluster."""
+
+    READ = "read"
+    WRITE = "write"
+    DESCRIBE = "describe"
+    CREATE = "create"
+    ALTER = "alter"
+    DELETE = "delete"

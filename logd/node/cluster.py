@@ -1,0 +1,146 @@
+"""The cluster as a whole: its nodes, its metadata quorum, and this node's settings."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from logd_wire.errors import (
+    InvalidRequestError,
+)
+
+from logd.metadata import (
+    AddVoter,
+    ClusterImage,
+    NodeImage,
+    RaiseLevel,
+    RemoveNode,
+    ReplaceNode,
+)
+from logd.model.ids import (
+    ID_BYTES,
+    DirectoryId,
+    LogIndex,
+    NodeId,
+)
+from logd.model.node_config import NodeConfigEntry
+from logd.node import limits
+from logd.node.access import Access
+from logd.node.broker import Broker, NodeIdentity
+from logd.node.caller import Caller, Operation
+from logd.node.checks import (
+    INT32_MAX,
+    INT64_MAX,
+    check_range,
+    check_text,
+)
+from logd.runtime.cluster.node_removal import submit_in_steps
+from logd.runtime.quorum.consensus_driver import ConsensusStatus
+from logd.runtime.quorum.raft_reading import StoredEntry
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterView:
+    """The cluster at one moment: `quorum.applied_index` says how new `image` is."""
+
+    identity: NodeIdentity
+    image: ClusterImage
+    quorum: ConsensusStatus
+    #: The addresses of `cluster.peers`.
+    peers: Mapping[NodeId, str]
+
+    @classmethod
+    def of(cls, broker: Broker) -> ClusterView:
+        peers = {peer.node_id: peer.address for peer in broker.config.cluster.peers}
+        return cls(broker.identity, broker.image, broker.quorum, peers)
+
+
+class ClusterService:
+    """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
+
+    def __init__(self, broker: Broker, access: Access) -> None:
+        self._broker = broker
+        self._access = access
+
+    def hello(self, caller: Caller, client_software: str, client_id: str) -> NodeIdentity:
+        """Tell a new client which node answers."""
+        check_text("client_software", client_software)
+        check_text("client_id", client_id)
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return self._broker.identity
+
+    def describe(self, caller: Caller) -> ClusterView:
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return ClusterView.of(self._broker)
+
+    def settings(self, caller: Caller) -> list[NodeConfigEntry]:
+        """This node's configuration, by name."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return sorted(self._broker.config_entries)
+
+    async def read_raft_log(
+        self, caller: Caller, start_index: int, max_entries: int
+    ) -> tuple[Sequence[StoredEntry], ConsensusStatus]:
+        """A page of this node's metadata log, and the state of the quorum after the read."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        check_range("start_index", start_index, 0, INT64_MAX)
+        check_range("max_entries", max_entries, 0, limits.RAFT_PAGE_ENTRIES_MAX)
+        entries = await self._broker.read_raft_log(
+            LogIndex(start_index), entries_max=max_entries, bytes_max=limits.RAFT_PAGE_BYTES_MAX
+        )
+        return entries, self._broker.quorum
+
+    async def add_node(self, caller: Caller, node_id: int) -> list[NodeId]:
+        """Make a node a voter."""
+        self._access.check_cluster(caller, Operation.ALTER)
+        await self._broker.submit(AddVoter(_node_id(node_id)))
+        return self._voters()
+
+    async def remove_node(self, caller: Caller, node_id: int, directory_id: bytes) -> list[NodeId]:
+        """Remove a node. An empty `directory_id` means its registered directory."""
+        self._access.check_cluster(caller, Operation.ALTER)
+        node = _node_id(node_id)
+        command = RemoveNode(node, self._directory(node, directory_id))
+        await submit_in_steps(self._broker.submit, command)
+        return self._voters()
+
+    async def replace_node(
+        self, caller: Caller, node_id: int, directory_id: bytes, *, accept_data_loss: bool
+    ) -> list[NodeId]:
+        """Give up a node's lost directory, so that it can join with a new one."""
+        self._access.check_cluster(caller, Operation.ALTER)
+        node = _node_id(node_id)
+        directory = self._directory(node, directory_id)
+        command = ReplaceNode(node, directory, accept_data_loss=accept_data_loss)
+        await submit_in_steps(self._broker.submit, command)
+        return self._voters()
+
+    async def raise_level(self, caller: Caller, level: int) -> int:
+        """Raise the cluster's level to at least `level`; returns the level in force."""
+        self._access.check_cluster(caller, Operation.ALTER)
+        check_range("level", level, 1, INT32_MAX)
+        await self._broker.submit(RaiseLevel(level))
+        return self._broker.image.level
+
+    def node_of(self, node_id: NodeId) -> NodeImage | None:
+        """The registration of a node that an answer or a refusal names."""
+        return self._broker.image.nodes.get(node_id)
+
+    def _voters(self) -> list[NodeId]:
+        return [voter.node_id for voter in self._broker.image.voters]
+
+    def _directory(self, node_id: NodeId, asked: bytes) -> DirectoryId:
+        """The directory that is meant, named now, so that later steps mean the same one."""
+        if asked:
+            if len(asked) != ID_BYTES:
+                raise InvalidRequestError(
+                    f"directory_id has {len(asked)} bytes", hint="DescribeCluster tells it"
+                )
+            return DirectoryId(asked)
+        node = self._broker.image.nodes.get(node_id)
+        return DirectoryId(b"") if node is None else node.directory_id
+
+
+def _node_id(number: int) -> NodeId:
+    check_range("node_id", number, 0, INT32_MAX)
+    return NodeId(number)

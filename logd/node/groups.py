@@ -1,0 +1,185 @@
+"""Consumer groups: membership, committed offsets and administration."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from logd_wire.errors import (
+    InvalidRequestError,
+)
+
+from logd.groups import (
+    LEAVING_STATIC,
+    Commit,
+    FetchOffsets,
+    GroupDescription,
+    GroupListing,
+    Heartbeat,
+    HeartbeatReply,
+    OffsetCommitted,
+    Outcomes,
+)
+from logd.metadata import (
+    PartitionImage,
+)
+from logd.model.ids import (
+    TopicId,
+    TopicPartitionId,
+)
+from logd.model.names import check_member_id
+from logd.node import limits
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.caller import Caller, Operation
+from logd.node.checks import (
+    INT32_MAX,
+    INT64_MAX,
+    check_count,
+    check_leader_epoch,
+    check_name,
+    check_partition,
+    check_range,
+    check_text,
+    check_topic_id,
+)
+from logd.runtime.groups.lag import Lag
+from logd.runtime.ports import Clock
+
+#: Partition numbers by topic id, as requests list them.
+ByTopic = Iterable[tuple[bytes, Iterable[int]]]
+
+
+class GroupService:
+    """Operations on groups. Any node answers `find` and `listing`; the others raise
+    NotCoordinatorError with the id of the coordinator, whose address the edge adds."""
+
+    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+        self._broker = broker
+        self._access = access
+        self._clock = clock
+
+    async def find(self, caller: Caller, group_id: str) -> PartitionImage:
+        """The partition whose leader coordinates the group."""
+        self._access.check_group(caller, Operation.DESCRIBE, group_id)
+        return await self._broker.groups.find(group_id)
+
+    async def heartbeat(
+        self, caller: Caller, said: Heartbeat, owned: ByTopic | None, wait_ms: int
+    ) -> HeartbeatReply:
+        """Join, stay or leave; waits up to `wait_ms` for news.
+
+        `said.owned` is taken from `owned`, and `said.client_host` from the caller.
+        """
+        self._access.check_group(caller, Operation.READ, said.group_id)
+        _check_heartbeat(said, wait_ms)
+        said = replace(
+            said,
+            topics=None if said.topics is None else tuple(sorted(set(said.topics))),
+            owned=None if owned is None else frozenset(_partitions(owned)),
+            client_host=caller.peer,
+        )
+        for topic in said.topics or ():
+            self._access.check_topic(caller, Operation.READ, topic)
+        return await self._broker.groups.heartbeat(said, wait_ms)
+
+    async def commit(self, caller: Caller, commit: Commit) -> Outcomes:
+        """Store offsets; returns None or a refusal for each."""
+        self._access.check_group(caller, Operation.READ, commit.group_id)
+        _check_committer(commit.member_id, commit.member_epoch)
+        check_range("sequence", commit.sequence, 0, INT64_MAX)
+        check_count("offsets", len(commit.offsets), limits.GROUP_PARTITIONS_MAX)
+        for each in commit.offsets:
+            check_topic_id(each.topic_id)
+            check_partition(each.partition)
+            check_range("offset", each.offset, 0, INT64_MAX)
+            check_leader_epoch(each.leader_epoch)
+        return await self._broker.groups.commit(commit)
+
+    async def fetch_offsets(
+        self,
+        caller: Caller,
+        group_id: str,
+        topics: ByTopic | None,
+        member_id: str = "",
+        member_epoch: int = -1,
+    ) -> Sequence[OffsetCommitted]:
+        """The committed offsets of these partitions; None: of all."""
+        self._access.check_group(caller, Operation.READ, group_id)
+        _check_committer(member_id, member_epoch)
+        partitions = None if topics is None else _partitions(topics)
+        wanted = FetchOffsets(group_id, member_id, member_epoch, partitions)
+        return await self._broker.groups.read(group_id, lambda groups: groups.fetch_offsets(wanted))
+
+    async def listing(self, caller: Caller) -> list[GroupListing]:
+        """The groups that this node coordinates, by id."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return await self._broker.groups.listing()
+
+    async def describe(
+        self, caller: Caller, group_id: str
+    ) -> tuple[GroupDescription, PartitionImage]:
+        """The group, and the partition whose leader coordinates it."""
+        self._access.check_group(caller, Operation.DESCRIBE, group_id)
+        now_ms = self._clock.monotonic_ms()
+        group = await self._broker.groups.read(
+            group_id, lambda groups: groups.describe(group_id, now_ms)
+        )
+        return group, await self._broker.groups.find(group_id)
+
+    async def lag(self, caller: Caller, group_id: str) -> list[Lag]:
+        """How far the group is behind in each partition."""
+        self._access.check_group(caller, Operation.DESCRIBE, group_id)
+        return await self._broker.groups.lag(group_id)
+
+    async def delete_offsets(self, caller: Caller, group_id: str, topics: ByTopic) -> None:
+        """Delete offsets of partitions that no member reads."""
+        self._access.check_group(caller, Operation.DELETE, group_id)
+        partitions = _partitions(topics)
+        await self._broker.groups.decide(
+            group_id, lambda groups, _now, _wall: groups.delete_offsets(group_id, partitions)
+        )
+
+    async def delete(self, caller: Caller, group_id: str) -> None:
+        """Delete a group without members."""
+        self._access.check_group(caller, Operation.DELETE, group_id)
+        await self._broker.groups.decide(
+            group_id, lambda groups, _now, _wall: groups.delete_group(group_id)
+        )
+
+
+def _check_heartbeat(said: Heartbeat, wait_ms: int) -> None:
+    check_member_id("member_id", said.member_id)
+    check_range("member_epoch", said.member_epoch, LEAVING_STATIC, INT32_MAX)
+    if said.instance_id is not None:
+        check_member_id("instance_id", said.instance_id)
+    check_text("rack", said.rack or "")
+    check_text("client_id", said.client_id)
+    check_range("rebalance_timeout_ms", said.rebalance_timeout_ms, 0, INT32_MAX)
+    check_range("session_timeout_ms", said.session_timeout_ms, 0, INT32_MAX)
+    check_range("max_wait_ms", wait_ms, 0, INT32_MAX)
+    names = said.topics or ()
+    check_count("topics", len(names), limits.SUBSCRIBED_TOPICS_MAX)
+    for name in names:
+        check_name(name)
+
+
+def _check_committer(member_id: str, member_epoch: int) -> None:
+    if member_id:
+        check_member_id("member_id", member_id)
+        check_range("member_epoch", member_epoch, 0, INT32_MAX)
+    elif member_epoch != -1:
+        raise InvalidRequestError(
+            f"member_epoch is {member_epoch} without a member", hint="it is -1 then"
+        )
+
+
+def _partitions(topics: ByTopic) -> tuple[TopicPartitionId, ...]:
+    found = []
+    for topic_id, partitions in topics:
+        check_topic_id(topic_id)
+        for partition in partitions:
+            check_partition(partition)
+            found.append(TopicPartitionId(TopicId(topic_id), partition))
+    check_count("partitions", len(found), limits.GROUP_PARTITIONS_MAX)
+    return tuple(found)

@@ -1,0 +1,190 @@
+"""Writing and reading records, and looking up offsets."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+from logd_wire import partition_for_key
+from logd_wire.errors import (
+    InvalidRequestError,
+    LogdError,
+)
+
+from logd.metadata import (
+    TopicImage,
+)
+from logd.node import limits
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.caller import Caller, Operation
+from logd.node.checks import (
+    INT32_MAX,
+    INT64_MAX,
+    check_acks,
+    check_count,
+    check_leader_epoch,
+    check_partition,
+    check_range,
+    check_topic_id,
+)
+from logd.node.writer import Answer, Writer
+from logd.observe import ApiMeter
+from logd.runtime.ports import Clock
+from logd.runtime.records.fetch_session import FetchSession
+from logd.runtime.records.outcomes import Chunk, ProduceOutcome
+
+#: The start of a log, its end, or the first record at or after a time in ms.
+OffsetSpec = Literal["earliest", "latest"] | int
+
+
+@dataclass(frozen=True, slots=True)
+class PlainRecords:
+    """Records that are not a batch yet. `encode` is called once `size` bytes are budgeted."""
+
+    count: int
+    size: int
+    keys: Iterable[bytes | None]
+    encode: Callable[[], Awaitable[bytes]]
+
+
+class Reader:
+    """A `FetchSession` that subscribes only to what its caller may read."""
+
+    def __init__(self, caller: Caller, session: FetchSession, access: Access) -> None:
+        self._caller = caller
+        self._session = session
+        self._access = access
+        self.remove = session.remove
+        self.grant = session.grant
+        self.next_frames = session.next_frames
+        self.sent = session.sent
+        self.close = session.close
+
+    def configure(self, *, min_bytes: int, max_wait_ms: int, partition_max_bytes: int) -> None:
+        """Set how eagerly frames are pushed; zeros mean the defaults."""
+        check_range("min_bytes", min_bytes, 0, INT32_MAX)
+        check_range("max_wait_ms", max_wait_ms, 0, limits.FETCH_WAIT_MS_MAX)
+        check_range("partition_max_bytes", partition_max_bytes, 0, INT32_MAX)
+        self._session.configure(
+            min_bytes=min_bytes, max_wait_ms=max_wait_ms, partition_max_bytes=partition_max_bytes
+        )
+
+    def add(
+        self, subscription_id: int, topic_id: bytes, partition: int, offset: int, leader_epoch: int
+    ) -> LogdError | None:
+        """Subscribe. Returns a refusal of this subscription; raises one that ends the stream."""
+        try:
+            check_topic_id(topic_id)
+            check_partition(partition)
+            check_range("offset", offset, 0, INT64_MAX)
+            check_leader_epoch(leader_epoch)
+            self._access.check_topic_id(self._caller, Operation.READ, topic_id)
+        except LogdError as error:
+            return error
+        self._session.add(subscription_id, topic_id, partition, offset, leader_epoch)
+        return None
+
+
+class RecordService:
+    """Operations on the records of the partitions that this node leads."""
+
+    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+        self._broker = broker
+        self._access = access
+        self._clock = clock
+
+    def writer(self, caller: Caller, answer: Answer, *, meter: ApiMeter, where: str) -> Writer:
+        """The write path of a new stream. `where` names the request in incidents."""
+        return Writer(
+            caller,
+            answer,
+            broker=self._broker,
+            access=self._access,
+            clock=self._clock,
+            meter=meter,
+            where=where,
+        )
+
+    def reader(self, caller: Caller) -> Reader:
+        """The read path of a new stream; the edge closes it."""
+        return Reader(caller, self._broker.fetch_session(caller.peer), self._access)
+
+    async def append(
+        self, caller: Caller, name: str, partition: int | None, records: PlainRecords, *, acks: int
+    ) -> tuple[int, ProduceOutcome]:
+        """Append one batch; returns its partition (None: chosen by the keys) and its outcome."""
+        topic = self._access.topic(caller, Operation.WRITE, name)
+        check_acks(acks)
+        if not records.count:
+            raise InvalidRequestError("no records", hint="send at least one record")
+        check_count("records", records.count, limits.APPEND_RECORDS_MAX)
+        if partition is None:
+            partition = _partition_of(topic, records.keys)
+        check_partition(partition)
+        topic.partition(partition)
+        budget, size = self._broker.produce_budget(caller.peer), records.size
+        await budget.acquire(size)
+        try:
+            outcome = self._broker.produce(
+                topic.topic_id, partition, await records.encode(), leader_epoch=-1, acks=acks or -1
+            )
+        except BaseException:
+            budget.release(size)
+            raise
+        outcome.add_done_callback(lambda _: budget.release(size))
+        # Shielded: a caller who leaves must not cancel what the broker is about to answer.
+        return partition, await asyncio.shield(outcome)
+
+    async def read(
+        self,
+        caller: Caller,
+        name: str,
+        partition: int,
+        offset: int,
+        *,
+        max_records: int = 0,
+        wait_ms: int = 0,
+    ) -> Chunk:
+        """Read whole batches once. `max_records` is how many records the edge is to decode."""
+        topic = self._access.topic(caller, Operation.READ, name)
+        check_partition(partition)
+        check_range("offset", offset, 0, INT64_MAX)
+        check_range("max_records", max_records, 0, limits.READ_RECORDS_MAX)
+        check_range("max_wait_ms", wait_ms, 0, limits.READ_WAIT_MS_MAX)
+        topic.partition(partition)
+        return await self._broker.read(
+            topic.topic_id, partition, offset, bytes_max=limits.READ_BYTES_MAX, wait_ms=wait_ms
+        )
+
+    async def list_offset(
+        self, caller: Caller, name_or_id: str | bytes, partition: int, spec: OffsetSpec | None
+    ) -> tuple[int, int, int]:
+        """Offset, timestamp and leader epoch at `spec`; -1 where there is none."""
+        topic = self._access.topic(caller, Operation.DESCRIBE, name_or_id)
+        check_partition(partition)
+        topic.partition(partition)
+        if spec is None:
+            raise InvalidRequestError(
+                "a query asks for nothing", hint="set earliest, latest or timestamp_ms"
+            )
+        if isinstance(spec, int):
+            check_range("timestamp_ms", spec, 0, INT64_MAX)
+        return await self._broker.list_offset(topic.topic_id, partition, spec)
+
+    async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
+        """An unused producer id, and its epoch."""
+        self._access.check_cluster(caller, Operation.WRITE)
+        return await self._broker.init_producer_id()
+
+
+def _partition_of(topic: TopicImage, keys: Iterable[bytes | None]) -> int:
+    numbers = {0 if key is None else partition_for_key(key, len(topic.partitions)) for key in keys}
+    if len(numbers) > 1:
+        raise InvalidRequestError(
+            f"the records' keys lead to {len(numbers)} partitions of {topic.name}",
+            hint="name the partition, or send one request for each key",
+        )
+    return numbers.pop()

@@ -1,0 +1,26 @@
+"""Everything that a protocol edge may ask of a node."""
+
+from __future__ import annotations
+
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.cluster import ClusterService
+from logd.node.groups import GroupService
+from logd.node.records import RecordService
+from logd.node.topics import TopicService
+from logd.runtime.ports import Clock
+
+
+class Services:
+    """Operations take the caller first. Each checks its arguments, authorizes, and acts.
+
+    They are called on the node's event loop and refuse with LogdError. An edge passes every
+    exception through `incidents.presentable` before it answers.
+    """
+
+    def __init__(self, broker: Broker, clock: Clock) -> None:
+        access = Access(broker)
+        self.records = RecordService(broker, access, clock)
+        self.topics = TopicService(broker, access, clock)
+        self.groups = GroupService(broker, access, clock)
+        self.cluster = ClusterService(broker, access)

@@ -1,0 +1,349 @@
+"""Finding, describing and administering topics."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
+
+from logd_wire.errors import (
+    ErrorCode,
+    InvalidConfigError,
+    InvalidRequestError,
+    LogdError,
+    NotLeaderError,
+    UnknownTopicError,
+    error_for,
+)
+from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
+
+from logd.metadata import (
+    ClusterImage,
+    PartitionImage,
+    ReassignPartition,
+    TopicImage,
+    TransferLeader,
+)
+from logd.model.ids import (
+    NodeId,
+    TopicId,
+)
+from logd.model.names import check_topic_name
+from logd.model.topic_config import TopicConfig, TopicConfigEntry, topic_config_entries
+from logd.node import limits
+from logd.node.access import Access
+from logd.node.broker import Broker, CopyStats
+from logd.node.caller import Caller, Operation
+from logd.node.checks import (
+    INT32_MAX,
+    INT64_MAX,
+    check_count,
+    check_drawn_id,
+    check_partition,
+    check_range,
+)
+from logd.node.cluster import ClusterView
+from logd.runtime.ports import Clock
+from logd.runtime.replicas.cleaner import CompactionOutcome
+from logd.runtime.replicas.partition_stats import PartitionStats
+
+T = TypeVar("T")
+
+#: Partitions that are described without a pause: all other requests wait.
+DESCRIBED_AT_ONCE: Final = 50
+
+#: A name or an id that was asked for, and its answer.
+Found = tuple[str | bytes, TopicImage | LogdError]
+
+
+class Move(NamedTuple):
+    """New replicas for one partition; none cancels its reassignment."""
+
+    name: str
+    partition: int
+    replicas: Sequence[int]
+    request_id: bytes = b""
+
+
+class TopicService:
+    """Operations on topics. A `request_id` or `topic_id` drawn by the client makes a retry safe."""
+
+    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+        self._broker = broker
+        self._access = access
+        self._clock = clock
+
+    # --- finding -----------------------------------------------------------------------------
+
+    async def metadata(
+        self,
+        caller: Caller,
+        names: Sequence[str],
+        ids: Sequence[bytes] = (),
+        *,
+        all_topics: bool = False,
+        auto_create: bool = False,
+    ) -> tuple[ClusterView, list[Found]]:
+        """The cluster and the topics in the order asked, all as of one moment."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        check_count("topics", len(names) + len(ids), limits.TOPICS_MAX)
+        if all_topics and (names or ids):
+            raise InvalidRequestError(
+                "all_topics is set, and topics are named", hint="ask for one or the other"
+            )
+        found = await self._named(caller, names, auto_create)
+        for topic_id in ids:
+            try:
+                found.append((topic_id, self._access.topic(caller, Operation.DESCRIBE, topic_id)))
+            except LogdError as error:
+                # Its trace would tie this frame, and the request, into a reference cycle.
+                found.append((topic_id, error.with_traceback(None)))
+        if all_topics:
+            found = [(topic.name, topic) for topic in self._broker.image.topics_by_name()]
+        return ClusterView.of(self._broker), found
+
+    async def _named(self, caller: Caller, names: Sequence[str], auto_create: bool) -> list[Found]:
+        operation = Operation.CREATE if auto_create else Operation.DESCRIBE
+        answers: dict[str, TopicImage | LogdError] = {}
+        for name in names:
+            try:
+                self._access.check_topic(caller, operation, name)
+            except LogdError as error:
+                answers[name] = error
+        asked = [name for name in dict.fromkeys(names) if name not in answers]
+        found = await self._broker.metadata_for(asked, auto_create) if asked else []
+        # A creation may have taken long: all are looked at again, at one moment.
+        for name, answer in zip(asked, found, strict=True):
+            answers[name] = _as_of_now(self._broker.image, name, answer)
+        return [(name, answers[name]) for name in names]
+
+    def names(self, caller: Caller, asked: Sequence[str], *, internal: bool) -> AsyncIterator[str]:
+        """The names to describe: those asked for, or else all. Other requests run between them."""
+        check_count("topics", len(asked), limits.TOPICS_MAX)
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        names = asked or [
+            topic.name
+            for topic in self._broker.image.topics_by_name()
+            if internal or not topic.internal
+        ]
+        return self._in_turns(names, 1)
+
+    def describe(self, caller: Caller, name_or_id: str | bytes) -> TopicImage:
+        return self._access.topic(caller, Operation.DESCRIBE, name_or_id)
+
+    # --- changing ----------------------------------------------------------------------------
+
+    async def create(
+        self,
+        caller: Caller,
+        name: str,
+        *,
+        partitions: int,
+        replication_factor: int,
+        config: Mapping[str, str],
+        validate_only: bool = False,
+        topic_id: bytes = b"",
+    ) -> TopicImage:
+        """Create a topic; zeros mean the node's defaults."""
+        check_topic_name(name)
+        self._access.check_topic(caller, Operation.CREATE, name)
+        _check_partitions(partitions)
+        _check_replication_factor(replication_factor)
+        _check_config(config)
+        check_drawn_id("topic_id", topic_id)
+        return await self._broker.create_topic(
+            name,
+            partitions=partitions,
+            replication_factor=replication_factor or -1,
+            config=config,
+            validate_only=validate_only,
+            topic_id=topic_id,
+        )
+
+    async def delete(self, caller: Caller, name: str, *, request_id: bytes = b"") -> TopicId:
+        """Delete a topic; returns its id."""
+        self._access.check_topic(caller, Operation.DELETE, name)
+        check_drawn_id("request_id", request_id)
+        return await self._broker.delete_topic(name, request_id=request_id)
+
+    async def alter(
+        self,
+        caller: Caller,
+        name: str,
+        *,
+        set_config: Mapping[str, str],
+        delete_config: Sequence[str],
+        partitions: int = 0,
+        validate_only: bool = False,
+        request_id: bytes = b"",
+    ) -> TopicImage:
+        """Change settings and add partitions, all or nothing."""
+        self._access.check_topic(caller, Operation.ALTER, name)
+        _check_partitions(partitions)
+        _check_config(set_config)
+        _check_config(dict.fromkeys(delete_config, ""))
+        if both := set(set_config) & set(delete_config):
+            raise InvalidRequestError(
+                f"{min(both)} is both set and given back to its default", hint="ask for one of them"
+            )
+        check_drawn_id("request_id", request_id)
+        return await self._broker.alter_topic(
+            name,
+            set_config=set_config,
+            delete_config=delete_config,
+            partitions=partitions,
+            validate_only=validate_only,
+            request_id=request_id,
+        )
+
+    async def trim(
+        self, caller: Caller, name: str, before: Sequence[tuple[int, int]]
+    ) -> dict[int, int | LogdError]:
+        """Drop records below each (partition, offset); returns start offsets by partition."""
+        self._access.topic(caller, Operation.DELETE, name)
+        check_count("partitions", len(before), PARTITIONS_PER_TOPIC_MAX)
+        offsets: dict[int, int] = {}
+        for partition, offset in before:
+            check_partition(partition)
+            check_range("before_offset", offset, -1, INT64_MAX)
+            if partition in offsets:
+                raise InvalidRequestError(f"partition {partition} is named twice")
+            offsets[partition] = offset
+        if not offsets:
+            raise InvalidRequestError("no partitions", hint="name the partitions to trim")
+        return await self._broker.trim(name, offsets)
+
+    async def compact(
+        self, caller: Caller, name: str, partitions: Sequence[int], *, now: bool, wait_ms: int
+    ) -> dict[int, CompactionOutcome | LogdError]:
+        """Compact this node's replicas of the partitions, or of all if none is named."""
+        self._access.topic(caller, Operation.ALTER, name)
+        check_count("partitions", len(partitions), PARTITIONS_PER_TOPIC_MAX)
+        for partition in partitions:
+            check_partition(partition)
+        if len(set(partitions)) < len(partitions):
+            raise InvalidRequestError("a partition is named twice")
+        check_range("wait_ms", wait_ms, 0, INT64_MAX)
+        wait_ms = min(wait_ms, limits.COMPACT_WAIT_MS_MAX)
+        return await self._broker.compact(name, partitions, now=now, wait_ms=wait_ms)
+
+    async def transfer_leader(
+        self, caller: Caller, name: str, partition: int, node_id: int, *, request_id: bytes = b""
+    ) -> PartitionImage:
+        """Let another in-sync replica lead a partition."""
+        topic = self._access.topic(caller, Operation.ALTER, name)
+        check_partition(partition)
+        check_range("node_id", node_id, 0, INT32_MAX)
+        check_drawn_id("request_id", request_id)
+        command = TransferLeader(topic.topic_id, partition, NodeId(node_id), request_id)
+        return await self._broker.submit(command)
+
+    async def reassign(
+        self, caller: Caller, moves: Sequence[Move]
+    ) -> list[PartitionImage | Exception]:
+        """Move replicas; each partition succeeds or fails on its own."""
+        check_count("partitions", len(moves), limits.REASSIGNED_PARTITIONS_MAX)
+        if not moves:
+            raise InvalidRequestError("no partitions", hint="name the partitions to move")
+        if len({(move.name, move.partition) for move in moves}) < len(moves):
+            raise InvalidRequestError("a partition is named twice")
+        return await asyncio.gather(*(self._move(caller, move) for move in moves))
+
+    async def _move(self, caller: Caller, move: Move) -> PartitionImage | Exception:
+        try:
+            topic = self._access.topic(caller, Operation.ALTER, move.name)
+            check_partition(move.partition)
+            check_count("replicas", len(move.replicas), limits.REPLICATION_FACTOR_MAX)
+            for node_id in move.replicas:
+                check_range("node_id", node_id, 0, INT32_MAX)
+            check_drawn_id("request_id", move.request_id)
+            replicas = tuple(map(NodeId, move.replicas)) or None
+            command = ReassignPartition(topic.topic_id, move.partition, replicas, move.request_id)
+            return await self._broker.submit(command)
+        except Exception as error:
+            return error
+
+    # --- details of a topic that an authorized operation has returned ------------------------
+
+    def name_of(self, topic_id: TopicId) -> str:
+        """The topic's name; empty once it is deleted."""
+        topic = self._broker.image.topics.get(topic_id)
+        return "" if topic is None else topic.name
+
+    def config_of(self, topic: TopicImage) -> TopicConfig:
+        """The configuration in force."""
+        return self._broker.topic_config(topic)
+
+    def settings_of(self, topic: TopicImage) -> Sequence[TopicConfigEntry]:
+        """Each setting with its value and its source."""
+        defaults, replicas = self._broker.config.topic_defaults, topic.replication_factor
+        return topic_config_entries(topic.config, defaults=defaults, replication_factor=replicas)
+
+    async def partitions_of(
+        self, topic: TopicImage
+    ) -> AsyncIterator[tuple[PartitionImage, PartitionStats | None]]:
+        """Each partition, with sizes and offsets where this node knows them."""
+        async for state in self._in_turns(topic.partitions, DESCRIBED_AT_ONCE):
+            yield state, await self._measured(topic.topic_id, state)
+
+    async def copies_of(self, topic: TopicImage) -> AsyncIterator[tuple[int, NodeId, CopyStats]]:
+        """Partition, node and size of each replica on this node."""
+        async for state in self._in_turns(topic.partitions, DESCRIBED_AT_ONCE):
+            stats = await self._broker.describe_copy(topic.topic_id, state.partition)
+            if stats is not None:
+                yield state.partition, self._broker.identity.node_id, stats
+
+    async def _measured(self, topic_id: TopicId, state: PartitionImage) -> PartitionStats | None:
+        """What this node can say of a partition; None: nothing, or nothing yet."""
+        if not self._broker.measures(state):
+            return None
+        try:
+            return await self._broker.describe_partition(topic_id, state.partition)
+        except NotLeaderError:
+            return None
+
+    async def _in_turns(self, items: Sequence[T], at_once: int) -> AsyncIterator[T]:
+        """All of them; after each few, whatever else waits has its turn."""
+        for number, item in enumerate(items, 1):
+            yield item
+            if number % at_once == 0:
+                await self._clock.sleep_ms(0)
+
+
+def _as_of_now(
+    image: ClusterImage, name: str, answer: TopicImage | LogdError
+) -> TopicImage | LogdError:
+    try:
+        return image.topic_named(name)
+    except UnknownTopicError as error:
+        return answer if isinstance(answer, LogdError) else error
+
+
+def _check_partitions(partitions: int) -> None:
+    if not 0 <= partitions <= PARTITIONS_PER_TOPIC_MAX:
+        raise error_for(
+            ErrorCode.INVALID_PARTITIONS,
+            f"a topic cannot have {partitions} partitions",
+            hint=f"ask for 1 to {PARTITIONS_PER_TOPIC_MAX}",
+        )
+
+
+def _check_replication_factor(replication_factor: int) -> None:
+    if not -1 <= replication_factor <= limits.REPLICATION_FACTOR_MAX:
+        raise error_for(
+            ErrorCode.INVALID_REPLICATION_FACTOR,
+            f"a topic cannot have {replication_factor} replicas",
+            hint="ask for as many as there are nodes, or for 0, the default",
+        )
+
+
+def _check_config(config: Mapping[str, str]) -> None:
+    """Refuse what no setting can be by its size alone; the names and values the broker checks."""
+    check_count("settings", len(config), limits.CONFIG_ENTRIES_MAX)
+    for name, value in config.items():
+        if len(name) > limits.CONFIG_KEY_CHARACTERS_MAX or not name.isprintable():
+            raise InvalidConfigError(
+                f"{name[:64]!a} is no setting", hint="docs/settings.md lists every setting"
+            )
+        if len(value) > limits.CONFIG_VALUE_CHARACTERS_MAX:
+            raise InvalidConfigError(f"{name}: {len(value)} characters are too many")

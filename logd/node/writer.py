@@ -1,0 +1,165 @@
+"""The write path of one stream or connection.
+
+    request -> checks -> budget -> broker.produce -> ... -> result -> response
+
+A request's bytes are on the connection's account from before the next one is read until the
+broker has let go of them, whatever becomes of the stream: a client that leaves gives back nothing
+that is still in memory, and keeps nothing that is not.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import (
+    LogdError,
+    OutcomeUnknownError,
+)
+
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.caller import Caller, Operation
+from logd.node.checks import (
+    check_acks,
+    check_batch_size,
+    check_leader_epoch,
+    check_partition,
+    check_topic_id,
+)
+from logd.node.incidents import presentable
+from logd.observe import ApiMeter
+from logd.runtime.ports import Clock
+from logd.runtime.records.outcomes import ProduceOutcome
+
+#: Topics whose authorization a writer remembers.
+TOPICS_REMEMBERED_MAX: Final = 10_000
+
+
+@dataclass(slots=True)
+class Batch:
+    """One encoded batch and its destination. The writer takes `records` out of it."""
+
+    #: The edge's own number, to match the answer.
+    id: int
+    topic_id: bytes
+    partition: int
+    #: -1: any.
+    leader_epoch: int
+    #: -1: all in-sync replicas; 0 and 1: the leader.
+    acks: int
+    records: bytes
+
+
+Result = ProduceOutcome | LogdError
+#: Receives the result of each batch once, in any order. Errors are presentable.
+Answer = Callable[[Batch, Result], None]
+
+
+class Writer:
+    """Checks, authorizes, budgets, appends and meters the batches of one caller."""
+
+    def __init__(
+        self,
+        caller: Caller,
+        answer: Answer,
+        *,
+        broker: Broker,
+        access: Access,
+        clock: Clock,
+        meter: ApiMeter,
+        where: str,
+    ) -> None:
+        self._caller = caller
+        self._answer = answer
+        self._broker = broker
+        self._access = access
+        self._now_ns = clock.monotonic_ns
+        self._meter = meter
+        self._where = where
+        self._budget = broker.produce_budget(caller.peer)
+        self._authorized: set[bytes] = set()
+
+    async def wait_for_room(self) -> None:
+        """Wait while the budget is used up; an edge calls this before it reads a request."""
+        await self._budget.acquire(1)
+        self._budget.release(1)
+
+    async def write(self, batches: Iterable[Batch]) -> None:
+        """Queue the batches in their order. Waits for the budget, not for the results."""
+        accepted = []
+        for batch in batches:
+            try:
+                self._check(batch)
+            except Exception as error:
+                self._refuse(batch, error)
+            else:
+                accepted.append(batch)
+        await self._budget.acquire(sum(len(batch.records) for batch in accepted))
+        begun_ns = self._now_ns()
+        for batch in accepted:
+            self._produce(batch, begun_ns)
+
+    def _refuse(self, batch: Batch, error: Exception) -> None:
+        batch.records = b""
+        refusal = presentable(error, self._where)
+        self._meter.failed(refusal.code.name)
+        self._answer(batch, refusal)
+
+    def _check(self, batch: Batch) -> None:
+        topic_id = batch.topic_id
+        check_topic_id(topic_id)
+        check_partition(batch.partition)
+        check_leader_epoch(batch.leader_epoch)
+        check_acks(batch.acks)
+        check_batch_size(len(batch.records))
+        if topic_id not in self._authorized:
+            self._access.check_topic_id(self._caller, Operation.WRITE, topic_id)
+            if len(self._authorized) >= TOPICS_REMEMBERED_MAX:
+                self._authorized.clear()
+            self._authorized.add(topic_id)
+
+    def _produce(self, batch: Batch, begun_ns: int) -> None:
+        """Hand a batch over to the broker; its bytes are on the account."""
+        # The batch must not keep its bytes: the broker decides how long they stay.
+        records, batch.records = batch.records, b""
+        size = len(records)
+        try:
+            outcome = self._broker.produce(
+                batch.topic_id,
+                batch.partition,
+                records,
+                leader_epoch=batch.leader_epoch,
+                acks=batch.acks,
+            )
+        except Exception as error:
+            self._budget.release(size)
+            self._refuse(batch, error)
+            return
+        outcome.add_done_callback(partial(self._done, batch, size, begun_ns))
+
+    def _done(
+        self, batch: Batch, size: int, begun_ns: int, outcome: asyncio.Future[ProduceOutcome]
+    ) -> None:
+        self._budget.release(size)
+        # Looked at in any case, so that asyncio does not complain of one that nobody is told.
+        failure = _failure(outcome, self._where)
+        if failure is None:
+            self._meter.succeeded(self._now_ns() - begun_ns)
+            self._answer(batch, outcome.result())
+        else:
+            self._meter.failed(failure.code.name, self._now_ns() - begun_ns)
+            self._answer(batch, failure)
+
+
+def _failure(outcome: asyncio.Future[ProduceOutcome], where: str) -> LogdError | None:
+    if outcome.cancelled():
+        return OutcomeUnknownError(
+            "the node gave the batch up before it knew its fate",
+            hint="send it again; a producer id makes that safe",
+        )
+    error = outcome.exception()
+    return None if error is None else presentable(error, where)
