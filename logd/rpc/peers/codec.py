@@ -33,8 +33,7 @@ from logd.consensus.messages import (
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.rpc.peers import values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
-from logd.rpc.peers.commands import decode_command, encode_command
-from logd.rpc.peers.replies import decode_reply, encode_reply
+from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.runtime.peers import (
     AskBounds,
     BoundsTold,
