@@ -250,6 +250,14 @@ def empty_batch(base_offset: int, next_offset: int, leader_epoch: int) -> bytes:
     return b"".join((fixed[:CRC_FIELD_POSITION], CRC.pack(crc), fixed[CRC_POSITION:]))
 
 
+def as_control(batch: bytes) -> bytes:
+    """Return the one batch in `batch` as a control batch, which consumers skip."""
+    # The CRC covers everything from the attributes on; they are two bytes, big-endian.
+    covered = bytearray(batch[CRC_POSITION:])
+    covered[1] |= CONTROL_BIT
+    return b"".join((batch[:CRC_FIELD_POSITION], CRC.pack(crc32c(covered)), covered))
+
+
 def stamped_parts(batch: Buffer, base_offset: int, leader_epoch: int) -> tuple[bytes, memoryview]:
     """Return new first `STAMP_BYTES` bytes for the one batch in `batch`, and a view of the rest.
 

@@ -29,7 +29,6 @@ anybody may commit.
 from __future__ import annotations
 
 from logd.groups.assignors import ASSIGNORS, RANGE, UNIFORM
-from logd.groups.group import InconsistentLogError
 from logd.groups.machine import Groups
 from logd.groups.offsets import Ends, Outcomes
 from logd.groups.records import (
@@ -68,6 +67,7 @@ from logd.groups.requests import (
 )
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import NewPattern, Pattern, Topics, TopicView
+from logd.model.machines import InconsistentLogError
 
 __all__ = [
     "ASSIGNORS",

@@ -21,13 +21,10 @@ from logd.groups.records import (
     TargetMember,
 )
 from logd.model.ids import TopicPartitionId
+from logd.model.machines import InconsistentLogError
 
 #: Everything about a group but its offsets.
 MembershipRecord = GroupEpoch | MemberKept | TargetEpoch | TargetMember | CurrentMember | Forgotten
-
-
-class InconsistentLogError(Exception):
-    """A record would give a partition to two members: the log is not what this version wrote."""
 
 
 class Group:

@@ -6,9 +6,10 @@ Text and numbers are as in `proto/logd/v1/group.proto`; what is absent there is 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from logd.groups.records import GroupRecord, Partitions
+from logd.model import machines
 from logd.model.ids import TopicId, TopicPartitionId
 
 #: Member epochs with a meaning of their own.
@@ -19,16 +20,10 @@ LEAVING_STATIC: Final = -2
 R_co = TypeVar("R_co", covariant=True)
 
 
-@dataclass(frozen=True, slots=True)
-class Decision(Generic[R_co]):
-    """`records` go to the log in this order and are replayed at once; `reply` may be given when
-    they and all records before them are committed.
+class Decision(machines.Decision[GroupRecord, R_co]):
+    """A decision of the groups' machine."""
 
-    Without records the reply describes what is already so, or on its way.
-    """
-
-    records: tuple[GroupRecord, ...]
-    reply: R_co
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,11 +23,14 @@ class ManualDisk:
 
     def __init__(self) -> None:
         self.writes = 0
+        #: If there is one, the result of a write reaches the loop once it is set.
+        self.write_gate: asyncio.Event | None = None
         self.syncs: list[tuple[Callable[[], Any], asyncio.Future[Any]]] = []
 
     def write(self, work: Callable[[], T]) -> Awaitable[T]:
         self.writes += 1
-        return _done(work)
+        done = _done(work)
+        return done if self.write_gate is None else _behind(self.write_gate, done)
 
     def sync(self, work: Callable[[], T]) -> Awaitable[T]:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -46,6 +49,11 @@ class ManualDisk:
             future.set_result(work())
         except (LogdError, OSError) as error:
             future.set_exception(error)
+
+
+async def _behind(gate: asyncio.Event, result: Awaitable[T]) -> T:
+    await gate.wait()
+    return await result
 
 
 def _done(work: Callable[[], T]) -> asyncio.Future[T]:
@@ -96,6 +104,7 @@ class Target:
         self.log: Any = FakeLog()
         self.sync_before_ack = sync_before_ack
         self.uses_reserve = False
+        self.write_listeners: list[Any] = []
         self.durable_when_answered: list[int] = []
         self.answered_bytes = 0
 

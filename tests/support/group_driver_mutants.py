@@ -10,61 +10,62 @@ import sys
 from tests.support.planting import Mutant, Table
 
 _UNIT = "tests/unit/runtime/test_group_driver.py"
+_COUNTER = "tests/unit/runtime/test_machine_driver.py"
 _NODES = "tests/integration/runtime/test_groups.py"
 
 MUTANTS = (
     Mutant(
         "reply-before-the-commit",
-        "groups/driver",
+        "machines/driver",
         "                await asyncio.shield(last)\n",
         "                await asyncio.sleep(0)\n",
         f"{_UNIT}::test_replies_refusals_and_reads_wait_until_what_they_stand_on_is_committed",
     ),
     Mutant(
         "refusal-before-the-commit",
-        "groups/driver",
+        "machines/driver",
         "        except LogdError:\n            await self._committed(machine)\n",
         "        except LogdError:\n",
         f"{_UNIT}::test_replies_refusals_and_reads_wait_until_what_they_stand_on_is_committed",
     ),
     Mutant(
         "loaded-before-the-end-is-committed",
-        "groups/driver",
+        "machines/driver",
         "lambda: self.partition.high_watermark < end_offset or not",
         "lambda: not",
         f"{_UNIT}::test_nothing_is_loaded_before_all_of_the_log_is_committed",
     ),
     Mutant(
         "machine-kept-after-a-failed-append",
-        "groups/driver",
+        "machines/driver",
         "        if failure is not None and self._machine is machine:\n",
         "        if failure is not None and self._machine is None:\n",
         f"{_UNIT}::test_after_a_failed_append_the_log_decides",
     ),
     Mutant(
         "machine-kept-after-a-refused-append",
-        "groups/driver",
+        "machines/driver",
         "            self._append_failed(error)\n",
         "",
         f"{_UNIT}::test_a_tick_that_cannot_append_is_made_up_for",
     ),
     Mutant(
         "loaded-again-and-again",
-        "groups/driver",
+        "machines/driver",
         "                await self._pause_until(begun_ms + RETRY_MS)\n",
         "",
         f"{_UNIT}::test_what_fails_again_and_again_is_not_loaded_again_and_again",
     ),
     Mutant(
         "answers-out-of-service",
-        "groups/driver",
-        "        if not self._context.serving():\n            raise _loading(",
-        "        if not self.leads:\n            raise _loading(",
+        "machines/driver",
+        "        if not self._context.serving():\n            raise self._loading(",
+        "        if not self.leads:\n            raise self._loading(",
         f"{_UNIT}::test_a_node_out_of_service_answers_nothing_and_begins_anew",
     ),
     Mutant(
         "sessions-go-on-out-of-service",
-        "groups/driver",
+        "machines/driver",
         "            if machine is not None:\n                self._unload(",
         "            if machine is None:\n                self._unload(",
         f"{_UNIT}::test_a_node_out_of_service_answers_nothing_and_begins_anew",
@@ -73,7 +74,7 @@ MUTANTS = (
         "kept-answers-never-released",
         "groups/driver",
         "        self._parked.look(machine, records)\n",
-        "",
+        "        pass\n",
         f"{_NODES}::test_a_planned_leave_hands_over_at_once",
     ),
     Mutant(
@@ -86,21 +87,21 @@ MUTANTS = (
     ),
     Mutant(
         "first-record-of-a-chunk-skipped",
-        "groups/log",
+        "machines/log",
         "            if each.offset < start:\n",
         "            if each.offset <= start:\n",
         f"{_UNIT}::test_nothing_is_loaded_before_all_of_the_log_is_committed",
     ),
     Mutant(
         "batches-lose-what-did-not-fit",
-        "groups/log",
+        "machines/log",
         "            some, room = [], BATCH_BYTES\n",
         "            some, room = [], BATCH_BYTES\n            continue\n",
         f"{_UNIT}::test_a_decision_that_no_batch_holds_is_several",
     ),
     Mutant(
         "made-with-fewer-replicas",
-        "groups/coordinator",
+        "machines/internal_topic",
         "        if in_service < replicas:\n",
         "        replicas = min(replicas, in_service)\n        if in_service < 1:\n",
         f"{_NODES}::test_groups_wait_until_so_many_nodes_are_there_as_keep_them",
@@ -118,6 +119,20 @@ MUTANTS = (
         "    return max(min(header.base_timestamp, latest_ms), earliest_ms)\n",
         "    return latest_ms\n",
         f"{_NODES}::test_the_lag_is_told_in_records_and_in_time_by_whoever_leads",
+    ),
+    Mutant(
+        "producers-send-control-batches",
+        "records/partition",
+        "acks, own=False)",
+        "acks, own=True)",
+        f"{_COUNTER}::test_only_decisions_may_be_control_batches",
+    ),
+    Mutant(
+        "duplicates-told-as-written",
+        "records/disk_operations",
+        " and not each.result.duplicate",
+        "",
+        f"{_COUNTER}::test_duplicates_and_refused_batches_are_not_told",
     ),
 )
 

@@ -1,25 +1,16 @@
 """Consumer groups on this node: which partition of `__consumer_offsets` a group belongs to, who
 coordinates it, and the coordinators of the partitions that this node leads.
-
-The topic is made when somebody first asks for a coordinator: with one replica for each configured
-voter, three at most, and only when so many nodes are in service. What groups commit before would
-otherwise have fewer copies for ever.
 """
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict
 from typing import Final, TypeVar
 
-from logd_wire import partition_for_key
 from logd_wire.errors import (
-    CoordinatorLoadingError,
-    ErrorCode,
-    LogdError,
     NotCoordinatorError,
-    TopicExistsError,
-    UnknownTopicError,
 )
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
@@ -37,14 +28,17 @@ from logd.groups import (
     Topics,
     TopicView,
 )
-from logd.metadata import ClusterImage, CreateTopic, PartitionImage, TopicImage
-from logd.model.ids import NO_NODE, NodeId, TopicId, TopicPartitionId
+from logd.metadata import ClusterImage, PartitionImage
+from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
-from logd.runtime.groups.driver import GroupContext, GroupDriver
+from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
 from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.groups.watch import GroupWatch
+from logd.runtime.machines.driver import MachineContext
+from logd.runtime.machines.drivers import Drivers
+from logd.runtime.machines.internal_topic import Coordinators, InternalTopic
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -56,12 +50,9 @@ from logd.runtime.steady_clock import SteadyClock
 T = TypeVar("T")
 
 PARTITIONS: Final = 16
-REPLICAS_MAX: Final = 3
 #: How long a commit waits for news of a topic that this node does not know, and for a leader that
 #: says whether an offset may be committed.
 COMMIT_TIMEOUT_MS: Final = 500
-#: How often coordinators look at the clock.
-TICK_MS: Final = 100
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
     # A decision about a large group is one batch.
@@ -71,11 +62,12 @@ _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     # The log is read whole at a failover: the part that is not compacted yet stays small.
     "segment.bytes": str(8 * MIB),
 }
+_TOPIC: Final = InternalTopic(GROUP_TOPIC, "group", PARTITIONS, _TOPIC_CONFIG)
 
 
 def partition_of(group_id: str) -> int:
     """The partition of `__consumer_offsets` that a group belongs to."""
-    return partition_for_key(group_id.encode(), PARTITIONS)
+    return _TOPIC.partition_of(group_id)
 
 
 class GroupCoordinator:
@@ -94,30 +86,27 @@ class GroupCoordinator:
         rng: Rng,
         spawn: Spawn,
     ) -> None:
-        self._config = config
-        self._metadata = metadata
         self._bounds = bounds
         self._clock = clock
         self._steady = steady
-        self._rng = rng
         self._spawn = spawn
-        settings = _settings(config)
-        self._context = GroupContext(
+        settings = GroupSettings(**asdict(config.groups))
+        self._context = MachineContext(
+            noun=_TOPIC.noun,
             new_machine=lambda: Groups(settings, new_pattern=compile_pattern),
-            topics=lambda: self._topics,
+            stored=GROUP_RECORDS,
             serving=serving,
             disk=disk,
             clock=clock,
             steady=steady,
         )
-        #: By partition number.
-        self._drivers: dict[int, GroupDriver] = {}
+        self._drivers: Drivers[GroupDriver] = Drivers("groups", clock, spawn)
+        self._coordinators = Coordinators(_TOPIC, self._drivers, config, metadata, rng)
         self._topics: Topics = {}
         self._seen = ClusterImage()
         self._topics_changed = Signal()
-        self._changed = Signal()
         self.watch = GroupWatch(
-            self._drivers,
+            self._drivers.running,
             metrics=config.metrics,
             bounds=bounds,
             image=lambda: metadata.image,
@@ -127,33 +116,15 @@ class GroupCoordinator:
 
     def start(self) -> None:
         """Begin to look at the clock."""
-        self._spawn(self._tick_loop(), "groups")
+        self._drivers.start()
         self._spawn(self.watch.run(), "group lags")
-
-    async def _tick_loop(self) -> None:
-        while True:
-            changed = self._changed.next
-            if not self._drivers:
-                await changed.wait()
-            await self._clock.sleep_ms(TICK_MS)
-            now_ms = self._clock.monotonic_ms()
-            for driver in list(self._drivers.values()):
-                driver.tick(now_ms)
 
     # --- what changes ------------------------------------------------------------------------
 
     def led(self, found: Partition) -> None:
         """This node has begun to lead a partition; those of other topics are nothing to it."""
         if found.topic == GROUP_TOPIC:
-            driver = self._drivers[found.id.partition] = GroupDriver(found, self._context)
-            self._spawn(self._coordinate(driver), f"groups {found.name}")
-            self._changed.set()
-
-    async def _coordinate(self, driver: GroupDriver) -> None:
-        await driver.run()
-        number = driver.partition.id.partition
-        if self._drivers.get(number) is driver:
-            del self._drivers[number]
+            self._drivers.add(GroupDriver(found, self._context, lambda: self._topics))
 
     def follow(self, image: ClusterImage) -> None:
         """The metadata changed."""
@@ -163,90 +134,23 @@ class GroupCoordinator:
         topics = _topics_of(image)
         if topics != self._topics:
             self._topics = topics
-            for driver in self._drivers.values():
+            for driver in self._drivers.running.values():
                 driver.topics_changed()
             self._topics_changed.set()
 
     # --- who coordinates ---------------------------------------------------------------------
 
     async def find(self, group_id: str) -> PartitionImage:
-        """The partition of a group, led by somebody; makes the topic.
-
-        Raises CoordinatorLoadingError while there is nobody who could coordinate.
-        """
-        topic = await self._topic()
-        state = topic.partition(partition_of(group_id))
-        if state.leader_id == NO_NODE:
-            raise CoordinatorLoadingError(
-                f"{GROUP_TOPIC}-{state.partition}, to which the group belongs, is led by nobody at "
-                "the moment",
-                hint="try again; `logd cluster partitions` says which nodes are missing",
-            )
-        return state
-
-    async def _topic(self) -> TopicImage:
-        image = self._metadata.image
-        if GROUP_TOPIC in image.topic_ids:
-            return image.topic_named(GROUP_TOPIC)
-        replicas = min(REPLICAS_MAX, max(len(self._config.cluster.peers), len(image.voters), 1))
-        in_service = len(image.nodes_in_service)
-        if in_service < replicas:
-            raise CoordinatorLoadingError(
-                f"groups are kept by {replicas} nodes, and {in_service} are in service: nobody "
-                "coordinates yet",
-                hint=f"start the others; later {GROUP_TOPIC} does with fewer",
-            )
-        command = CreateTopic(
-            topic_id=TopicId(self._rng.randbytes(16)),
-            name=GROUP_TOPIC,
-            partitions=PARTITIONS,
-            replication_factor=replicas,
-            config=_TOPIC_CONFIG,
-            internal=True,
-        )
-        try:
-            return await self._metadata.submit(command)
-        except TopicExistsError:
-            # Somebody else was faster.
-            await self._metadata.wait_followed()
-            return self._metadata.image.topic_named(GROUP_TOPIC)
-        except LogdError as error:
-            if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
-                # A node has gone since they were counted.
-                raise CoordinatorLoadingError(error.message, hint="try again") from error
-            raise
-
-    def driver_of(self, group_id: str) -> GroupDriver:
-        """The coordinator of a group on this node; raises NotCoordinatorError with who it is, and
-        CoordinatorLoadingError where it is this node, which is about to begin."""
-        number = partition_of(group_id)
-        driver = self._drivers.get(number)
-        if driver is not None and driver.leads:
-            return driver
-        error = NotCoordinatorError(
-            f"node {self._config.node.id} does not coordinate group {group_id[:64]!a}",
-            hint="ask who does, by FindCoordinator",
-        )
-        try:
-            state = self._metadata.image.topic_named(GROUP_TOPIC).partition(number)
-        except UnknownTopicError:
-            raise error from None
-        if state.leader_id == self._config.node.id:
-            raise CoordinatorLoadingError(
-                f"node {state.leader_id} has yet to begin to lead {GROUP_TOPIC}-{number}, to which"
-                f" group {group_id[:64]!a} belongs",
-                hint="try again in a moment",
-            )
-        error.leader_id, error.leader_epoch = state.leader_id, state.leader_epoch
-        raise error
+        """The partition of a group, whose leader coordinates it; see `Coordinators.find`."""
+        return await self._coordinators.find(group_id)
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told; kept back up to `wait_ms` while there is nothing new."""
-        return await self.driver_of(said.group_id).heartbeat(said, wait_ms)
+        return await self._coordinators.driver_of(said.group_id).heartbeat(said, wait_ms)
 
     async def commit(self, request: Commit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""
-        driver = self.driver_of(request.group_id)
+        driver = self._coordinators.driver_of(request.group_id)
         await self._hear_of(request.offsets)
         ends = await self._ends(request.offsets)
         return await driver.decide(
@@ -292,29 +196,18 @@ class GroupCoordinator:
     async def listing(self) -> list[GroupListing]:
         """The groups that this node coordinates, by id."""
         listed: list[GroupListing] = []
-        for driver in list(self._drivers.values()):
+        for driver in list(self._drivers.running.values()):
             with contextlib.suppress(NotCoordinatorError):
                 listed += await driver.read(Groups.listing)
         return sorted(listed, key=lambda each: each.group_id)
 
     async def read(self, group_id: str, look: Callable[[Groups], T]) -> T:
         """What the coordinator of the group says of it, once that is committed."""
-        return await self.driver_of(group_id).read(look)
+        return await self._coordinators.driver_of(group_id).read(look)
 
     async def decide(self, group_id: str, handle: Callable[[Groups, int, int], Decision[T]]) -> T:
         """As `GroupDriver.decide`, by the coordinator of the group, if that is here."""
-        return await self.driver_of(group_id).decide(handle)
-
-
-def _settings(config: NodeConfig) -> GroupSettings:
-    groups = config.groups
-    return GroupSettings(
-        session_timeout_ms_default=groups.session_timeout_ms_default,
-        session_timeout_ms_min=groups.session_timeout_ms_min,
-        session_timeout_ms_max=groups.session_timeout_ms_max,
-        members_max=groups.members_max,
-        offsets_retention_ms=groups.offsets_retention_ms,
-    )
+        return await self._coordinators.driver_of(group_id).decide(handle)
 
 
 def _topics_of(image: ClusterImage) -> Topics:

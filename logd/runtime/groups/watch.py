@@ -49,7 +49,7 @@ class GroupWatch:
 
     def __init__(
         self,
-        drivers: Mapping[int, GroupDriver],
+        drivers: Mapping[tuple[str, int], GroupDriver],
         *,
         metrics: MetricsSection,
         bounds: LogBounds,

@@ -1,15 +1,20 @@
-"""What a produced batch has to be before it is appended to a partition."""
+"""What a batch has to be before it is appended to a partition."""
 
 from __future__ import annotations
 
-from logd_wire import BatchHeader, iter_keys, verify_produced_batch
+from logd_wire import BatchHeader, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
 
 from logd.model.topic_config import TopicConfig
 
 
-def check_batch(name: str, config: TopicConfig, records: bytes, now_ms: int) -> BatchHeader:
-    """Return the header of one whole batch; `name` is that of the partition. Raises LogdError."""
+def check_batch(
+    name: str, config: TopicConfig, records: bytes, now_ms: int, *, own: bool = False
+) -> BatchHeader:
+    """Return the header of one whole batch; `name` is that of the partition. Raises LogdError.
+
+    `own`: this node made the batch, so it may carry flags that no producer may set.
+    """
     if len(records) > config.max_message_bytes:
         raise RecordTooLargeError(
             f"batch of {len(records)} bytes for {name}, the topic takes"
@@ -18,7 +23,7 @@ def check_batch(name: str, config: TopicConfig, records: bytes, now_ms: int) -> 
             hint="send smaller batches, or raise max.message.bytes of the topic",
         )
     try:
-        header = verify_produced_batch(records)
+        header = verify_batch(records, exact=True) if own else verify_produced_batch(records)
     except LogdError as error:
         error.message = f"batch for {name}: {error.message}"
         raise

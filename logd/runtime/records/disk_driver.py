@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, TypeVar
@@ -36,6 +36,7 @@ from logd.runtime.records.disk_operations import (
     QueuedAppend,
     QueuedCall,
     WrittenLog,
+    announce_appends,
     waits_for_sync,
 )
 from logd.runtime.records.free_space import check_room, full_error
@@ -317,13 +318,7 @@ class DiskDriver:
         for target, _ in written.points:
             # Before the sync: followers write and sync theirs at the same time.
             target.written()
-        unsynced = {
-            id(each.target): each.target
-            for each in operations
-            if isinstance(each, QueuedAppend) and not each.target.sync_before_ack
-        }
-        for target in unsynced.values():
-            target.published()
+        announce_appends(operations)
         by_target: dict[int, list[Operation]] = {}
         together: list[Operation] = []
         for operation in operations:
@@ -333,6 +328,9 @@ class DiskDriver:
                 together.append(operation)
             else:
                 by_target.setdefault(id(operation.target), []).append(operation)
+        if late := _without_point(by_target, written.points):
+            # Their topics changed to flush=batch after the writer had looked.
+            written.points += await self._disk.write(partial(_prepare_syncs, late))
         await self._sync_all(written, by_target, together)
         self._round_from_ms = None
 
@@ -373,7 +371,7 @@ class DiskDriver:
                 target = operation.target
                 if target is not None and (waits_for_sync(operation) or (tight and operation.size)):
                     touched[id(target)] = target
-            written.points = [(target, target.log.prepare_sync()) for target in touched.values()]
+            written.points = _prepare_syncs(touched.values())
         except OSError as error:
             written.fatal = error
         return written
@@ -460,6 +458,15 @@ class DiskDriver:
             f"the node has stopped writing after a storage error: {self._failed}",
             hint="see the node's log; check the disk, then start the node again",
         )
+
+
+def _prepare_syncs(targets: Iterable[WrittenLog]) -> _Points:
+    return [(target, target.log.prepare_sync()) for target in targets]
+
+
+def _without_point(by_target: dict[int, list[Operation]], points: _Points) -> list[WrittenLog]:
+    known = {id(target) for target, _ in points}
+    return [log for key, each in by_target.items() if key not in known and (log := each[0].target)]
 
 
 def _run_all(points: list[SyncPoint]) -> None:

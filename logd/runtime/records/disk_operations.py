@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Protocol
 
 from logd_wire import BatchHeader
 
 from logd.storage import Appended, LogKey, PartitionLog
+
+#: Takes a batch as it was queued, without its offset stamped in, and where it lies.
+WriteListener = Callable[[bytes, Appended], None]
 
 
 class WrittenLog(Protocol):
@@ -21,6 +24,8 @@ class WrittenLog(Protocol):
     sync_before_ack: bool
     #: Whether it is written below `disk.free_bytes_min` too.
     uses_reserve: bool
+    #: Told of each appended batch in offset order, before its sync; not of copies or duplicates.
+    write_listeners: list[WriteListener]
 
     def check_records(self, batch: bytes) -> None:
         """Refuse a batch for what its records are; on the writer. Raises LogdError."""
@@ -81,3 +86,18 @@ def waits_for_sync(operation: Operation) -> bool:
     if isinstance(operation, QueuedAppend):
         return operation.target.sync_before_ack
     return operation.sync
+
+
+def announce_appends(operations: Iterable[Operation]) -> None:
+    """Tell write listeners where a round's batches lie, then publish logs that need no sync."""
+    unsynced: dict[int, WrittenLog] = {}
+    for each in operations:
+        if isinstance(each, QueuedAppend):
+            target = each.target
+            if target.write_listeners and each.result is not None and not each.result.duplicate:
+                for listener in tuple(target.write_listeners):
+                    listener(each.batch, each.result)
+            if not target.sync_before_ack:
+                unsynced[id(target)] = target
+    for target in unsynced.values():
+        target.published()

@@ -15,15 +15,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from logd_wire import BatchHeader
-from logd_wire.errors import (
-    DataLossError,
-    ErrorCode,
-    LogdError,
-    NotEnoughReplicasError,
-    NotLeaderError,
-    OffsetNotAvailableError,
-)
+from logd_wire.errors import DataLossError, LogdError, NotEnoughReplicasError, NotLeaderError
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
@@ -48,9 +40,16 @@ from logd.replication import (
 from logd.runtime.records.acknowledgements import Acknowledgements
 from logd.runtime.records.batch_checks import check_batch, check_records
 from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.disk_operations import QueuedAppend
+from logd.runtime.records.disk_operations import QueuedAppend, WriteListener
 from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.refusals import appended_then, not_led_here, too_few_in_sync
+from logd.runtime.records.refusals import (
+    appended_then,
+    end_unknown,
+    given_up,
+    not_led_here,
+    other_epoch,
+    too_few_in_sync,
+)
 from logd.storage import Appended, LogKey, LogView, PartitionLog
 
 
@@ -132,6 +131,7 @@ class Partition:
         self.appended_bytes = 0
         # A dict keeps the order in which listeners came.
         self._listeners: dict[Callable[[], None], None] = {}
+        self.write_listeners: list[WriteListener] = []
 
     def reconfigure(self, config: TopicConfig) -> None:
         """Take a new configuration but `min_isr`; the log itself is told by the writer."""
@@ -378,12 +378,21 @@ class Partition:
     def append(
         self, records: bytes, *, leader_epoch: int, acks: int
     ) -> asyncio.Future[ProduceOutcome]:
-        """Check one encoded batch and queue it; raises LogdError when it is refused."""
+        """Check a producer's batch and queue it; raises LogdError when it is refused."""
+        return self._append(records, leader_epoch, acks, own=False)
+
+    def append_decision(self, batch: bytes, *, leader_epoch: int) -> asyncio.Future[ProduceOutcome]:
+        """As `append` with acks=all, for a batch of this node's own: it may be a control batch."""
+        return self._append(batch, leader_epoch, -1, own=True)
+
+    def _append(
+        self, records: bytes, leader_epoch: int, acks: int, *, own: bool
+    ) -> asyncio.Future[ProduceOutcome]:
         self.check_led_here()
         self.check_epoch(leader_epoch)
         if acks == -1 and len(self.state.isr) < self.min_isr:
             raise self._too_few(after=False)
-        header = self._check(records)
+        header = check_batch(self.name, self.config, records, self._context.latest_ms(), own=own)
         self.appended_bytes += len(records)
         return self._driver.append(self, records, header, self.leader_epoch, acks)
 
@@ -442,33 +451,18 @@ class Partition:
         """What a reader is told: what is lost only here is read at the next leader."""
         if not isinstance(error, DataLossError) or not self.hand_over_damage():
             return error
-        return NotLeaderError(
-            f"{self.name} is given up by its leader, whose log is damaged: {error.message}",
-            hint="refresh the metadata, then try again",
-        )
+        return given_up(self.name, error.message)
 
     def check_latest(self) -> None:
         """Refuse to name the end of the log before this leadership knows what is committed."""
         if self.is_led_here and (self._leader is None or not self._leader.serves_latest):
-            raise OffsetNotAvailableError(
-                f"{self.name} has a new leader that does not know yet what is committed",
-                hint="try again in a moment",
-            )
+            raise end_unknown(self.name)
 
     def check_epoch(self, leader_epoch: int) -> None:
         """Refuse a client that addresses another leadership than this one; -1: unchecked."""
         if leader_epoch in (-1, self.leader_epoch):
             return
-        error = NotLeaderError(
-            f"{self.name} is led in epoch {self.leader_epoch}, the request names {leader_epoch}",
-            code=ErrorCode.FENCED_LEADER_EPOCH,
-            hint="refresh the metadata",
-        )
-        error.leader_epoch = self.leader_epoch
-        raise error
-
-    def _check(self, records: bytes) -> BatchHeader:
-        return check_batch(self.name, self.config, records, self._context.latest_ms())
+        raise other_epoch(self.name, self.leader_epoch, leader_epoch)
 
     def check_records(self, batch: bytes) -> None:
         """Decode a batch where the topic wants that."""

@@ -6,6 +6,7 @@ from logd_wire.errors import (
     ErrorCode,
     NotEnoughReplicasError,
     NotLeaderError,
+    OffsetNotAvailableError,
     OutcomeUnknownError,
 )
 from logd_wire.words import counted
@@ -55,3 +56,30 @@ def not_led_here(name: str, state: PartitionImage) -> NotLeaderError:
 def not_open_yet(name: str) -> NotLeaderError:
     """The answer for a new partition whose replica this node has still to create."""
     return NotLeaderError(f"{name} is not open on this node yet", hint="try again in a moment")
+
+
+def other_epoch(name: str, leader_epoch: int, named: int) -> NotLeaderError:
+    """The answer for a request that addresses another leadership."""
+    error = NotLeaderError(
+        f"{name} is led in epoch {leader_epoch}, the request names {named}",
+        code=ErrorCode.FENCED_LEADER_EPOCH,
+        hint="refresh the metadata",
+    )
+    error.leader_epoch = leader_epoch
+    return error
+
+
+def given_up(name: str, damage: str) -> NotLeaderError:
+    """The answer for a read that the next leader can serve."""
+    return NotLeaderError(
+        f"{name} is given up by its leader, whose log is damaged: {damage}",
+        hint="refresh the metadata, then try again",
+    )
+
+
+def end_unknown(name: str) -> OffsetNotAvailableError:
+    """The answer of a new leader that is asked for the end of the log."""
+    return OffsetNotAvailableError(
+        f"{name} has a new leader that does not know yet what is committed",
+        hint="try again in a moment",
+    )

@@ -18,7 +18,8 @@ from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import load_node_config
 from logd.node.node import Node
 from logd.runtime.groups.coordinator import partition_of
-from logd.runtime.groups.log import encode_decision
+from logd.runtime.groups.driver import GROUP_RECORDS
+from logd.runtime.machines.log import encode_decision
 
 GROUPS, PARTITIONS, ROUNDS = 20, 100, 10
 
@@ -59,7 +60,7 @@ async def fill(node: Node, group_ids: list[str]) -> None:
             for group_id in group_ids
             for number in range(PARTITIONS)
         ]
-        for batch in encode_decision(records, 1):
+        for batch in encode_decision(GROUP_RECORDS, records, 1):
             await found.append(batch, leader_epoch=found.leader_epoch, acks=-1)
 
 

@@ -42,10 +42,11 @@ from logd.groups import (
 )
 from logd.model.ids import NodeId, TopicId, TopicPartitionId
 from logd.runtime.groups.codec import decode_group_record
-from logd.runtime.groups.driver import GroupContext, GroupDriver
-from logd.runtime.groups.log import encode_decision
+from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
 from logd.runtime.groups.patterns import compile_pattern
+from logd.runtime.machines.driver import MachineContext
+from logd.runtime.machines.log import encode_decision
 from logd.runtime.records.outcomes import ProduceOutcome
 from logd.storage import ReadResult
 
@@ -70,6 +71,7 @@ class Log:
         self.end = 0
         self.pending: list[tuple[int, asyncio.Future[ProduceOutcome]]] = []
         self.refusal: LogdError | None = None
+        self.write_listeners: list[Any] = []
         self.listeners: list[Callable[[], None]] = []
 
     @property
@@ -83,10 +85,10 @@ class Log:
     def leads(self, leader_epoch: int) -> bool:
         return self.led and leader_epoch == self.leader_epoch
 
-    def append(
-        self, records: bytes, *, leader_epoch: int, acks: int
+    def append_decision(
+        self, records: bytes, *, leader_epoch: int
     ) -> asyncio.Future[ProduceOutcome]:
-        assert (leader_epoch, acks) == (4, -1)
+        assert leader_epoch == 4
         if self.refusal is not None:
             raise self.refusal
         batch = stamp(records, self.end, leader_epoch)
@@ -152,14 +154,16 @@ class Bench:
         log: Any = self.log
         self.driver = GroupDriver(
             log,
-            GroupContext(
+            MachineContext(
+                noun="group",
                 new_machine=self._new_machine,
-                topics=lambda: TOPICS,
+                stored=GROUP_RECORDS,
                 serving=lambda: self.serving,
                 disk=disk,
                 clock=clock,
                 steady=clock,
             ),
+            lambda: TOPICS,
         )
         self.life = asyncio.ensure_future(self.driver.run())
 
@@ -326,7 +330,7 @@ def test_a_decision_that_no_batch_holds_is_several() -> None:
         OffsetCommitted("g" * 200, ORDERS, number, 1, -1, "x" * 4_000, 0, "orders")
         for number in range(3_000)
     ]
-    batches = list(encode_decision(records, 0))
+    batches = list(encode_decision(GROUP_RECORDS, records, 0))
     assert len(batches) > 1 and all(len(batch) < 8 * MIB for batch in batches)
     found = [
         decode_group_record(record.key, record.value)

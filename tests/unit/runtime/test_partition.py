@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Callable
 
 import pytest
@@ -15,6 +16,7 @@ from logd_wire.errors import (
 )
 
 from logd.model.ids import NO_NODE, NodeId
+from logd.model.topic_config import parse_topic_config
 from tests.sim.rot import corrupt
 from tests.support.loops import settle
 from tests.support.partitions import LAG_MS, ReplicatedBench, led_by
@@ -65,6 +67,26 @@ async def test_followers_may_be_faster_than_the_own_disk(make: Make) -> None:
     await bench.synced()
     assert (await answer).base_offset == 0
     assert bench.partition.high_watermark == 1
+
+
+@pytest.mark.parametrize(("before", "after"), [("none", "batch"), ("batch", "none")])
+async def test_flush_may_change_between_a_write_and_its_answer(
+    make: Make, before: str, after: str
+) -> None:
+    bench = make({"flush": before})
+    partition = await bench.lead()
+    bench.disk.write_gate = gate = asyncio.Event()
+    answers = [bench.produce(acks=1), bench.produce()]
+    await settle()
+    assert partition.view.written_end_offset == 2
+    partition.reconfigure(parse_topic_config({"flush": after}, replication_factor=3))
+    gate.set()
+    await settle()
+    bench.followers_at(2, 2, 3)
+    assert [each.done() for each in answers] == [after == "none"] * 2
+    await bench.synced()
+    assert [each.result().synced for each in answers] == [after == "batch"] * 2
+    assert partition.view.durable_end_offset == partition.high_watermark == 2
 
 
 async def test_acks_of_the_leader_wait_for_no_follower(make: Make) -> None:

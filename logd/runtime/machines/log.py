@@ -1,4 +1,4 @@
-"""Reading and writing one partition of `__consumer_offsets`.
+"""Reading and writing the records of a machine in its partition.
 
 A decision is one batch, so that all of it is in the log, or nothing. Of one that is larger than a
 batch may be a failover may find a part: the machine makes up for the rest when it is loaded.
@@ -7,15 +7,15 @@ batch may be a failover may find a part: the machine makes up for the rest when 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 from logd_wire import WireRecord, decode_records, encode_batch, iter_headers
+from logd_wire.batch import as_control
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
-from logd.groups import GroupRecord
-from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.ports import Disk
 from logd.runtime.records.partition import Partition
 from logd.storage import LogView
@@ -26,15 +26,31 @@ RECORD_OVERHEAD_BYTES: Final = 16
 #: Read and replayed in one go on a reader thread.
 CHUNK_BYTES: Final = MIB
 
-Replay = Callable[[GroupRecord], None]
+R = TypeVar("R")
 
 
-def encode_decision(records: Iterable[GroupRecord], now_ms: int) -> Iterator[bytes]:
+@dataclass(frozen=True, slots=True)
+class RecordFormat(Generic[R]):
+    """How a machine's records are stored: each as a key and a value."""
+
+    encode: Callable[[R], tuple[bytes, bytes | None]]
+    #: Raises LogdError.
+    decode: Callable[[bytes | None, bytes | None], R]
+    #: The log is shared with producers: decisions are control batches, and only those are replayed.
+    control: bool = False
+
+
+def encode_decision(stored: RecordFormat[R], records: Iterable[R], now_ms: int) -> Iterator[bytes]:
     """Return the batches of a decision: one, unless it is larger than a batch may be."""
+    batches = _batches_of(stored, records, now_ms)
+    return map(as_control, batches) if stored.control else batches
+
+
+def _batches_of(stored: RecordFormat[R], records: Iterable[R], now_ms: int) -> Iterator[bytes]:
     some: list[WireRecord] = []
     room = BATCH_BYTES
     for record in records:
-        key, value = encode_group_record(record)
+        key, value = stored.encode(record)
         room -= len(key) + len(value or b"") + RECORD_OVERHEAD_BYTES
         if room < 0 and some:
             yield encode_batch(some)
@@ -44,7 +60,13 @@ def encode_decision(records: Iterable[GroupRecord], now_ms: int) -> Iterator[byt
 
 
 async def load(
-    found: Partition, disk: Disk, end_offset: int, replay: Replay, *, goes_on: Callable[[], bool]
+    found: Partition,
+    disk: Disk,
+    end_offset: int,
+    stored: RecordFormat[R],
+    replay: Callable[[R], None],
+    *,
+    goes_on: Callable[[], bool],
 ) -> bool:
     """Replay everything below `end_offset`, off the loop; False: `goes_on` said no.
 
@@ -53,27 +75,37 @@ async def load(
     """
     offset = found.view.start_offset
     while offset < end_offset:
-        offset = await disk.read(partial(_load_chunk, found.view, offset, end_offset, replay))
+        offset = await disk.read(
+            partial(_load_chunk, found.view, offset, end_offset, stored, replay)
+        )
         if not goes_on():
             return False
     return True
 
 
-def _load_chunk(view: LogView, offset: int, end_offset: int, replay: Replay) -> int:
+def _load_chunk(
+    view: LogView,
+    offset: int,
+    end_offset: int,
+    stored: RecordFormat[R],
+    replay: Callable[[R], None],
+) -> int:
     """Replay the records of one read; returns where to go on."""
     read = view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=end_offset)
-    for record in _records_in(read.records, offset):
+    for record in _records_in(stored, read.records, offset):
         replay(record)
     return read.next_offset
 
 
-def _records_in(batches: bytes, start: int) -> Iterator[GroupRecord]:
+def _records_in(stored: RecordFormat[R], batches: bytes, start: int) -> Iterator[R]:
     for position, header in iter_headers(batches):
+        if stored.control and not header.is_control:
+            continue
         for each in decode_records(batches, position, WireRecord):
             if each.offset < start:
                 continue
             try:
-                yield decode_group_record(each.key, each.value)
+                yield stored.decode(each.key, each.value)
             except LogdError as error:
                 error.message = f"offset {each.offset} (of {header.base_offset}): {error.message}"
                 raise
