@@ -23,7 +23,8 @@ from logd.http.endpoints import Endpoints
 from logd.http.server import HttpServer
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import CallCounts, NodeWatch
-from logd.model.node_config import ListenersSection, NodeConfig, NodeConfigEntry
+from logd.model.listeners import ListenersSection
+from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.open_files import FileShares, share_open_files
 from logd.node.admission import CallLimits
 from logd.node.node import Node

@@ -52,6 +52,7 @@ from logd.metadata.image import ClusterImage, NodeImage, TopicImage
 from logd.metadata.machine import MetadataMachine
 from logd.metadata.producer_ids import ProducerIdPool
 from logd.metadata.records import (
+    KAFKA_ADDRESS_VERSION,
     METADATA_VERSION,
     LevelRaised,
     LogEnd,
@@ -73,6 +74,7 @@ from logd.metadata.voters import stale_voters
 
 __all__ = [
     "ANY_DIRECTORY",
+    "KAFKA_ADDRESS_VERSION",
     "METADATA_VERSION",
     "PRODUCER_IDS_PER_BLOCK",
     "AddVoter",

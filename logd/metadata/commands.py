@@ -115,6 +115,8 @@ class RegisterNode(Command[NodeImage]):
     peer_address: str = ""
     #: The highest version of records that it reads; 0: its release does not say.
     metadata_version: int = 0
+    #: `host:port` that Kafka clients are told to connect to; empty: it has no such listener.
+    kafka_address: str = ""
 
     repeatable = True
 
@@ -358,11 +360,13 @@ class UnfenceNode(Command[NodeImage]):
 
 @dataclass(frozen=True, slots=True)
 class ReportVersion(Command[NodeImage]):
-    """Add the version from a node's heartbeat to a registration that lacks it."""
+    """Restore the fields that an older release dropped from a registration."""
 
     node_id: NodeId
     incarnation_id: bytes
     metadata_version: int
+    #: Written even if the controller has it, because another node may not.
+    kafka_address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,7 @@ def register(
         fenced=True,
         vote_withdrawn=before is not None and before.vote_withdrawn,
         metadata_version=command.metadata_version,
+        kafka_address=command.kafka_address,
     )
     check_reads_level(image, node)
     if before is not None and before == replace(
@@ -71,6 +72,7 @@ def register(
         node_epoch=before.node_epoch,
         fenced=before.fenced,
         metadata_version=before.metadata_version,
+        kafka_address=before.kafka_address,
     ):
         return Outcome((), before)
     return Outcome(_and_elections(image, settings, node), node)
@@ -82,7 +84,7 @@ def _check_registration(image: ClusterImage, command: RegisterNode) -> None:
     node_id = command.node_id
     if not 0 <= node_id <= NODE_ID_MAX:
         raise InvalidRequestError(f"{node_id} is not a node id")
-    texts = (command.address, command.peer_address)
+    texts = (command.address, command.peer_address, command.kafka_address)
     if max(map(len, texts)) > _ADDRESS_CHARACTERS_MAX or len(command.rack) > 255:
         raise InvalidRequestError(f"address or rack of node {node_id} is too long")
     removed = image.removed.get(command.directory_id)
@@ -138,12 +140,12 @@ def unfence(
 def report_version(image: ClusterImage, command: ReportVersion) -> Outcome[NodeImage]:
     """Complete the registration of a node in service, which keeps its epoch and its partitions."""
     node = registered(image, command.node_id, command.incarnation_id)
-    version = command.metadata_version
-    if node.fenced or version <= node.metadata_version:
+    version, address = max(command.metadata_version, node.metadata_version), command.kafka_address
+    if node.fenced or (version == node.metadata_version and not address):
         return Outcome((), node)
-    # A release without the field replays this as no change.
-    record = NodeUnfenced(node.node_id, node.incarnation_id, version)
-    return Outcome((record,), replace(node, metadata_version=version))
+    # A release without the fields replays this as no change.
+    record = NodeUnfenced(node.node_id, node.incarnation_id, version, address)
+    return Outcome((record,), replay(image, (record,)).nodes[node.node_id])
 
 
 def registered(image: ClusterImage, node_id: NodeId, incarnation_id: bytes) -> NodeImage:

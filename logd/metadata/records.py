@@ -20,7 +20,9 @@ from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId,
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 7
+METADATA_VERSION: Final = 8
+#: A process that reads this version keeps `kafka_address`; an older one ignores it.
+KAFKA_ADDRESS_VERSION: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +75,9 @@ class NodeRegistered:
     #: The highest version that this process reads. 0: it did not say, or a release that does not
     #: have the field dropped it, as controller or in a snapshot.
     metadata_version: int = 0
+    #: `host:port` that Kafka clients are told to connect to. Empty: it has no such listener, or
+    #: the field was dropped likewise. No decision depends on it.
+    kafka_address: str = ""
 
     @property
     def reads(self) -> int:
@@ -100,6 +105,8 @@ class NodeUnfenced:
     incarnation_id: bytes
     #: Completes a registration that lacks its `metadata_version`; 0: unchanged.
     metadata_version: int = 0
+    #: The same for `kafka_address`; empty: unchanged.
+    kafka_address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

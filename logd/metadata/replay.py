@@ -176,9 +176,12 @@ class _Draft:
         self._nodes.own[node_id] = replace(node, fenced=fenced)
 
     def _complete_registration(self, record: NodeUnfenced) -> None:
-        if record.metadata_version:
-            node = self._nodes.now[record.node_id]
-            self._nodes.own[node.node_id] = replace(node, metadata_version=record.metadata_version)
+        node = self._nodes.now[record.node_id]
+        self._nodes.own[node.node_id] = replace(
+            node,
+            metadata_version=record.metadata_version or node.metadata_version,
+            kafka_address=record.kafka_address or node.kafka_address,
+        )
 
     def _raise_level(self, record: LevelRaised) -> None:
         if record.level <= self._level:

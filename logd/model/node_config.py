@@ -16,6 +16,7 @@ from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.model.addresses import PeerAddresses
 from logd.model.ids import NodeId
+from logd.model.listeners import ListenersSection, check_listeners
 from logd.model.node_settings import (
     ALIASES,
     ENVIRONMENT_PREFIX,
@@ -47,26 +48,6 @@ class NodeSection:
     #: Of its session with the controller.
     heartbeat_ms: int
     session_ms: int
-
-
-@dataclass(frozen=True, slots=True)
-class ListenersSection:
-    """Where it listens. `advertised` is `grpc` when not configured otherwise.
-
-    `outside` is empty when there is no second listener for clients; otherwise `outside_advertised`
-    names this node. `peer` is empty when it does not listen to other nodes. `peer_advertised` is
-    what the cluster's peers say of this node, or `peer`, when not configured otherwise. `admin` is
-    empty for none, and `admin_is_default` when nobody chose it.
-    """
-
-    grpc: str
-    advertised: str
-    outside: str
-    outside_advertised: PeerAddresses
-    peer: str
-    peer_advertised: str
-    admin: str
-    admin_is_default: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +128,7 @@ class LimitsSection:
     produce_bytes: int
     produce_bytes_per_connection: int
     fetch_bytes: int
+    kafka_frame_bytes: int
     connections: int
     streams_per_connection: int
 
@@ -192,13 +174,15 @@ def load_node_config(
     file_text: str | None = None,
     environ: Mapping[str, str] | None = None,
     flags: Mapping[str, str] | None = None,
+    defaults: Mapping[str, str] | None = None,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """Return the configuration and every value with its source, sorted by name.
 
     `file_text` is TOML; `environ` may hold anything, only names with `LOGD__` are read; `flags`
-    are setting names with texts. Raises InvalidConfigError that says where and what.
+    are setting names with texts, and so are `defaults`, which replace the built-in ones. Raises
+    InvalidConfigError that says where and what.
     """
-    given: dict[str, _Given] = {}
+    given = _from_names("default", (defaults or {}).items())
     given.update(_from_file(file_text or ""))
     given.update(_from_environment(environ or {}))
     given.update(_from_names("flag", (flags or {}).items()))
@@ -300,7 +284,10 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
     listeners["advertised"] = listeners["advertised"] or listeners["grpc"]
     own = dict(cluster.peers).get(sections["node"]["id"], listeners["peer"])
     listeners["peer_advertised"] = listeners["peer_advertised"] or own
-    listeners["admin_is_default"] = "listeners.admin" not in given
+    listeners["kafka_advertised"] = listeners["kafka_advertised"] or listeners["kafka"]
+    chosen = {name for name, at in given.items() if at.source != "default"}
+    listeners["admin_is_default"] = "listeners.admin" not in chosen
+    listeners["kafka_is_default"] = not chosen & {"listeners.kafka", "listeners.kafka_advertised"}
     return NodeConfig(
         node=NodeSection(**sections["node"]),
         listeners=ListenersSection(**listeners),
@@ -361,8 +348,6 @@ def _check_relations(config: NodeConfig) -> None:
             f"node.data_dir is {config.node.data_dir}, and only shells know what ~ stands for",
             hint="write the path out",
         )
-    if not config.listeners.grpc:
-        raise InvalidConfigError("listeners.grpc is empty", hint="write host:port")
     if config.topics.replication_factor == 0:
         raise InvalidConfigError(
             "default.replication.factor is 0", hint="-1 means one for each node, at most 3"
@@ -377,83 +362,9 @@ def _check_relations(config: NodeConfig) -> None:
         parse_topic_config({}, defaults=config.topic_defaults)
     except InvalidConfigError as error:
         raise InvalidConfigError(f"topic_defaults: {error.message}", hint=error.hint) from None
-    _check_admin(config)
-    _check_outside(config)
-    _check_peers(config)
+    check_listeners(config.listeners, config.node.id, config.cluster.peers)
     _check_timing(config)
     _check_groups(config)
-
-
-def _check_admin(config: NodeConfig) -> None:
-    listeners = config.listeners
-    if listeners.admin_is_default or not listeners.admin or listeners.admin.endswith(":0"):
-        return
-    for name in ("grpc", "peer", "outside"):
-        if getattr(listeners, name) == listeners.admin:
-            raise InvalidConfigError(
-                f"listeners.admin and listeners.{name} are both {listeners.admin}",
-                hint="each listener has a port of its own",
-            )
-
-
-def _check_outside(config: NodeConfig) -> None:
-    listeners, advertised = config.listeners, dict(config.listeners.outside_advertised)
-    if not listeners.outside:
-        if advertised:
-            raise InvalidConfigError(
-                "listeners.outside_advertised is set and listeners.outside is empty",
-                hint="write the address at which this node listens to clients from outside",
-            )
-        return
-    if config.node.id not in advertised:
-        raise InvalidConfigError(
-            "listeners.outside is set and listeners.outside_advertised does not name this node, "
-            f"whose id is {config.node.id}",
-            hint="write where clients from outside find each node: "
-            f"{config.node.id}@localhost:17171",
-        )
-    if listeners.outside.endswith(":0"):
-        raise InvalidConfigError(
-            "listeners.outside has port 0", hint="clients from outside must know the port"
-        )
-    for name, other in (("grpc", listeners.grpc), ("peer", listeners.peer)):
-        if listeners.outside == other:
-            raise InvalidConfigError(
-                f"listeners.outside and listeners.{name} are both {other}",
-                hint="each listener has a port of its own",
-            )
-
-
-def _check_peers(config: NodeConfig) -> None:
-    listeners, peers = config.listeners, dict(config.cluster.peers)
-    if not listeners.peer:
-        if peers:
-            raise InvalidConfigError(
-                "cluster.peers is set and listeners.peer is empty",
-                hint="write the address at which this node listens to the others",
-            )
-        if listeners.peer_advertised:
-            raise InvalidConfigError(
-                "listeners.peer_advertised is set and listeners.peer is empty",
-                hint="write the address at which this node listens to the others",
-            )
-        return
-    if listeners.peer == listeners.grpc and not listeners.peer.endswith(":0"):
-        raise InvalidConfigError(
-            f"listeners.peer and listeners.grpc are both {listeners.peer}",
-            hint="clients and nodes are listened to at different ports",
-        )
-    if peers and config.node.id not in peers:
-        raise InvalidConfigError(
-            f"cluster.peers does not name this node, whose id is {config.node.id}",
-            hint="name this node beside the others, also where it joins a cluster that exists",
-        )
-    if peers and peers[config.node.id] != listeners.peer_advertised:
-        raise InvalidConfigError(
-            f"cluster.peers says that this node is at {peers[config.node.id]}, and "
-            f"listeners.peer_advertised that it is at {listeners.peer_advertised}",
-            hint="leave listeners.peer_advertised out",
-        )
 
 
 def _check_timing(config: NodeConfig) -> None:

@@ -8,6 +8,7 @@ from typing import Final
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB, PARTITIONS_PER_TOPIC_MAX
 
 from logd.model.ids import NODE_ID_MAX
+from logd.model.listeners import LISTENER_SETTINGS
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
 
@@ -61,76 +62,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=_HOUR_MS,
         ),
     ),
-    (
-        "listeners.grpc",
-        Setting(
-            "listeners.grpc",
-            Kind.ADDRESS,
-            "127.0.0.1:7171",
-            "Address for clients. It has no encryption and no authentication: keep it on the "
-            "loopback interface unless the network is trusted.",
-        ),
-    ),
-    (
-        "listeners.advertised",
-        Setting(
-            "listeners.advertised",
-            Kind.ADDRESS,
-            "",
-            "Address that clients are told to connect to; empty: `listeners.grpc`.",
-        ),
-    ),
-    (
-        "listeners.outside",
-        Setting(
-            "listeners.outside",
-            Kind.ADDRESS,
-            "",
-            "Second address for clients that cannot use `listeners.advertised`, such as those "
-            "outside a container network; empty: none. It has no encryption and no "
-            "authentication.",
-        ),
-    ),
-    (
-        "listeners.outside_advertised",
-        Setting(
-            "listeners.outside_advertised",
-            Kind.PEERS,
-            "",
-            "Node addresses for clients of `listeners.outside`, the same on every node: "
-            "`1@localhost:17171,2@localhost:17172`, or a TOML array of strings.",
-        ),
-    ),
-    (
-        "listeners.peer",
-        Setting(
-            "listeners.peer",
-            Kind.ADDRESS,
-            "",
-            "Address for the other nodes; empty: a single node. It has no encryption and no "
-            "authentication, so only the cluster's nodes may reach it.",
-        ),
-    ),
-    (
-        "listeners.peer_advertised",
-        Setting(
-            "listeners.peer_advertised",
-            Kind.ADDRESS,
-            "",
-            "Address that other nodes are told to connect to; empty: this node's entry in "
-            "`cluster.peers`, else `listeners.peer`.",
-        ),
-    ),
-    (
-        "listeners.admin",
-        Setting(
-            "listeners.admin",
-            Kind.ADDRESS,
-            "127.0.0.1:7180",
-            "Address for health and metrics over HTTP, for trusted networks; empty: none. If it "
-            "is not set and the default port is taken, the node uses a free port and logs it.",
-        ),
-    ),
+    *((setting.name, setting) for setting in LISTENER_SETTINGS),
     (
         "cluster.id",
         Setting(
@@ -404,6 +336,17 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
         ),
     ),
     (
+        "limits.kafka_frame_bytes",
+        Setting(
+            "limits.kafka_frame_bytes",
+            Kind.SIZE,
+            "100MiB",
+            "Maximum size of one request of a Kafka client; a larger one closes the connection.",
+            minimum=KIB,
+            maximum=_INT32_MAX,
+        ),
+    ),
+    (
         "limits.connections",
         Setting(
             "limits.connections",
@@ -445,6 +388,7 @@ ALIASES: Final[dict[str, str]] = {
     "message.max.bytes": "topic_defaults.max.message.bytes",
     "topic_defaults.partitions": "num.partitions",
     "topic_defaults.replication_factor": "default.replication.factor",
+    "socket.request.max.bytes": "limits.kafka_frame_bytes",
     "broker.id": "node.id",
     "broker.rack": "node.rack",
     "log.dirs": "node.data_dir",

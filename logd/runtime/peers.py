@@ -72,6 +72,10 @@ class NodeHeartbeat:
     applied_index: LogIndex
     #: The highest version of metadata records that it reads; 0: its release does not say.
     metadata_version: int = 0
+    #: `host:port` that Kafka clients are told to connect to; empty: it has no such listener.
+    kafka_address: str = ""
+    #: The nodes that have a Kafka address in its image.
+    kafka_nodes: tuple[NodeId, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

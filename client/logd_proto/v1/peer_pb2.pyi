@@ -211,18 +211,22 @@ class SubmitResponse(_message.Message):
     def __init__(self, reply: _Optional[_Union[Reply, _Mapping]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version")
+    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes")
     SENDER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_NODES_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
     node_id: int
     incarnation_id: bytes
     applied_index: int
     metadata_version: int
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    kafka_address: str
+    kafka_nodes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
     __slots__ = ("fenced",)
@@ -410,7 +414,7 @@ class FormClusterCommand(_message.Message):
     def __init__(self, cluster_id: _Optional[bytes] = ...) -> None: ...
 
 class RegisterNodeCommand(_message.Message):
-    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "metadata_version")
+    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "metadata_version", "kafka_address")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -418,6 +422,7 @@ class RegisterNodeCommand(_message.Message):
     RACK_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     incarnation_id: bytes
@@ -425,7 +430,8 @@ class RegisterNodeCommand(_message.Message):
     rack: str
     peer_address: str
     metadata_version: int
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    kafka_address: str
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class CreateTopicCommand(_message.Message):
     __slots__ = ("topic_id", "name", "partitions", "replication_factor", "config", "validate_only", "internal")
@@ -642,14 +648,16 @@ class RaiseLevelCommand(_message.Message):
     def __init__(self, level: _Optional[int] = ...) -> None: ...
 
 class ReportVersionCommand(_message.Message):
-    __slots__ = ("node_id", "incarnation_id", "metadata_version")
+    __slots__ = ("node_id", "incarnation_id", "metadata_version", "kafka_address")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     incarnation_id: bytes
     metadata_version: int
-    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    kafka_address: str
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class TopicReply(_message.Message):
     __slots__ = ("topic_id", "name", "partitions", "config")

@@ -69,7 +69,7 @@ class LevelRaised(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeRegistered(_message.Message):
-    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn", "metadata_version")
+    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn", "metadata_version", "kafka_address")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -80,6 +80,7 @@ class NodeRegistered(_message.Message):
     NODE_EPOCH_FIELD_NUMBER: _ClassVar[int]
     VOTE_WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     incarnation_id: bytes
@@ -90,7 +91,8 @@ class NodeRegistered(_message.Message):
     node_epoch: int
     vote_withdrawn: bool
     metadata_version: int
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    kafka_address: str
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class NodeFenced(_message.Message):
     __slots__ = ("node_id", "incarnation_id")
@@ -101,14 +103,16 @@ class NodeFenced(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ...) -> None: ...
 
 class NodeUnfenced(_message.Message):
-    __slots__ = ("node_id", "incarnation_id", "metadata_version")
+    __slots__ = ("node_id", "incarnation_id", "metadata_version", "kafka_address")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     incarnation_id: bytes
     metadata_version: int
-    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    kafka_address: str
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class NodeRemoved(_message.Message):
     __slots__ = ("node_id", "directory_id", "node_epoch")

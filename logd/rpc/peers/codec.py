@@ -312,6 +312,8 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 incarnation_id=call.incarnation_id,
                 applied_index=call.applied_index,
                 metadata_version=call.metadata_version,
+                kafka_address=call.kafka_address,
+                kafka_nodes=call.kafka_nodes,
             )
         case SnapshotChunk():
             return SNAPSHOT_CHUNK, pb.SnapshotChunkRequest(
@@ -349,6 +351,8 @@ def decode_call(request: CallRequest) -> PeerCall:
                 values.id_bytes("incarnation_id", request.incarnation_id),
                 values.index("applied_index", request.applied_index),
                 values.number("metadata_version", request.metadata_version),
+                values.address(request.kafka_address, what="kafka_address"),
+                tuple(map(values.node_id, request.kafka_nodes)),
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)

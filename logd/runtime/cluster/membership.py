@@ -169,6 +169,7 @@ class Membership:
         self.session = SessionKeeper(
             node_id=self._node_id,
             incarnation_id=self.incarnation_id,
+            kafka_address=self._config.listeners.kafka_advertised,
             timing=timing,
             image=lambda: self.metadata.image,
             consensus=self.consensus,
@@ -321,6 +322,7 @@ class Membership:
             rack=config.node.rack,
             peer_address=config.listeners.peer_advertised,
             metadata_version=METADATA_VERSION,
+            kafka_address=config.listeners.kafka_advertised,
         )
 
     async def _stay_registered(self) -> None:

@@ -35,6 +35,7 @@ class SessionKeeper:
         *,
         node_id: NodeId,
         incarnation_id: bytes,
+        kafka_address: str,
         timing: SessionTiming,
         image: Callable[[], ClusterImage],
         consensus: ConsensusDriver,
@@ -46,6 +47,7 @@ class SessionKeeper:
     ) -> None:
         self._node_id = node_id
         self._incarnation_id = incarnation_id
+        self._kafka_address = kafka_address
         self._timing = timing
         self._image = image
         self._consensus = consensus
@@ -124,8 +126,14 @@ class SessionKeeper:
 
     def _beat(self, now_ms: int) -> None:
         """Send one heartbeat, to this node itself where it leads."""
-        index = self._consensus.applied_index
-        call = NodeHeartbeat(self._node_id, self._incarnation_id, index, METADATA_VERSION)
+        call = NodeHeartbeat(
+            self._node_id,
+            self._incarnation_id,
+            self._consensus.applied_index,
+            METADATA_VERSION,
+            self._kafka_address,
+            tuple(node.node_id for node in self._image().nodes.values() if node.kafka_address),
+        )
         number = self._session.begin_heartbeat(now_ms)
         if self._consensus.leads and self._consensus.is_sole_voter:
             # Nobody else can lead: what it says is so at once.

@@ -14,6 +14,7 @@ from typing import Final, TypeVar
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import (
+    KAFKA_ADDRESS_VERSION,
     METADATA_VERSION,
     AddVoter,
     BalanceLeaders,
@@ -137,18 +138,38 @@ class Controller:
             call.applied_index,
             now_ms if arrived_ms is None else arrived_ms,
         )
-        due = answer.unfence if answer.fenced else self._missing_version(call)
-        if due is not None and call.node_id not in self._deciding:
-            self._deciding[call.node_id] = None
-            self._spawn(self._decide_for_node(due), f"unfence {call.node_id}")
+        due = (
+            answer.unfence if answer.fenced else self._dropped_here(call) or self._dropped_at(call)
+        )
+        if due is not None and due.node_id not in self._deciding:
+            self._deciding[due.node_id] = None
+            self._spawn(self._decide_for_node(due), f"unfence {due.node_id}")
         return answer.fenced
 
-    def _missing_version(self, call: NodeHeartbeat) -> ReportVersion | None:
-        """An older release drops the version from registrations that it decides or snapshots."""
+    def _dropped_here(self, call: NodeHeartbeat) -> ReportVersion | None:
+        """An older release drops newer fields from registrations that it decides or snapshots."""
         node = self._metadata.image.nodes.get(call.node_id)
-        if node is None or call.metadata_version <= node.metadata_version:
+        version, address = call.metadata_version, call.kafka_address
+        if node is None or (
+            version <= node.metadata_version and address in ("", node.kafka_address)
+        ):
             return None
-        return ReportVersion(call.node_id, call.incarnation_id, call.metadata_version)
+        return ReportVersion(call.node_id, call.incarnation_id, version, address)
+
+    def _dropped_at(self, call: NodeHeartbeat) -> ReportVersion | None:
+        """Repeat a Kafka address that the caller lacks although it has followed the whole log."""
+        if (
+            call.node_id == self._node_id
+            or call.metadata_version < KAFKA_ADDRESS_VERSION
+            or call.applied_index < self._consensus.applied_index
+        ):
+            return None
+        for node in self._metadata.image.nodes.values():
+            if node.kafka_address and not node.fenced and node.node_id not in call.kafka_nodes:
+                return ReportVersion(
+                    node.node_id, node.incarnation_id, node.metadata_version, node.kafka_address
+                )
+        return None
 
     async def roll_call(self) -> None:
         """Wait until every other process in service has sent another heartbeat, or is fenced.

@@ -92,7 +92,7 @@ def _node_registered(record: NodeRegistered) -> str:
     fenced = ", fenced" if record.fenced else ""
     return (
         f"node {record.node_id} started: clients at {record.address}{peer}{rack},"
-        f" directory {format_id(record.directory_id)}{fenced}{_reads(record)}"
+        f" directory {format_id(record.directory_id)}{fenced}{_optional_fields(record)}"
     )
 
 
@@ -101,12 +101,13 @@ def _node_fenced(record: NodeFenced) -> str:
 
 
 def _node_unfenced(record: NodeUnfenced) -> str:
-    return f"node {record.node_id} is in service{_reads(record)}"
+    return f"node {record.node_id} is in service{_optional_fields(record)}"
 
 
-def _reads(record: NodeRegistered | NodeUnfenced) -> str:
+def _optional_fields(record: NodeRegistered | NodeUnfenced) -> str:
     version = record.metadata_version
-    return f", reads metadata versions up to {version}" if version else ""
+    kafka = f", Kafka clients at {record.kafka_address}" if record.kafka_address else ""
+    return kafka + (f", reads metadata versions up to {version}" if version else "")
 
 
 def _level_raised(record: LevelRaised) -> str:
