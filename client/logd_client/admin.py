@@ -1,10 +1,11 @@
+# Generated from aio/admin.py by `make sync-admin`. Do not edit.
 """The synchronous admin client."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from types import TracebackType
-from typing import Any, ClassVar, Self
+from typing import Any, Self
 
 from logd_client._administering import directory_bytes, new_life, partition_count, trim_points
 from logd_client._config import options_from
@@ -28,7 +29,7 @@ class Admin:
     """Creates, changes and describes topics. Every call returns when its effect is visible, or
     raises. Nothing happens before the first call. `request_timeout_ms` bounds each call."""
 
-    _environment: ClassVar[Environment] = Environment()
+    _environment: Environment = Environment()
 
     def __init__(
         self,
@@ -78,7 +79,8 @@ class Admin:
 
     def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:
         """One topic in full, `copies`: with what every replica says. Raises UnknownTopicError."""
-        return self.describe_topics([name], copies=copies)[0]
+        topics = self.describe_topics([name], copies=copies)
+        return topics[0]
 
     def describe_topics(self, names: Iterable[str], *, copies: bool = False) -> list[TopicInfo]:
         """Topics in the order of `names`. Raises UnknownTopicError for the first missing one."""

@@ -1,10 +1,10 @@
-"""The admin client for asyncio."""
+"""The admin client for asyncio. `make sync-admin` generates the synchronous one from it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from types import TracebackType
-from typing import Any, ClassVar, Self
+from typing import Any, Self
 
 from logd_client._administering import directory_bytes, new_life, partition_count, trim_points
 from logd_client._config import options_from
@@ -28,7 +28,7 @@ class Admin:
     """Creates, changes and describes topics. Every call returns when its effect is visible, or
     raises. Nothing happens before the first call. `request_timeout_ms` bounds each call."""
 
-    _environment: ClassVar[Environment] = Environment()
+    _environment: Environment = Environment()
 
     def __init__(
         self,
@@ -78,7 +78,8 @@ class Admin:
 
     async def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:
         """One topic in full, `copies`: with what every replica says. Raises UnknownTopicError."""
-        return (await self.describe_topics([name], copies=copies))[0]
+        topics = await self.describe_topics([name], copies=copies)
+        return topics[0]
 
     async def describe_topics(
         self, names: Iterable[str], *, copies: bool = False
