@@ -100,7 +100,7 @@ class IoThread:
         """
         future = self.submit(coroutine)
         try:
-            return wait_for(future, timeout)
+            return _result(future, timeout)
         except FutureTimeoutError:
             if future.done():
                 # It came just now, or raised a timeout of its own.
@@ -127,9 +127,14 @@ class IoThread:
 
 def wait_for(future: Future[T], timeout: float | None) -> T:
     """`future.result(timeout)` in slices. Raises concurrent.futures.TimeoutError."""
+    io_thread().log.guard_held_handlers()
+    return _result(future, timeout)
+
+
+def _result(future: Future[T], timeout: float | None) -> T:
     done = _threads.event()
     future.add_done_callback(lambda _: done.set())
-    wait_event(done, timeout)
+    _wait_in_slices(done, timeout, None)
     if not future.done():
         raise FutureTimeoutError
     return future.result()
@@ -139,8 +144,14 @@ def wait_event(
     event: _threads.Event, timeout: float | None, give_up: Callable[[], bool] | None = None
 ) -> bool:
     """`event.wait(timeout)` in slices; `give_up` is asked after each."""
-    check_may_wait()
     io_thread().log.guard_held_handlers()
+    return _wait_in_slices(event, timeout, give_up)
+
+
+def _wait_in_slices(
+    event: _threads.Event, timeout: float | None, give_up: Callable[[], bool] | None
+) -> bool:
+    check_may_wait()
     left = timeout
     while left is None or left > WAIT_SLICE_SECONDS:
         if _wait_slice(event, WAIT_SLICE_SECONDS):
