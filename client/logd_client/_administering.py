@@ -8,8 +8,7 @@ from logd_wire.errors import ConfigError
 
 from logd_client._config import cluster_config, integer
 from logd_client._engine.admin import AdminEngine
-from logd_client._io_thread import IoThread
-from logd_client._runtime import Environment, Life
+from logd_client._runtime import CallSoon, Environment, Life
 
 
 def new_life(
@@ -21,10 +20,10 @@ def new_life(
     """An admin client that connects when first used."""
     config = cluster_config(bootstrap_servers, client_id, request_timeout_ms)
 
-    def make(_: IoThread) -> AdminEngine:
+    def make(_: CallSoon) -> AdminEngine:
         return AdminEngine(environment.transport(), environment.clock, environment.rng(), config)
 
-    return Life("admin client", make)
+    return environment.life("admin client", make)
 
 
 def partition_count(partitions: int | None) -> int:

@@ -16,8 +16,8 @@ from logd_client._core.fetcher import Fetcher
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._engine.group import GroupSession
 from logd_client._engine.offsets import Spec
-from logd_client._io_thread import IoThread, comes_free
-from logd_client._runtime import Environment, Life, SystemClock
+from logd_client._io_thread import comes_free
+from logd_client._runtime import CallSoon, Environment, Life, SystemClock
 from logd_client.values import (
     Offset,
     OffsetAndTimestamp,
@@ -68,7 +68,7 @@ class ReadingFront:
         deserialize = deserializer(key_deserializer, value_deserializer)
         self._lock = lock = _threads.lock()
 
-        def make(io: IoThread) -> ConsumerEngine:
+        def make(call_soon: CallSoon) -> ConsumerEngine:
             return ConsumerEngine(
                 environment.transport(),
                 environment.clock,
@@ -77,10 +77,10 @@ class ReadingFront:
                 lock=lock,
                 reading=threading.Lock(),
                 deserialize=deserialize,
-                call_on_loop=io.call_soon,
+                call_on_loop=call_soon,
             )
 
-        self.life: Life[ConsumerEngine] = Life("consumer", make)
+        self.life: Life[ConsumerEngine] = environment.life("consumer", make)
         #: Whether the partitions of `config.topics` are assigned, or the group is joined.
         self.started = not topics
         #: `wakeup` was called before there was an engine that could be told.

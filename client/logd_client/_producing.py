@@ -16,8 +16,8 @@ from logd_client._core.accumulator import queue_for
 from logd_client._core.batch import TopicQueues
 from logd_client._core.ports import OwnedLock
 from logd_client._engine.producer import ProducerEngine
-from logd_client._io_thread import IoThread, check_uninterrupted
-from logd_client._runtime import Environment, Life
+from logd_client._io_thread import check_uninterrupted
+from logd_client._runtime import CallSoon, Environment, Life
 from logd_client.serializers import plain_bytes, serializer_failed, wire_headers
 from logd_client.values import HeadersLike, ProducerRecord, Time, time_to_ms
 
@@ -31,7 +31,7 @@ class Front:
     """Options, serializers and the engine of one producer.
 
     A record is `converted` if the producer `converts`, then offered to the intake of its topic. If
-    that declines it, the caller waits for room while `full`, and calls `append`.
+    that declines it, the caller waits for room in the buffer, and calls `append`.
     """
 
     def __init__(
@@ -52,6 +52,7 @@ class Front:
         )
         config = producer_config(cluster, **batching)
         self.config = config
+        self._wall_ms = environment.clock.wall_ms
         self.partitioner = partitioner
         self._key_serializer = key_serializer
         self._value_serializer = value_serializer
@@ -61,22 +62,21 @@ class Front:
         lock: OwnedLock = _threads.owned_lock()
         self.lock = lock
 
-        def make(io: IoThread) -> ProducerEngine:
+        def make(call_soon: CallSoon) -> ProducerEngine:
             engine = ProducerEngine(
                 environment.transport(),
                 environment.clock,
                 environment.rng(),
                 config,
                 lock=lock,
-                call_on_loop=io.call_soon,
+                call_on_loop=call_soon,
                 encode_ahead=compress_ahead if config.batching.compression else None,
             )
             engine.accumulator.process = _fork.current.number
             return engine
 
-        self.life: Life[ProducerEngine] = Life("producer", make, ProducerEngine.flush)
+        self.life: Life[ProducerEngine] = environment.life("producer", make, ProducerEngine.flush)
         self.topics: Mapping[str, TopicQueues] = {}
-        self.buffer_bytes = config.batching.buffer_bytes
 
     # ---- before a record is appended -------------------------------------------------------
 
@@ -96,13 +96,11 @@ class Front:
         engine = self.life.engine
         return engine is not None and engine.accumulator.used_bytes > 0
 
-    def full(self, topic: TopicQueues) -> bool:
-        return topic.accumulator.budget.used >= self.buffer_bytes
-
     def converted(
         self, topic: TopicQueues, value: Any, key: Any, partition: int | None
     ) -> tuple[Any, Any, int | None]:
         """Value, key and partition as the serializers and the partitioner make them."""
+        # `serializers.serialized`, written out to save a call for each key and value.
         if value is not None:
             serializer = self._value_serializer
             if serializer is not None:
@@ -143,7 +141,7 @@ class Front:
         if key is not None:
             key = plain_bytes("key", key)
         queue = queue_for(topic, key, partition)
-        stamp = time.time_ns() // 1_000_000 if timestamp is None else time_to_ms(timestamp)
+        stamp = self._wall_ms() if timestamp is None else time_to_ms(timestamp)
         # A type was all that it minded, for example that of a datetime.
         number = None if queue is None else queue.partition
         made = topic.add(value, receipt, time.time_ns, key, headers, number, stamp, callback)
@@ -165,14 +163,14 @@ class Front:
         for chunk in chunks_of(self._all_converted(topic, values) if self.converts else values):
             yield
             check_uninterrupted(self.lock)
-            stamp = time.time_ns() // 1_000_000
+            stamp = self._wall_ms()
             position = 0
             while True:
                 with self.lock:
                     position = topic.intake.extend(chunk, position, stamp, ProducerRecord, runs)
                 if position == len(chunk):
                     break
-                if self.full(topic):
+                if not topic.accumulator.has_room():
                     yield
                 each = chunk[position]
                 if not isinstance(each, ProducerRecord):

@@ -10,7 +10,7 @@ import random
 import threading
 import time
 import warnings
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import field
@@ -18,6 +18,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ClosedError
+from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork, _threads
 from logd_client._engine.ports import Clock, Rng
@@ -41,6 +42,8 @@ class Engine(Protocol):
 
 
 E = TypeVar("E", bound=Engine)
+#: Runs a callback on the loop of the engine, from any thread.
+CallSoon = Callable[[Callable[[], None]], None]
 
 
 class SystemClock:
@@ -54,17 +57,6 @@ class SystemClock:
 
     async def sleep_ms(self, milliseconds: float) -> None:
         await asyncio.sleep(max(0.0, milliseconds) / 1000)
-
-
-@dataclass(frozen=True)
-class Environment:
-    """What a client is made of. A subclass of a client may set another one, for example to run
-    against a cluster in memory."""
-
-    transport: Callable[[], Transport] = GrpcTransport
-    clock: Clock = field(default_factory=SystemClock)
-    #: Randomness for jitter and sticky partitions; nothing secret.
-    rng: Callable[[], Rng] = random.Random
 
 
 class Life(Generic[E]):
@@ -90,7 +82,7 @@ class Life(Generic[E]):
     def __init__(
         self,
         what: str,
-        make: Callable[[IoThread], E],
+        make: Callable[[CallSoon], E],
         last: Callable[[E], Coroutine[Any, Any, None]] | None = None,
     ) -> None:
         """`last`: what is still done for a client that was not closed by its caller."""
@@ -141,7 +133,7 @@ class Life(Generic[E]):
             return self.engine
 
     async def _made(self, io: IoThread) -> E:
-        return self._make(io)
+        return self._make(io.call_soon)
 
     def run(self, coroutine: Coroutine[Any, Any, T], what: str, timeout: float | None = None) -> T:
         """Run `coroutine` of the engine on the I/O thread and wait. ClosedError when the client is
@@ -160,9 +152,8 @@ class Life(Generic[E]):
     async def arun(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run `coroutine` of the engine on the I/O thread and await it on this loop. ClosedError
         when the client is closed meanwhile."""
-        assert self.io is not None
         try:
-            return await asyncio.wrap_future(self.io.submit(coroutine))
+            return await asyncio.wrap_future(self.submit(coroutine))
         except asyncio.CancelledError:
             caller = asyncio.current_task()
             if caller is not None and caller.cancelling():
@@ -181,10 +172,8 @@ class Life(Generic[E]):
     def finish(self, work: Callable[[], Coroutine[Any, Any, None]]) -> Future[None]:
         """Have `work` done on the I/O thread, to its end also when whoever waits for it gives up:
         a member that has said half a goodbye would keep its partitions, and read none of them."""
-        io = self.io
-        assert io is not None
         done: Future[None] = _threads.future()
-        io.call_soon(lambda: _begin(io, work, done))
+        self.call_soon(lambda: _begin(work, done))
         return done
 
     def close(self, engine: E) -> None:
@@ -251,6 +240,24 @@ class Life(Generic[E]):
             await engine.close()
 
 
+@dataclass(frozen=True)
+class Environment:
+    """What a client is made of. A subclass of a client may set another one, for example to run
+    against a cluster in memory."""
+
+    transport: Callable[[], Transport] = GrpcTransport
+    clock: Clock = field(default_factory=SystemClock)
+    #: Randomness for jitter and sticky partitions; nothing secret.
+    rng: Callable[[], Rng] = random.Random
+    #: Where the engine runs: on the I/O thread.
+    life: type[Life[Any]] = Life
+    #: What the asyncio clients use on their caller's loop: the clock of timeouts, the clock of
+    #: turns, and a place for work that would hold the loop up.
+    monotonic_s: Callable[[], float] = time.monotonic
+    turn_clock_ms: Callable[[], float] = uptime_ms
+    offload: Callable[..., Awaitable[object]] = asyncio.to_thread
+
+
 #: Clients from their first use until they are closed.
 _in_use: dict[Life[Any], None] = {}
 
@@ -311,8 +318,8 @@ async def until_done(future: Future[None]) -> None:
 _finishing: dict[asyncio.Task[None], None] = {}
 
 
-def _begin(io: IoThread, work: Callable[[], Coroutine[Any, Any, None]], done: Future[None]) -> None:
-    task = io.loop.create_task(work())
+def _begin(work: Callable[[], Coroutine[Any, Any, None]], done: Future[None]) -> None:
+    task = asyncio.create_task(work())
     _finishing[task] = None
 
     def tell(ended: asyncio.Task[None]) -> None:

@@ -163,7 +163,7 @@ class Producer(Generic[K_contra, V_contra]):
         delivery = add(value, Delivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if delivery is not None:
             return delivery
-        if front.full(queues):
+        if not queues.accumulator.has_room():
             self._wait_room()
         return front.append(
             queues, Delivery, value, key, headers, partition, timestamp, on_delivery
@@ -202,7 +202,7 @@ class Producer(Generic[K_contra, V_contra]):
         runs: Runs = []
         try:
             for _ in self._front.append_many(queues, values, runs):
-                if self._front.full(queues):
+                if not queues.accumulator.has_room():
                     self._wait_room()
         except BaseException:
             if on_partial is not None:

@@ -1,36 +1,40 @@
-"""Producer and consumer over a simulated network: the names of `logd_client.aio`.
+"""The clients of `logd_client.aio` on a simulated network and clock.
 
-The clients of `logd_client` run on a thread of their own, which a virtual loop cannot have. These
-are thin doors to the same engines on the caller's loop, with the same method names, so that code
-that is handed a client runs against either. Values and keys are bytes or text.
+`MemoryConsumer` and `MemoryAdmin` also take the shorthands that docs/testing.md lists.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Generator, Iterable, Mapping, Sequence
-from types import TracebackType
-from typing import Any, Self
+import math
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
+from typing import Any
 
-from logd_client._core.accumulator import BatchingConfig
-from logd_client._core.batch import ProducerBatch
-from logd_client._core.fetch_state import FetchConfig
+from logd_client import aio
+from logd_client._core.fetcher import Fetcher
 from logd_client._core.group_member import Subscription
-from logd_client._core.partition_reader import Reset
-from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.consumer import ConsumerConfig, ConsumerEngine
-from logd_client._engine.group_config import GroupConfig
-from logd_client._engine.offsets import Spec
-from logd_client._engine.producer import ProducerConfig, ProducerEngine
+from logd_client._delivery import AsyncDelivery
 from logd_client._engine.status import status_of
-from logd_client.rebalance import Callbacks, OnPartitions
-from logd_client.values import ConsumerStatus, Record, RecordMetadata, TopicPartition
+from logd_client._grouping import Committable, GroupFront
+from logd_client.rebalance import Callbacks
+from logd_client.values import (
+    ConsumerStatus,
+    Offset,
+    RaftLogPage,
+    Record,
+    Time,
+    TopicInfo,
+    TopicPartition,
+)
+from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd.testing.clock import SimClock
-from logd.testing.network import SimTransport
+from logd.testing.environment import environment_of
+from logd.testing.network import FOREVER, SimTransport
 from logd.testing.rng import SimRng
 
 Text = bytes | str
+MemoryDelivery = AsyncDelivery
 
 
 def to_bytes(value: Text | None) -> bytes | None:
@@ -38,110 +42,32 @@ def to_bytes(value: Text | None) -> bytes | None:
     return value.encode() if isinstance(value, str) else value
 
 
-class MemoryDelivery:
-    """What `send` returns: await it for the outcome."""
+class MemoryProducer(aio.Producer[Any, Any]):
+    """`logd_client.aio.Producer`; the cluster's clock stamps its records."""
 
     def __init__(
-        self, engine: ProducerEngine, batch: ProducerBatch, index: int, timestamp_ms: int
+        self, transport: SimTransport, clock: SimClock, rng: SimRng, address: str, **options: Any
     ) -> None:
-        self._engine = engine
-        self._batch = batch
-        self._index = index
-        self._timestamp_ms = timestamp_ms
-
-    def done(self) -> bool:
-        """Whether the record's fate is known."""
-        return self._batch.done
-
-    def __await__(self) -> Generator[Any, None, RecordMetadata]:
-        return self._outcome().__await__()
-
-    async def _outcome(self) -> RecordMetadata:
-        await self._engine.wait(self._batch, self._index)
-        return self._batch.metadata(self._index, self._timestamp_ms)
-
-
-class MemoryProducer:
-    """See `logd_client.aio.Producer`; `async with` flushes and closes."""
-
-    def __init__(
-        self,
-        transport: SimTransport,
-        clock: SimClock,
-        rng: SimRng,
-        address: str,
-        *,
-        linger_ms: float = 5.0,
-        batch_size: int = 64 * 1024,
-        delivery_timeout_ms: float = 120_000.0,
-        max_block_ms: float = 60_000.0,
-    ) -> None:
-        batching = BatchingConfig(
-            batch_bytes=batch_size, linger_ms=linger_ms, delivery_timeout_ms=delivery_timeout_ms
-        )
-        config = ProducerConfig(
-            cluster=ClusterConfig(bootstrap_servers=(address,)),
-            batching=batching,
-            max_block_ms=max_block_ms,
-        )
-        self._clock = clock
-        self.engine = ProducerEngine(transport, clock, rng, config)
+        self._environment = environment_of(transport, clock, rng)
+        _clamp(options, "batch_size", 1, BATCH_BYTES_MAX)
+        _clamp(options, "delivery_timeout_ms", 1)
+        super().__init__(address, **options)
+        self.engine = self._front.use()
 
     async def send(
-        self,
-        topic: str,
-        value: Text | None = None,
-        *,
-        key: Text | None = None,
-        partition: int | None = None,
-        timestamp: int | None = None,
-    ) -> MemoryDelivery:
-        """Send one record without waiting for the answer. `timestamp` in ms since the epoch."""
-        stamp = self._clock.wall_ms() if timestamp is None else timestamp
-        batch, index = await self.engine.send(
-            topic, to_bytes(value), key=to_bytes(key), partition=partition, timestamp_ms=stamp
-        )
-        return MemoryDelivery(self.engine, batch, index, stamp)
+        self, topic: str, value: Any = None, *, timestamp: Time | None = None, **fields: Any
+    ) -> AsyncDelivery:
+        # The compiled path of `send` reads the machine's clock.
+        stamp = self.engine.clock.wall_ms() if timestamp is None else timestamp
+        return await super().send(topic, value, timestamp=stamp, **fields)
 
-    async def send_and_wait(
-        self,
-        topic: str,
-        value: Text | None = None,
-        *,
-        key: Text | None = None,
-        partition: int | None = None,
-        timestamp: int | None = None,
-    ) -> RecordMetadata:
-        """Send one record and wait for the answer; raises its error."""
-        return await (
-            await self.send(topic, value, key=key, partition=partition, timestamp=timestamp)
-        )
-
-    async def flush(self) -> None:
-        """Wait until everything sent so far has its outcome; failures are in the handles."""
-        await self.engine.flush()
-
-    async def close(self) -> None:
-        """Flush and close."""
+    async def flush(self, timeout: float | None = None) -> None:
         if not self.engine.closed:
-            await self.engine.flush()
-        await self.engine.close()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(
-        self,
-        exc_type: type[BaseException] | None,
-        exc_value: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        await self.close()
+            await super().flush(timeout)
 
 
-class MemoryConsumer:
-    """See `logd_client.aio.Consumer`. `topics`: all their partitions are read; with a `group_id`
-    those that the group assigns. Times in milliseconds."""
+class StrictConsumer(aio.Consumer[Any, Any]):
+    """`logd_client.aio.Consumer`, with all of its defaults and checks."""
 
     def __init__(
         self,
@@ -150,162 +76,144 @@ class MemoryConsumer:
         rng: SimRng,
         address: str,
         topics: Sequence[str] = (),
-        *,
-        auto_offset_reset: str = "error",
-        group_id: str | None = None,
-        group_instance_id: str | None = None,
-        enable_auto_commit: bool = True,
-        auto_commit_interval_ms: float = 5_000.0,
-        session_timeout_ms: int = 45_000,
-        rebalance_timeout_ms: int = 60_000,
-        partition_assignment_strategy: str | None = None,
+        **options: Any,
     ) -> None:
-        group = None
-        if group_id is not None:
-            group = GroupConfig(
-                group_id,
-                instance_id=group_instance_id,
-                session_timeout_ms=session_timeout_ms,
-                rebalance_timeout_ms=rebalance_timeout_ms,
-                assignor=partition_assignment_strategy,
-                auto_commit=enable_auto_commit,
-                auto_commit_interval_ms=auto_commit_interval_ms,
-            )
-        config = ConsumerConfig(
-            cluster=ClusterConfig(bootstrap_servers=(address,)),
-            fetch=FetchConfig(reset=Reset(auto_offset_reset), committed_first=group is not None),
-            topics=tuple(topics),
-            group=group,
-        )
-        self.engine = ConsumerEngine(transport, clock, rng, config)
-        self._subscription = Subscription(tuple(topics))
-        self._callbacks = Callbacks()
-        self._started = group is not None and not topics
+        self._environment = environment_of(transport, clock, rng)
+        super().__init__(*topics, bootstrap_servers=address, **options)
+        self.engine = self._life.use()
 
-    async def _start(self) -> None:
-        if self._started:
-            return
-        if self.engine.group is not None:
-            await self.engine.join(self._subscription, self._callbacks.told)
-        else:
-            await self.engine.start()
-        self._started = True
+    async def _wait(
+        self, fetcher: Fetcher, only: frozenset[TopicPartition] | None, deadline: float | None
+    ) -> bool:
+        # The engine shares this loop, and polling with `timeout=0` would never let it run.
+        await asyncio.sleep(0)
+        return await super()._wait(fetcher, only, deadline)
 
-    def subscribe(
-        self,
-        topics: Iterable[str] = (),
-        *,
-        pattern: str | None = None,
-        on_assign: OnPartitions | None = None,
-        on_revoke: OnPartitions | None = None,
-        on_lost: OnPartitions | None = None,
-    ) -> None:
-        """Have the group share out these, with the next read. The callables are plain ones."""
-        self._subscription = Subscription(tuple(topics), pattern or "")
-        self._callbacks = Callbacks(on_assign, on_revoke, on_lost)
-        self._started = False
+    async def _hand_over(self) -> None:
+        if not self.engine.closed:
+            await super()._hand_over()
 
-    async def commit(self, offsets: Mapping[TopicPartition, int] | None = None) -> None:
-        """Commit these, or where reading has come to."""
-        await self.engine.commit(self.engine.reading.finish_all() if offsets is None else offsets)
 
-    async def committed(self, partition: TopicPartition) -> int | None:
-        """What the group has committed; None: nothing."""
-        assert self.engine.group is not None, "without group_id"
-        return (await self.engine.group.offsets.fetch([partition])).get(partition)
+class MemoryConsumer(StrictConsumer):
+    """A consumer for a test's own reads: `getone` waits one second, and `seek` and `assignment`
+    work with and without `await`."""
 
-    def status(self) -> ConsumerStatus:
-        """How it stands."""
-        return status_of(self.engine)
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        if options.get("group_id") is None:
+            options.pop("group_instance_id", None)
+        _clamp(options, "auto_commit_interval_ms", 1)
+        super().__init__(*arguments, **{"metadata_max_age_ms": 300_000, **options})
+        self._grouping = _LenientGroupFront(self._front)
 
-    def _tell(self) -> None:
-        reading = self.engine.reading
-        while (announcement := reading.next_announcement()) is not None:
-            callback = self._callbacks.of(announcement.news)
-            if callback is not None:
-                callback(list(announcement.partitions))
-            reading.announced(announcement)
-
-    def assign(self, partitions: Iterable[TopicPartition]) -> None:
-        """Read exactly these."""
-        self.engine.fetcher.assign(partitions)
-
-    def assignment(self) -> list[TopicPartition]:
-        """What is read."""
-        return self.engine.fetcher.assignment()
-
-    def seek(self, partition: TopicPartition, offset: int) -> None:
-        """Hand out the record at `offset` next."""
-        self.engine.fetcher.seek(partition, offset)
-
-    async def seek_to_time(self, when_ms: int, *partitions: TopicPartition) -> None:
-        """Move to the first record at or after `when_ms` (ms since the epoch)."""
-        wanted = partitions or tuple(self.assignment())
-        await self.engine.seek_to(dict.fromkeys(wanted, Spec.at_time(when_ms)))
-
-    async def position(self, partition: TopicPartition) -> int:
-        """Offset of the next record that will be handed out."""
-        return await self.engine.position(partition)
-
-    async def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """The offsets behind the last records."""
-        found = await self.engine.offsets(dict.fromkeys(partitions, Spec.latest()))
-        return {partition: answer.offset for partition, answer in found.items()}
+    async def getone(
+        self, *partitions: TopicPartition, timeout: float | None = 1.0
+    ) -> Record[Any, Any] | None:
+        return await super().getone(*partitions, timeout=timeout)
 
     async def getmany(
-        self, *, timeout: float = 1.0, max_records: int = 500
-    ) -> dict[TopicPartition, list[Record[bytes, bytes]]]:
-        """What is there, or comes within `timeout` virtual seconds; may be empty."""
-        await self._start()
-        fetcher = self.engine.fetcher
-        try:
-            async with asyncio.timeout(timeout):
-                while True:
-                    self._tell()
-                    if found := fetcher.take(max_records):
-                        return found
-                    await self._wait_for_news()
-        except TimeoutError:
-            return {}
+        self, *partitions: TopicPartition, timeout: float | None = 1.0, **options: Any
+    ) -> dict[TopicPartition, list[Record[Any, Any]]]:
+        seconds = FOREVER if timeout is None else timeout
+        return await super().getmany(*partitions, timeout=seconds, **options)
 
-    async def getone(self, *, timeout: float = 1.0) -> Record[bytes, bytes] | None:
-        """The next record; None when there was none within `timeout` virtual seconds."""
-        found = await self.getmany(timeout=timeout, max_records=1)
-        for records in found.values():
-            return records[0]
-        return None
+    async def commit(self, offsets: Committable = None) -> None:
+        if self.engine.group is not None:
+            await super().commit(offsets)
 
-    async def _wait_for_news(self) -> None:
-        news = asyncio.Event()
-        if self.engine.fetcher.wait_nowait(news.set):
-            try:
-                await news.wait()
-            finally:
-                self.engine.fetcher.forget_waiter(news.set)
+    def assignment(self) -> _Assignment:  # type: ignore[override]
+        return _Assignment(self.engine.fetcher.assignment(), super().assignment)
 
-    async def __aiter__(self) -> AsyncIterator[Record[bytes, bytes]]:
-        while True:
-            record = await self.getone(timeout=3600.0)
-            if record is not None:
-                yield record
+    def seek(self, partition: TopicPartition, offset: int | Offset) -> Any:
+        if isinstance(offset, Offset):
+            return super().seek(partition, offset)
+        self._front.fetcher.seek(self._front.known(partition), offset)
+        done = asyncio.get_running_loop().create_future()
+        done.set_result(None)
+        return done
 
-    async def close(self) -> None:
-        """Stop reading; leave the group."""
-        group = self.engine.group
-        if group is not None and group.subscribed and not self.engine.closed:
-            going = await group.stop_reading()
-            self._tell()
-            if going and self._callbacks.on_revoke is not None:
-                self._callbacks.on_revoke(list(going))
-        await self.engine.close()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(
-        self,
-        exc_type: type[BaseException] | None,
-        exc_value: BaseException | None,
-        traceback: TracebackType | None,
+    async def seek_to_time(
+        self, when: Any = None, *partitions: TopicPartition, when_ms: int | None = None
     ) -> None:
-        await self.close()
+        await super().seek_to_time(when if when_ms is None else when_ms, *partitions)
+
+    def status(self) -> ConsumerStatus:
+        return status_of(self.engine)
+
+
+class _Assignment(list[TopicPartition]):
+    """The partitions known so far; awaited, the answer of `aio.Consumer.assignment`."""
+
+    def __init__(
+        self, known: Iterable[TopicPartition], ask: Callable[[], Awaitable[set[TopicPartition]]]
+    ) -> None:
+        super().__init__(known)
+        self._ask = ask
+
+    def __await__(self) -> Generator[Any, None, set[TopicPartition]]:
+        return self._ask().__await__()
+
+
+class _LenientGroupFront(GroupFront):
+    """Allows `assign` beside topics, any `subscribe`, and a read with nothing assigned."""
+
+    def subscribe(self, topics: Iterable[str], pattern: str | None, callbacks: Callbacks) -> None:
+        self.subscription = Subscription(tuple(topics), pattern or "")
+        self.callbacks = callbacks
+        self._front.start_again()
+
+    def assign(self, partitions: Iterable[TopicPartition]) -> None:
+        self._front.fetcher.assign(partitions)
+
+    def need_reading(self, only: frozenset[TopicPartition] | None) -> None:
+        """The read waits for its timeout."""
+
+
+class MemoryAdmin(aio.Admin):
+    """`logd_client.aio.Admin`. It also takes arguments as the protocol has them: 0 partitions for
+    None, no names for all topics, and a directory id as bytes."""
+
+    def __init__(
+        self, transport: SimTransport, clock: SimClock, rng: SimRng, address: str, **options: Any
+    ) -> None:
+        self._environment = environment_of(transport, clock, rng)
+        super().__init__(address, **options)
+        self.engine = self._life.use()
+        self.clock, self.cluster, self.groups = clock, self.engine.cluster, self.engine.groups
+
+    async def create_topic(
+        self, name: str, *, partitions: int | None = None, **options: Any
+    ) -> TopicInfo:
+        return await super().create_topic(name, partitions=partitions or None, **options)
+
+    async def alter_topic(
+        self, name: str, *, partitions: int | None = None, **options: Any
+    ) -> TopicInfo:
+        return await super().alter_topic(name, partitions=partitions or None, **options)
+
+    async def describe_topics(self, names: Iterable[str], **options: bool) -> list[TopicInfo]:
+        return await self._life.arun(self._life.use().describe_topics(list(names), **options))
+
+    async def delete_records(self, name: str, before: Mapping[int, int]) -> dict[int, int]:
+        return await self._life.arun(self._life.use().delete_records(name, before))
+
+    async def read_raft_log(
+        self, start: int = 0, max_entries: int = 100, node_id: int | None = None
+    ) -> RaftLogPage:
+        return await super().read_raft_log(start, max_entries=max_entries, node_id=node_id)
+
+    async def remove_node(self, node_id: int, directory_id: Text = "") -> list[int]:
+        return await super().remove_node(node_id, directory_id=_hex(directory_id))
+
+    async def replace_node(
+        self, node_id: int, directory_id: Text = "", **options: bool
+    ) -> list[int]:
+        return await super().replace_node(node_id, directory_id=_hex(directory_id), **options)
+
+
+def _clamp(options: dict[str, Any], name: str, low: int, high: float = math.inf) -> None:
+    if isinstance(options.get(name), int | float):
+        options[name] = min(max(options[name], low), high)
+
+
+def _hex(directory_id: Text) -> str:
+    return directory_id if isinstance(directory_id, str) else directory_id.hex()

@@ -33,14 +33,12 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from logd_client._engine.admin import AdminEngine
-from logd_client._engine.cluster import ClusterConfig
 from logd_client.values import TopicInfo
 
 from logd.consensus import Role
 from logd.model.node_config import load_node_config
 from logd.storage.memory_files import MemoryFiles
-from logd.testing.clients import MemoryConsumer, MemoryProducer
+from logd.testing.clients import MemoryAdmin, MemoryConsumer, MemoryProducer, StrictConsumer
 from logd.testing.clock import SimClock
 from logd.testing.disk import DiskLatency
 from logd.testing.loop import VirtualLoop
@@ -81,7 +79,7 @@ class MemoryCluster:
         self._settings = dict(config or {})
         self._link = link
         self._latency = latency
-        self._clients: list[MemoryProducer | MemoryConsumer | AdminEngine] = []
+        self._clients: list[MemoryProducer | StrictConsumer | MemoryAdmin] = []
         self._isolated: dict[int, None] = {}
         self._made = 0
         #: By node id.
@@ -130,7 +128,7 @@ class MemoryCluster:
         self.heal()
         for client in self._clients:
             # What a client still has to say can only be said to a node that serves.
-            await (client if isinstance(client, AdminEngine) else client.engine).close()
+            await client.engine.close()
         for process in self.processes.values():
             if process.up:
                 await process.stop()
@@ -159,21 +157,26 @@ class MemoryCluster:
         return self.transport(name), self.clock, self._rng.child(name), address
 
     def producer(self, *, node: int = FIRST, **options: Any) -> MemoryProducer:
-        """A producer; options as of `MemoryProducer`. `node`: whom it asks first."""
+        """A `logd_client.aio.Producer`, with its options. `node`: whom it asks first."""
         producer = MemoryProducer(*self._new_client("producer", node), **options)
         self._clients.append(producer)
         return producer
 
     def consumer(self, *topics: str, node: int = FIRST, **options: Any) -> MemoryConsumer:
-        """A consumer of all partitions of `topics`; options as of `MemoryConsumer`."""
+        """A `logd_client.aio.Consumer`, with its options and the shorthands of `MemoryConsumer`."""
         consumer = MemoryConsumer(*self._new_client("consumer", node), topics, **options)
         self._clients.append(consumer)
         return consumer
 
-    def admin(self, *, node: int = FIRST) -> AdminEngine:
-        """An admin client."""
-        transport, clock, rng, address = self._new_client("admin", node)
-        admin = AdminEngine(transport, clock, rng, ClusterConfig(bootstrap_servers=(address,)))
+    def strict_consumer(self, *topics: str, node: int = FIRST, **options: Any) -> StrictConsumer:
+        """A `logd_client.aio.Consumer` without shorthands, for the application under test."""
+        consumer = StrictConsumer(*self._new_client("consumer", node), topics, **options)
+        self._clients.append(consumer)
+        return consumer
+
+    def admin(self, *, node: int = FIRST, **options: Any) -> MemoryAdmin:
+        """A `logd_client.aio.Admin`, with its options."""
+        admin = MemoryAdmin(*self._new_client("admin", node), **options)
         self._clients.append(admin)
         return admin
 
@@ -188,12 +191,7 @@ class MemoryCluster:
     ) -> TopicInfo:
         """Create a topic; raises TopicExistsError."""
         return await self.admin(node=node).create_topic(
-            name,
-            partitions=partitions,
-            replication_factor=replication_factor,
-            config=config or {},
-            exist_ok=False,
-            validate_only=False,
+            name, partitions=partitions, replication_factor=replication_factor, config=config
         )
 
     # --- the nodes ---------------------------------------------------------------------------

@@ -271,6 +271,10 @@ class Batching(Protocol):
     budget: Budget
     process: int
 
+    def has_room(self) -> bool:
+        """Whether one more record may be taken."""
+        ...
+
     def hurry(self, batch: ProducerBatch) -> None: ...
 
     def append(  # noqa: PLR0917 (as the accumulator's)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
-import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
@@ -146,7 +145,7 @@ class GroupCalls(PlainCalls, TakesTurns, Generic[K_co, V_co]):
         check_handlers(each_record, each_batch, on_error)
         engine = self._life.use()
         count = self._front.most(max_records)
-        run = Run(engine, on_error or stop(), count, time.monotonic)
+        run = Run(engine, on_error or stop(), count, self._environment.monotonic_s)
         handler = self._by_record(each_record) if each_record else _by_batch(each_batch)
         try:
             fetcher = await self._reader()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from logd_wire import Lease
-from logd_wire.uptime import uptime_ms
+
+from logd_client._runtime import Environment
 
 #: For so long whoever never has to wait may have the loop for itself.
 TURN_MS = 10
@@ -15,9 +16,11 @@ class TakesTurns:
     """A client whose calls let others run now and then. Nobody could cancel a task that never
     waits, nor tell it anything."""
 
+    _environment: Environment
+
     def __init__(self) -> None:
         #: The loop's other tasks run next when this is over.
-        self._turn = Lease(uptime_ms, 0)
+        self._turn = Lease(self._environment.turn_clock_ms, 0)
         #: How many calls wait for those tasks. One that comes later must not overtake them.
         self._giving_way = 0
 
@@ -30,4 +33,4 @@ class TakesTurns:
         finally:
             self._giving_way -= 1
         if not self._giving_way:
-            self._turn.until_ms = uptime_ms() + TURN_MS
+            self._turn.until_ms = self._environment.turn_clock_ms() + TURN_MS

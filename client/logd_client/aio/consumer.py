@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 import builtins
 import contextlib
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from types import TracebackType
-from typing import Any, ClassVar, Self, TypeVar, Unpack, overload
+from typing import Any, Self, TypeVar, Unpack, overload
 
 from logd_wire import shortcut
 from logd_wire.errors import (
@@ -79,7 +78,7 @@ class Consumer(GroupCalls[K_co, V_co]):
     * `consumer_timeout_ms`: iteration ends when so long no record came.
     """
 
-    _environment: ClassVar[Environment] = Environment(clock=SessionClock())
+    _environment: Environment = Environment(clock=SessionClock())
 
     @overload
     def __init__(
@@ -224,10 +223,10 @@ class Consumer(GroupCalls[K_co, V_co]):
         fetcher = await self._reader()
         count = self._front.most(max_records)
         only = only_of(partitions)
-        deadline = time.monotonic() + timeout
+        deadline = self._environment.monotonic_s() + timeout
         while True:
             await self._tell()
-            await _prepare(fetcher, only)
+            await self._prepare(fetcher, only)
             found = fetcher.take(count, only)
             if found or not await self._wait(fetcher, only, deadline):
                 return found
@@ -242,10 +241,10 @@ class Consumer(GroupCalls[K_co, V_co]):
         self, only: frozenset[TopicPartition] | None, timeout: float | None
     ) -> Record[K_co, V_co] | None:
         fetcher = await self._reader()
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = None if timeout is None else self._environment.monotonic_s() + timeout
         while True:
             await self._tell()
-            await _prepare(fetcher, only)
+            await self._prepare(fetcher, only)
             record = fetcher.take_one(only)
             if record is not None or not await self._wait(fetcher, only, deadline):
                 return record
@@ -257,7 +256,7 @@ class Consumer(GroupCalls[K_co, V_co]):
         if fetcher.take_wakeup():
             return False
         self._grouping.need_reading(only)
-        left = None if deadline is None else deadline - time.monotonic()
+        left = None if deadline is None else deadline - self._environment.monotonic_s()
         if left is not None and left <= 0:
             return False
         loop = asyncio.get_running_loop()
@@ -277,6 +276,14 @@ class Consumer(GroupCalls[K_co, V_co]):
             finally:
                 fetcher.forget_waiter(waiter)
         return not fetcher.take_wakeup()
+
+    async def _prepare(self, fetcher: Fetcher, only: frozenset[TopicPartition] | None) -> None:
+        """Have a large batch decoded by a thread, so that the loop goes on meanwhile.
+
+        Only decoded, not taken: a read that is cancelled here has lost nothing.
+        """
+        if fetcher.heavy(only):
+            await self._environment.offload(fetcher.prepare, only)
 
     async def _reader(self) -> Fetcher:
         engine = self._front.begin_read()
@@ -392,12 +399,3 @@ class Consumer(GroupCalls[K_co, V_co]):
         traceback: TracebackType | None,
     ) -> None:
         await self.close()
-
-
-async def _prepare(fetcher: Fetcher, only: frozenset[TopicPartition] | None) -> None:
-    """Have a large batch decoded by a thread, so that the loop goes on meanwhile.
-
-    Only decoded, not taken: a read that is cancelled here has lost nothing.
-    """
-    if fetcher.heavy(only):
-        await asyncio.to_thread(fetcher.prepare, only)

@@ -7,7 +7,7 @@ import builtins
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
-from typing import Any, ClassVar, Generic, Self, TypeVar, Unpack, overload
+from typing import Any, Generic, Self, TypeVar, Unpack, overload
 
 from logd_wire import Runs
 from logd_wire.errors import TimeoutError
@@ -55,7 +55,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
     * `delivery_timeout_ms`: how long a record is tried.
     """
 
-    _environment: ClassVar[Environment] = Environment()
+    _environment: Environment = Environment()
 
     @overload
     def __init__(
@@ -239,7 +239,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         await self._give_way()
         queues = self._front.topics.get(topic)
         usable = self._life.generation == _fork.current.number and topic not in self._waiting
-        if usable and queues is not None and not self._front.full(queues):
+        if usable and queues is not None and queues.accumulator.has_room():
             return queues
         return await self._wait_turn(topic)
 
@@ -276,7 +276,7 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
             async with asyncio.timeout(self._front.config.max_block_ms / 1000):
                 if before is not None:
                     await asyncio.shield(before)
-                if self._front.full(queues):
+                if not queues.accumulator.has_room():
                     await self._life.arun(engine.wait_room())
         except builtins.TimeoutError:
             raise engine.buffer_full() from None

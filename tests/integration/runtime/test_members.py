@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from logd_client._engine.admin import AdminEngine
+from logd_client.aio import Admin
 from logd_client.values import MemberInfo, RaftEntryInfo
 from logd_wire.errors import InvalidRequestError, LogdError
 
@@ -20,7 +20,7 @@ from tests.integration.runtime.test_clusters import broker, create, formed, vote
 from tests.support.loops import until
 
 
-async def members(admin: AdminEngine) -> dict[int, MemberInfo]:
+async def members(admin: Admin) -> dict[int, MemberInfo]:
     return {member.id: member for member in (await admin.describe_cluster()).members}
 
 

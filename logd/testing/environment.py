@@ -1,0 +1,53 @@
+"""What lets `logd_client.aio` run on its caller's loop, without an I/O thread or a real clock."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from typing import Any, TypeVar
+
+from logd_client import _fork
+from logd_client._runtime import E, Environment, Life
+
+from logd.testing.clock import SimClock
+from logd.testing.network import SimTransport
+from logd.testing.rng import SimRng
+
+T = TypeVar("T")
+
+
+class LifeOnLoop(Life[E]):
+    """The engine runs on the loop of its first use. Its cluster closes it, not the process."""
+
+    def _start(self) -> E:
+        self._loop = asyncio.get_running_loop()
+        self.engine = self._make(self.call_soon)
+        self.owner = self.generation = _fork.current.number
+        return self.engine
+
+    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+
+    def call_soon(self, callback: Callable[[], None]) -> None:
+        self._loop.call_soon(callback)
+
+    def dropped(self) -> None:
+        """Do nothing: the garbage collector must have no effect on a run."""
+
+
+def environment_of(transport: SimTransport, clock: SimClock, rng: SimRng) -> Environment:
+    """The environment of one client on the running loop."""
+    return Environment(
+        transport=lambda: transport,
+        clock=clock,
+        rng=lambda: rng,
+        life=LifeOnLoop,
+        monotonic_s=asyncio.get_running_loop().time,
+        turn_clock_ms=clock.monotonic_ms,
+        offload=_in_place,
+    )
+
+
+async def _in_place(work: Callable[..., object], *arguments: object) -> object:
+    return work(*arguments)
