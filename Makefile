@@ -29,7 +29,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help demo cluster-test test proof lint format types layers sim bench bench-full proto sync-admin dist ci clean
+.PHONY: help demo cluster-test test proof lint format types layers sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | \
@@ -77,6 +77,9 @@ proto: $(GENERATOR)/.ready ## generate client/logd_proto from proto/
 
 sync-admin: $(DEV) ## generate the synchronous admin client from the asyncio one
 	$(BIN)/python -m tools.gen_sync_admin
+
+kafka-messages: $(DEV) ## generate logd/kafka/schema; JAR=kafka-clients-4.3.1.jar
+	$(BIN)/python -m tools.gen_kafka $(JAR)
 
 dist: ## build wheels into dist/; PYTHON=python3.13 chooses the Python that they are for
 	$(CHECK_PYTHON)
