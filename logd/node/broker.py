@@ -18,6 +18,7 @@ from logd_wire.errors import (
     TopicExistsError,
     UnknownTopicError,
 )
+from logd_wire.records import Buffer
 
 from logd.metadata import (
     AllocateProducerIds,
@@ -43,6 +44,7 @@ from logd.runtime.quorum.consensus_driver import ConsensusDriver, ConsensusStatu
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
+from logd.runtime.records.fetch_once import OnceFetcher
 from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
@@ -184,7 +186,7 @@ class Broker:
         return budget
 
     def produce(
-        self, topic_id: bytes, partition: int, records: bytes, *, leader_epoch: int, acks: int
+        self, topic_id: bytes, partition: int, records: Buffer, *, leader_epoch: int, acks: int
     ) -> asyncio.Future[ProduceOutcome]:
         """Check and queue one encoded batch; the future raises LogdError.
 
@@ -205,13 +207,18 @@ class Broker:
     def fetch_session(self, peer: str) -> FetchSession:
         """The reading state of one new stream from `peer`."""
         return FetchSession(
-            find=self._find,
+            find=self.find,
             check=self._check_readable,
             disk=self._disk,
             clock=self._clock,
             budget=self._fetch_budget,
             meter=self._meters.requests.of("Fetch"),
         )
+
+    def once_fetcher(self) -> OnceFetcher:
+        """The reading state of one new connection that asks for each response."""
+        budget, check = self._fetch_budget, self._check_readable
+        return OnceFetcher(check=check, disk=self._disk, clock=self._clock, budget=budget)
 
     def _check_readable(self, found: Partition) -> None:
         if self._partitions.get(found.id) is not found:
@@ -229,7 +236,7 @@ class Broker:
         self, topic_id: bytes, partition: int, offset: int, *, bytes_max: int, wait_ms: int
     ) -> Chunk:
         """Read once; waits up to `wait_ms` for a first record at the end of the log."""
-        found = self._find(TopicPartitionId(TopicId(topic_id), partition), -1)
+        found = self.find(TopicPartitionId(TopicId(topic_id), partition), -1)
         if found.high_watermark <= offset <= found.view.written_end_offset and wait_ms > 0:
             await self._wait_for_records(found, offset, min(wait_ms, READ_WAIT_MS_MAX))
             self._check_readable(found)
@@ -269,7 +276,7 @@ class Broker:
     ) -> tuple[int, int, int]:
         """Offset, timestamp and leader epoch of the first record, of the end, or of the first
         record at or after a time in ms; -1 where there is none."""
-        found = self._find(TopicPartitionId(TopicId(topic_id), partition), -1)
+        found = self.find(TopicPartitionId(TopicId(topic_id), partition), -1)
         view, end = found.view, found.high_watermark
         if spec == "latest":
             found.check_latest()
@@ -288,7 +295,8 @@ class Broker:
         offset, timestamp_ms = hit if hit is not None else (-1, -1)
         return offset, timestamp_ms, found.leader_epoch
 
-    def _find(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
+    def find(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
+        """The partition, if consumers may read it here in that epoch (-1: any)."""
         found = self._partitions.find(key, leader_epoch, self.image)
         self._check_contact(found)
         return found
@@ -452,7 +460,7 @@ class Broker:
         """Sizes and offsets on this node; raises UnknownTopicError when it has no replica."""
         key = TopicPartitionId(topic_id, partition)
         stats = await self._partitions.stats(key, self.image)
-        words = await self._cleaner.in_words(self._find(key, -1))
+        words = await self._cleaner.in_words(self.find(key, -1))
         return replace(stats, compaction=words)
 
     async def describe_copy(self, topic_id: TopicId, partition: int) -> CopyStats | None:

@@ -11,11 +11,14 @@ from logd_wire import partition_for_key
 from logd_wire.errors import (
     InvalidRequestError,
     LogdError,
+    NotLeaderError,
 )
 
 from logd.metadata import (
+    NodeImage,
     TopicImage,
 )
+from logd.model.ids import NodeId
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -30,6 +33,7 @@ from logd.node.checks import (
     check_range,
     check_topic_id,
 )
+from logd.node.poller import Poller
 from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock
@@ -111,6 +115,19 @@ class RecordService:
     def reader(self, caller: Caller) -> Reader:
         """The read path of a new stream; the edge closes it."""
         return Reader(caller, self._broker.fetch_session(caller.peer), self._access)
+
+    def poller(self, caller: Caller) -> Poller:
+        """The read path of a new connection whose client asks for each response."""
+        return Poller(caller, self._broker, self._access, self._clock)
+
+    @property
+    def readers_wait_for_memory(self) -> bool:
+        """Whether an edge should end connections that do not take their records."""
+        return self._broker.budgets["fetch"].has_waiters
+
+    def leader_in(self, error: NotLeaderError) -> NodeImage | None:
+        """The node to which a refusal sends the caller."""
+        return self._broker.image.nodes.get(NodeId(error.leader_id))
 
     async def append(
         self, caller: Caller, name: str, partition: int | None, records: PlainRecords, *, acks: int

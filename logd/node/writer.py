@@ -19,6 +19,7 @@ from logd_wire.errors import (
     LogdError,
     OutcomeUnknownError,
 )
+from logd_wire.records import Buffer
 
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -51,7 +52,7 @@ class Batch:
     leader_epoch: int
     #: -1: all in-sync replicas; 0 and 1: the leader.
     acks: int
-    records: bytes
+    records: Buffer
 
 
 Result = ProduceOutcome | LogdError
@@ -95,7 +96,7 @@ class Writer:
             try:
                 self._check(batch)
             except Exception as error:
-                self._refuse(batch, error)
+                self.refuse(batch, error)
             else:
                 accepted.append(batch)
         await self._budget.acquire(sum(len(batch.records) for batch in accepted))
@@ -103,7 +104,12 @@ class Writer:
         for batch in accepted:
             self._produce(batch, begun_ns)
 
-    def _refuse(self, batch: Batch, error: Exception) -> None:
+    def topic_id(self, name: str) -> bytes:
+        """The id of a topic that the caller may write to."""
+        return self._access.topic(self._caller, Operation.WRITE, name).topic_id
+
+    def refuse(self, batch: Batch, error: Exception) -> None:
+        """Answer a batch with an error, and count it."""
         batch.records = b""
         refusal = presentable(error, self._where)
         self._meter.failed(refusal.code.name)
@@ -137,7 +143,7 @@ class Writer:
             )
         except Exception as error:
             self._budget.release(size)
-            self._refuse(batch, error)
+            self.refuse(batch, error)
             return
         outcome.add_done_callback(partial(self._done, batch, size, begun_ns))
 

@@ -195,7 +195,7 @@ class PartitionLog:
         self._version += 1
 
     def append(
-        self, batch: bytes, header: BatchHeader, *, leader_epoch: int, now_ms: int
+        self, batch: Buffer, header: BatchHeader, *, leader_epoch: int, now_ms: int
     ) -> Appended:
         """Append one verified batch: stamp it, write it, remember its producer. Not durable yet.
 

@@ -106,13 +106,15 @@ class LogView:
             return ()
         return tuple(found for found in ranges if found.end_offset > self.start_offset)
 
-    def size_from(self, offset: int) -> int:
-        """Return about how many bytes lie at and above `offset`."""
-        size = 0
-        for index, segment in enumerate(self._segments):
-            base, end = segment.base_offset, self._segment_end(index)
-            if end > offset:
-                size += segment.size * (end - max(base, offset)) // max(end - base, 1)
+    def size_from(self, offset: int, limit_offset: int | None = None) -> int:
+        """Return about how many bytes lie at and above `offset`, and below the limit."""
+        limit = self.written_end_offset if limit_offset is None else limit_offset
+        size, segments = 0, self._segments
+        first = max(bisect_right(segments, offset, key=_base_offset) - 1, 0)
+        for index in range(first, len(segments)):
+            base, end = segments[index].base_offset, self._segment_end(index)
+            if (count := min(end, limit) - max(base, offset)) > 0:
+                size += segments[index].size * count // (end - base)
         return size
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:

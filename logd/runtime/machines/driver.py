@@ -30,6 +30,7 @@ from logd_wire.errors import (
     NotLeaderError,
     error_for,
 )
+from logd_wire.records import Buffer
 
 from logd.model.machines import Decision, InconsistentLogError, LoggedMachine
 from logd.runtime.machines.log import RecordFormat, encode_decision, load
@@ -103,7 +104,7 @@ class MachineDriver(Generic[M, R]):
     def _on_loaded(self, machine: M, written_end_offset: int) -> None:
         """A machine is loaded. Producers' batches below the offset are to be read from the log."""
 
-    def _on_written(self, machine: M, batch: bytes, appended: Appended) -> None:
+    def _on_written(self, machine: M, batch: Buffer, appended: Appended) -> None:
         """A producer's batch or a decision is written, and may still be lost. Calls come in offset
         order and before the sync, without a gap from the offset that `_on_loaded` got."""
 
@@ -267,7 +268,7 @@ class MachineDriver(Generic[M, R]):
         self._unsettled += 1
         appended.add_done_callback(partial(self._settled, machine))
 
-    def _written(self, batch: bytes, appended: Appended) -> None:
+    def _written(self, batch: Buffer, appended: Appended) -> None:
         if self._machine is not None and self.leads and appended.base_offset >= self._written_from:
             self._on_written(self._machine, batch, appended)
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from logd_wire import BatchHeader, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
+from logd_wire.records import Buffer
 
 from logd.model.topic_config import TopicConfig
 
 
 def check_batch(
-    name: str, config: TopicConfig, records: bytes, now_ms: int, *, own: bool = False
+    name: str, config: TopicConfig, records: Buffer, now_ms: int, *, own: bool = False
 ) -> BatchHeader:
     """Return the header of one whole batch; `name` is that of the partition. Raises LogdError.
 
@@ -38,7 +39,7 @@ def check_batch(
     return header
 
 
-def check_records(name: str, config: TopicConfig, batch: bytes) -> None:
+def check_records(name: str, config: TopicConfig, batch: Buffer) -> None:
     """Decode a batch where the topic wants that; a record without a key cannot be compacted."""
     if not config.validates_records:
         return

@@ -19,6 +19,10 @@ class ByteBudget:
         self.held = 0
         self._waiters: deque[tuple[int, asyncio.Future[None]]] = deque()
 
+    @property
+    def has_waiters(self) -> bool:
+        return bool(self._waiters)
+
     def _fits(self, count: int) -> bool:
         return self.held == 0 or self.held + count <= self.bytes_max
 

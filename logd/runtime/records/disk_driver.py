@@ -29,6 +29,7 @@ from logd_wire.errors import (
     OutcomeUnknownError,
     StorageFailedError,
 )
+from logd_wire.records import Buffer
 
 from logd.runtime.ports import Disk, Spawn
 from logd.runtime.records.disk_operations import (
@@ -139,7 +140,7 @@ class DiskDriver:
     def append(
         self,
         target: WrittenLog,
-        batch: bytes,
+        batch: Buffer,
         header: BatchHeader,
         leader_epoch: int,
         acks: int,

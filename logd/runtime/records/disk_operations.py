@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from logd_wire import BatchHeader
+from logd_wire.records import Buffer
 
 from logd.storage import Appended, LogKey, PartitionLog
 
 #: Takes a batch as it was queued, without its offset stamped in, and where it lies.
-WriteListener = Callable[[bytes, Appended], None]
+WriteListener = Callable[[Buffer, Appended], None]
 
 
 class WrittenLog(Protocol):
@@ -27,7 +28,7 @@ class WrittenLog(Protocol):
     #: Told of each appended batch in offset order, before its sync; not of copies or duplicates.
     write_listeners: list[WriteListener]
 
-    def check_records(self, batch: bytes) -> None:
+    def check_records(self, batch: Buffer) -> None:
         """Refuse a batch for what its records are; on the writer. Raises LogdError."""
         ...
 
@@ -50,7 +51,7 @@ class QueuedAppend:
     """A batch on its way to the disk. `future` is answered by `target.settle`."""
 
     target: WrittenLog
-    batch: bytes
+    batch: Buffer
     header: BatchHeader
     leader_epoch: int
     acks: int

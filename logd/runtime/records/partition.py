@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from logd_wire.errors import DataLossError, LogdError, NotEnoughReplicasError, NotLeaderError
+from logd_wire.records import Buffer
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
@@ -376,17 +377,19 @@ class Partition:
     # --- appends -----------------------------------------------------------------------------
 
     def append(
-        self, records: bytes, *, leader_epoch: int, acks: int
+        self, records: Buffer, *, leader_epoch: int, acks: int
     ) -> asyncio.Future[ProduceOutcome]:
         """Check a producer's batch and queue it; raises LogdError when it is refused."""
         return self._append(records, leader_epoch, acks, own=False)
 
-    def append_decision(self, batch: bytes, *, leader_epoch: int) -> asyncio.Future[ProduceOutcome]:
+    def append_decision(
+        self, batch: Buffer, *, leader_epoch: int
+    ) -> asyncio.Future[ProduceOutcome]:
         """As `append` with acks=all, for a batch of this node's own: it may be a control batch."""
         return self._append(batch, leader_epoch, -1, own=True)
 
     def _append(
-        self, records: bytes, leader_epoch: int, acks: int, *, own: bool
+        self, records: Buffer, leader_epoch: int, acks: int, *, own: bool
     ) -> asyncio.Future[ProduceOutcome]:
         self.check_led_here()
         self.check_epoch(leader_epoch)
@@ -464,7 +467,7 @@ class Partition:
             return
         raise other_epoch(self.name, self.leader_epoch, leader_epoch)
 
-    def check_records(self, batch: bytes) -> None:
+    def check_records(self, batch: Buffer) -> None:
         """Decode a batch where the topic wants that."""
         check_records(self.name, self.config, batch)
 

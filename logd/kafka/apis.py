@@ -1,0 +1,39 @@
+"""The table of served APIs. ApiVersions advertises exactly these, because clients act on it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd.kafka import fetch, login, produce
+from logd.kafka.codec import Fields
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code
+from logd.kafka.schema import SCHEMAS
+
+_SOFTWARE_CHARACTERS_MAX: Final = 64
+
+
+async def api_versions(call: Call, request: Fields) -> Fields:
+    call.session.software = request["client_software_name"][:_SOFTWARE_CHARACTERS_MAX]
+    call.session.software_version = request["client_software_version"][:_SOFTWARE_CHARACTERS_MAX]
+    is_served = call.version in SCHEMAS["ApiVersions"].versions
+    return {
+        "error_code": Code.NONE if is_served else Code.UNSUPPORTED_VERSION,
+        "api_keys": [
+            {
+                "api_key": schema.key,
+                # librdkafka 2.0 compresses only if the broker lists Produce 0 (KAFKA-18659).
+                "min_version": 0 if schema.name == "Produce" else schema.versions[0],
+                "max_version": schema.versions[-1],
+            }
+            for schema in sorted((SCHEMAS[name] for name in APIS), key=lambda each: each.key)
+        ],
+    }
+
+
+APIS: Final[dict[str, Api]] = {
+    "ApiVersions": Api(api_versions),
+    **login.APIS,
+    **produce.APIS,
+    **fetch.APIS,
+}

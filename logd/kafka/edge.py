@@ -1,0 +1,109 @@
+"""What handlers know: the listener, the connection and the request's header."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple, TypeVar
+
+from logd.kafka.codec import Fields
+from logd.metadata import NodeImage
+from logd.model.ids import NodeId
+from logd.node.caller import Caller
+from logd.node.services import Services
+from logd.observe import RequestMeters
+from logd.runtime.ports import Clock
+
+_logger = logging.getLogger("logd.kafka")
+
+T = TypeVar("T")
+
+_MINUTE_MS: Final = 60_000
+_WARNINGS_PER_MINUTE: Final = 100
+
+
+@dataclass(slots=True)
+class KafkaEdge:
+    """A node as the clients of one listener see it.
+
+    `addresses`: where these clients find nodes, in place of the registered addresses.
+    """
+
+    services: Services
+    clock: Clock
+    addresses: Mapping[NodeId, str] = field(default_factory=dict)
+    requests: RequestMeters = field(default_factory=RequestMeters)
+    _warned: set[object] = field(default_factory=set, init=False)
+    _warned_since_ms: int = field(default=0, init=False)
+
+    def endpoint_of(self, node: NodeImage) -> Fields | None:
+        """`node_id`, `host`, `port` and `rack`; None for a node without a Kafka listener."""
+        host, _, port = self.addresses.get(node.node_id, node.kafka_address).rpartition(":")
+        if not host:
+            return None
+        rack = node.rack or None
+        return {"node_id": node.node_id, "host": host.strip("[]"), "port": int(port), "rack": rack}
+
+    def warn(self, subject: object, text: str) -> None:
+        """Log once a minute for each `subject`, because clients repeat their mistakes."""
+        now_ms = self.clock.monotonic_ms()
+        if not self._warned or now_ms - self._warned_since_ms >= _MINUTE_MS:
+            self._warned.clear()
+            self._warned_since_ms = now_ms
+        if subject not in self._warned and len(self._warned) < _WARNINGS_PER_MINUTE:
+            self._warned.add(subject)
+            _logger.warning("%s", text)
+
+
+@dataclass(slots=True)
+class Session:
+    """The state of one connection."""
+
+    edge: KafkaEdge
+    caller: Caller
+    #: The client library, as it names itself in ApiVersions.
+    software: str = ""
+    software_version: str = ""
+    #: Called once the current response is sent or the connection is gone.
+    after_response: Callable[[], None] | None = None
+    _state: dict[object, Any] = field(default_factory=dict)
+
+    def state(self, make: Callable[[Session], T]) -> T:
+        """What a handler keeps between requests: the result of the first call of `make`."""
+        if make not in self._state:
+            self._state[make] = make(self)
+        kept: T = self._state[make]
+        return kept
+
+    def close(self) -> None:
+        self._state.clear()
+
+
+class Call(NamedTuple):
+    """One request, without its body."""
+
+    edge: KafkaEdge
+    caller: Caller
+    session: Session
+    version: int
+    client_id: str
+
+
+#: A response that is not ready yet; None means that the client expects none.
+Pending = asyncio.Future[Fields | None]
+
+
+class Api(NamedTuple):
+    """How an API is served.
+
+    The handler puts refusals into its response; an exception closes the connection. If it returns
+    a future, the connection starts the next request of the same API meanwhile.
+    """
+
+    handler: Callable[[Call, Fields], Awaitable[Fields | Pending]]
+    #: The handler may wait long, and is cancelled when the client leaves or the node stops.
+    waits: bool = False
+    #: The handler counts its own outcomes in `KafkaEdge.requests`.
+    meters_itself: bool = False

@@ -1,0 +1,125 @@
+"""Kafka's error codes, and which of them stands for each of ours."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final
+
+from logd_wire.errors import ErrorCode, LogdError
+
+_MESSAGE_CHARACTERS_MAX: Final = 1_000
+
+
+class Code(IntEnum):
+    """The codes that this node sends."""
+
+    UNKNOWN_SERVER_ERROR = -1
+    NONE = 0
+    OFFSET_OUT_OF_RANGE = 1
+    CORRUPT_MESSAGE = 2
+    UNKNOWN_TOPIC_OR_PARTITION = 3
+    LEADER_NOT_AVAILABLE = 5
+    NOT_LEADER_OR_FOLLOWER = 6
+    REQUEST_TIMED_OUT = 7
+    MESSAGE_TOO_LARGE = 10
+    OFFSET_METADATA_TOO_LARGE = 12
+    COORDINATOR_LOAD_IN_PROGRESS = 14
+    COORDINATOR_NOT_AVAILABLE = 15
+    NOT_COORDINATOR = 16
+    INVALID_TOPIC_EXCEPTION = 17
+    NOT_ENOUGH_REPLICAS = 19
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20
+    ILLEGAL_GENERATION = 22
+    INCONSISTENT_GROUP_PROTOCOL = 23
+    INVALID_GROUP_ID = 24
+    UNKNOWN_MEMBER_ID = 25
+    INVALID_SESSION_TIMEOUT = 26
+    REBALANCE_IN_PROGRESS = 27
+    TOPIC_AUTHORIZATION_FAILED = 29
+    GROUP_AUTHORIZATION_FAILED = 30
+    CLUSTER_AUTHORIZATION_FAILED = 31
+    INVALID_TIMESTAMP = 32
+    UNSUPPORTED_SASL_MECHANISM = 33
+    ILLEGAL_SASL_STATE = 34
+    UNSUPPORTED_VERSION = 35
+    TOPIC_ALREADY_EXISTS = 36
+    INVALID_PARTITIONS = 37
+    INVALID_REPLICATION_FACTOR = 38
+    INVALID_CONFIG = 40
+    NOT_CONTROLLER = 41
+    INVALID_REQUEST = 42
+    POLICY_VIOLATION = 44
+    OUT_OF_ORDER_SEQUENCE_NUMBER = 45
+    INVALID_PRODUCER_EPOCH = 47
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
+    KAFKA_STORAGE_ERROR = 56
+    NON_EMPTY_GROUP = 68
+    GROUP_ID_NOT_FOUND = 69
+    FETCH_SESSION_ID_NOT_FOUND = 70
+    FENCED_LEADER_EPOCH = 74
+    UNKNOWN_LEADER_EPOCH = 75
+    UNSUPPORTED_COMPRESSION_TYPE = 76
+    OFFSET_NOT_AVAILABLE = 78
+    MEMBER_ID_REQUIRED = 79
+    GROUP_MAX_SIZE_REACHED = 81
+    FENCED_INSTANCE_ID = 82
+    INVALID_RECORD = 87
+    UNKNOWN_TOPIC_ID = 100
+    FENCED_MEMBER_EPOCH = 110
+    UNRELEASED_INSTANCE_ID = 111
+    UNSUPPORTED_ASSIGNOR = 112
+    STALE_MEMBER_EPOCH = 113
+    INVALID_REGULAR_EXPRESSION = 128
+
+
+_CODES: Final = {
+    **{ours: Code[ours.name] for ours in ErrorCode if ours.name in Code.__members__},
+    ErrorCode.AUTHORIZATION_FAILED: Code.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.BATCH_TOO_LARGE: Code.MESSAGE_TOO_LARGE,
+    ErrorCode.COORDINATOR_LOADING: Code.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.CORRUPT_BATCH: Code.CORRUPT_MESSAGE,
+    # With OFFSET_OUT_OF_RANGE, auto.offset.reset would skip the rest of the log in silence.
+    ErrorCode.DATA_LOSS: Code.CORRUPT_MESSAGE,
+    ErrorCode.DECOMPRESSED_TOO_LARGE: Code.MESSAGE_TOO_LARGE,
+    ErrorCode.GROUP_FULL: Code.GROUP_MAX_SIZE_REACHED,
+    ErrorCode.GROUP_NOT_EMPTY: Code.NON_EMPTY_GROUP,
+    ErrorCode.GROUP_NOT_FOUND: Code.GROUP_ID_NOT_FOUND,
+    ErrorCode.INVALID_PATTERN: Code.INVALID_REGULAR_EXPRESSION,
+    ErrorCode.INVALID_TOPIC_NAME: Code.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.NOT_LEADER: Code.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.OUTCOME_UNKNOWN: Code.REQUEST_TIMED_OUT,
+    ErrorCode.OUT_OF_ORDER_SEQUENCE: Code.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode.OVERLOADED: Code.REQUEST_TIMED_OUT,
+    ErrorCode.PRODUCER_ID_LIMIT: Code.POLICY_VIOLATION,
+    ErrorCode.RECORD_TOO_LARGE: Code.MESSAGE_TOO_LARGE,
+    ErrorCode.SHUTTING_DOWN: Code.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.STORAGE_FAILED: Code.KAFKA_STORAGE_ERROR,
+    ErrorCode.STORAGE_FULL: Code.KAFKA_STORAGE_ERROR,
+    ErrorCode.UNKNOWN_MEMBER: Code.UNKNOWN_MEMBER_ID,
+    ErrorCode.UNKNOWN_PARTITION: Code.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TOPIC: Code.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNSUPPORTED_COMPRESSION: Code.UNSUPPORTED_COMPRESSION_TYPE,
+}
+
+
+def code_of(error: LogdError, *, asked_epoch: int = -1) -> Code:
+    """The code for a request about a topic. `asked_epoch` is the leader epoch that it names."""
+    code = _CODES.get(error.code, Code.UNKNOWN_SERVER_ERROR)
+    if code is Code.FENCED_LEADER_EPOCH and asked_epoch > getattr(error, "leader_epoch", -1):
+        # The client is ahead of this node, so new metadata would not help it.
+        return Code.UNKNOWN_LEADER_EPOCH
+    return code
+
+
+def message_of(error: LogdError) -> str:
+    """The text for an `error_message` field, with the hint."""
+    return str(error)[:_MESSAGE_CHARACTERS_MAX]
+
+
+def no_transactions() -> LogdError:
+    """The refusal of a request that names a transactional id."""
+    return LogdError(
+        "logd does not support transactions",
+        hint="remove transactional.id; enable.idempotence works",
+        code=ErrorCode.UNSUPPORTED_VERSION,
+    )

@@ -1,0 +1,99 @@
+"""Frames to requests, and responses to frames. No I/O.
+
+request:  size i32, API key i16, version i16, correlation id i32, client id, [tags], body
+response: size i32, correlation id i32, [tags], body
+"""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import Final, NamedTuple
+
+from logd_wire.records import Buffer
+
+from logd.kafka.codec import Fields, codec_of
+from logd.kafka.primitives import INT16, INT32, MalformedError, Reader, Writer
+from logd.kafka.schema import SCHEMAS, Schema
+
+#: The first bytes of a request tell whether the rest is worth receiving.
+PREFIX: Final = Struct(">ihh")
+_FIXED_HEADER: Final = Struct(">ihhi")
+_SIZE_MIN: Final = 10
+_BY_KEY: Final = {schema.key: schema for schema in SCHEMAS.values()}
+_API_VERSIONS: Final = SCHEMAS["ApiVersions"]
+_FOREIGN: Final = {
+    (b"\x16\x03",): ("TLS", "this listener is plaintext: turn TLS off in the client"),
+    (b"PRI ",): ("gRPC", "logd's own client and CLI connect to listeners.grpc"),
+    (b"GET ", b"HEAD", b"POST", b"PUT "): ("HTTP", "health and metrics are at listeners.admin"),
+}
+
+
+class Header(NamedTuple):
+    """What precedes the body of a request."""
+
+    schema: Schema
+    version: int
+    correlation_id: int
+    client_id: str
+
+
+def frame_size(start: bytes, size_max: int) -> int:
+    """The bytes of a frame with its size field, from the first four. Raises MalformedError."""
+    for beginnings, (protocol, hint) in _FOREIGN.items():
+        if start.startswith(beginnings):
+            raise MalformedError(f"the client speaks {protocol}, not Kafka's protocol", hint=hint)
+    size: int = INT32.unpack_from(start)[0]
+    if not _SIZE_MIN <= size <= size_max:
+        raise MalformedError(
+            f"a frame announces {size} bytes; a Kafka request has {_SIZE_MIN} to {size_max}",
+            hint="limits.kafka_frame_bytes sets the limit",
+        )
+    return INT32.size + size
+
+
+def schema_of(prefix: Buffer) -> Schema:
+    """The API of a frame. Raises MalformedError if it is not served in that version."""
+    _, key, version = PREFIX.unpack_from(prefix)
+    schema = _BY_KEY.get(key)
+    if schema is None:
+        raise MalformedError(
+            f"API key {key} is not served", hint="docs/coming-from-kafka.md lists the APIs"
+        )
+    if version not in schema.versions and schema is not _API_VERSIONS:
+        raise MalformedError(
+            f"{schema.name} is served in versions {schema.versions[0]} to {schema.versions[-1]},"
+            f" not {version}",
+            hint="let the client negotiate versions, or set its Kafka version to 2.1 or later",
+        )
+    return schema
+
+
+def decode_request(frame: Buffer) -> tuple[Header, Fields]:
+    """Decode a whole frame. Raises MalformedError."""
+    data = Reader(frame)
+    _, _, version, correlation_id = data.unpack(_FIXED_HEADER)
+    schema = schema_of(frame)
+    header = Header(schema, version, correlation_id, data.text(max(data.length(INT16), 0)))
+    if version in schema.flexible:
+        data.flexible = True
+        data.tags()
+    return header, codec_of(schema, "request", _spoken(header)).read(data)
+
+
+def encode_response(header: Header, response: Fields) -> list[Buffer]:
+    """The frame of a response, in parts."""
+    schema, version = header.schema, _spoken(header)
+    out = Writer(flexible=version in schema.flexible)
+    first = out.tail
+    first += bytes(INT32.size) + INT32.pack(header.correlation_id)
+    # A client reads the header of ApiVersions before it knows the response's version.
+    if out.flexible and schema is not _API_VERSIONS:
+        out.varint(0)
+    codec_of(schema, "response", version).write(out, response)
+    INT32.pack_into(first, 0, sum(map(len, out.parts)) - INT32.size)
+    return out.parts if out.tail else out.parts[:-1]
+
+
+def _spoken(header: Header) -> int:
+    """An ApiVersions request that is too new is answered in version 0."""
+    return header.version if header.version in header.schema.versions else 0

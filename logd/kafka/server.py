@@ -1,0 +1,145 @@
+"""A listener for Kafka's clients: accepts connections, limits them, and ends those that stall."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections import Counter
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from logd_wire.errors import InvalidRequestError
+
+from logd.kafka.apis import APIS
+from logd.kafka.arrivals import Arrivals
+from logd.kafka.connection import Connection, Phase, Shared
+from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.stream import SMALL_FRAME_BYTES
+from logd.model.node_config import LimitsSection
+from logd.node.accepting import Acceptor
+from logd.node.caller import Caller
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+#: How long a client may keep a connection in a phase.
+PATIENCE_MS: Final = {Phase.IDLE: 600_000, Phase.RECEIVING: 30_000, Phase.SENDING: 60_000}
+#: The same while other clients wait for the kind of memory that it holds.
+CONTENDED_PATIENCE_MS: Final = 2_000
+_SWEEP_MS: Final = 500
+_BACKLOG: Final = 1_024
+_HANDSHAKE_S: Final = 10.0
+
+
+class KafkaServer:
+    """Serves the setting `listeners.NAME`.
+
+    `has_room` says whether the node takes one more connection. `tls` returns the context for a new
+    connection, so that certificates can be renewed.
+    """
+
+    def __init__(
+        self,
+        edge: KafkaEdge,
+        limits: LimitsSection,
+        *,
+        has_room: Callable[[], bool],
+        name: str = "kafka",
+        tls: Callable[[], SSLContext] | None = None,
+    ) -> None:
+        self._edge = edge
+        self._has_room = has_room
+        self._tls = tls
+        buffer = memoryview(bytearray(SMALL_FRAME_BYTES))
+        self._shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), buffer)
+        self._acceptor = Acceptor(name, self._accepted, backlog=_BACKLOG)
+        self._connections: dict[asyncio.Task[None], Connection] = {}
+        self._sweeper: asyncio.Task[None] | None = None
+
+    @property
+    def connections(self) -> int:
+        return len(self._connections)
+
+    @property
+    def under_way(self) -> int:
+        """Requests without a response."""
+        return sum(each.under_way for each in self._connections.values())
+
+    def clients(self) -> Counter[str]:
+        """Connections by the name of the client library; "" where it gave none."""
+        return Counter(each.session.software for each in self._connections.values())
+
+    async def start(self, address: str, *, or_any_port: bool = False) -> str:
+        """Listen on "host:port" and return it with the real port. Raises ConfigError."""
+        address = await self._acceptor.start(address, or_any_port=or_any_port)
+        self._sweeper = asyncio.create_task(self._sweep_for_ever())
+        return address
+
+    async def stop(self, grace_s: float) -> None:
+        """Refuse new connections, answer requests under way for `grace_s`, and close all."""
+        if self._sweeper is None:
+            return
+        self._acceptor.close()
+        self._sweeper.cancel()
+        for connection in self._connections.values():
+            connection.stop()
+        await asyncio.wait([self._sweeper, *self._connections], timeout=grace_s)
+        while self._connections:
+            for task in self._connections:
+                task.cancel()
+            await self._edge.clock.sleep_ms(0)
+
+    def _accepted(self, accepted: socket.socket) -> None:
+        try:
+            host, port = accepted.getpeername()[:2]
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        except OSError:
+            accepted.close()
+            return
+        if not self._has_room():
+            self._edge.warn(
+                "connections",
+                f"refusing a Kafka connection from {host}: the node has its most connections"
+                " (raise limits.connections, or the limit of open files)",
+            )
+            accepted.close()
+            return
+        peer = f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
+        connection = Connection(Session(self._edge, Caller(peer)), self._shared)
+        task = asyncio.create_task(self._serve(connection, accepted, host))
+        self._connections[task] = connection
+        task.add_done_callback(self._connections.pop)
+
+    async def _serve(self, connection: Connection, accepted: socket.socket, host: str) -> None:
+        try:
+            await asyncio.get_running_loop().connect_accepted_socket(
+                lambda: connection.stream,
+                accepted,
+                ssl=self._tls() if self._tls else None,
+                ssl_handshake_timeout=_HANDSHAKE_S if self._tls else None,
+            )
+        except OSError as error:
+            hint = " (this listener speaks TLS)" if self._tls else ""
+            self._edge.warn(
+                (host, "TLS"), f"a Kafka connection from {host} failed: {error!r}{hint}"
+            )
+            return
+        await connection.run()
+
+    async def _sweep_for_ever(self) -> None:
+        while True:
+            await self._edge.clock.sleep_ms(_SWEEP_MS)
+            self.sweep(self._edge.clock.monotonic_ms())
+
+    def sweep(self, now_ms: int) -> None:
+        """Close the connections whose clients have stalled."""
+        patience = dict(PATIENCE_MS)
+        if self._shared.arrivals.waiting:
+            patience[Phase.RECEIVING] = CONTENDED_PATIENCE_MS
+        if self._edge.services.records.readers_wait_for_memory:
+            patience[Phase.SENDING] = CONTENDED_PATIENCE_MS
+        for each in list(self._connections.values()):
+            waited_ms = now_ms - each.phase_since_ms
+            if waited_ms > patience.get(each.phase, waited_ms):
+                why = f"it {each.phase.value} within {waited_ms // 1000} s"
+                each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))

@@ -1,0 +1,133 @@
+"""The bytes of one connection, for one reading task.
+
+Small frames arrive in a buffer that all connections share, so an idle connection has none. The
+socket writes a large frame straight into the memory from which its batches go to disk.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, cast
+
+from logd_wire.limits import KIB
+from logd_wire.records import Buffer
+
+from logd.kafka.framing import PREFIX
+
+SMALL_FRAME_BYTES: Final = 32 * KIB
+
+
+class Stream(asyncio.BufferedProtocol):
+    """Reads raise EOFError once the client has ended and its bytes are used up."""
+
+    transport: asyncio.Transport
+
+    def __init__(self, shared: memoryview, on_end: Callable[[], None]) -> None:
+        self._shared = shared
+        self._on_end = on_end
+        self._received = bytearray()
+        #: Reading pauses when `_received` has this size.
+        self._ahead_max = SMALL_FRAME_BYTES
+        #: The unfilled rest of the buffer of `read_into`.
+        self._target: memoryview | None = None
+        self._waiter: asyncio.Future[None] | None = None
+        self._paused = False
+        self._congested = False
+        self._lost = False
+        self.ended = False
+
+    async def peek(self, size: int) -> bytes:
+        """The next `size` bytes, which stay unread."""
+        while len(self._received) < size:
+            await self._more()
+        return bytes(self._received[:size])
+
+    async def read(self, size: int) -> bytes:
+        """The next `size` bytes, SMALL_FRAME_BYTES at most."""
+        self._ahead_max = SMALL_FRAME_BYTES
+        data = await self.peek(size)
+        del self._received[:size]
+        return data
+
+    async def read_into(self, target: memoryview) -> None:
+        """Fill `target`."""
+        # The next frame is likely to be large too, and what is read ahead has to be copied.
+        self._ahead_max = PREFIX.size
+        count = min(len(self._received), len(target))
+        target[:count] = self._received[:count]
+        del self._received[:count]
+        self._target = target[count:]
+        try:
+            while self._target:
+                await self._more()
+        finally:
+            self._target = None
+
+    def write(self, parts: list[Buffer]) -> None:
+        """Send without waiting. Nothing happens if the connection is closed."""
+        if not self.transport.is_closing():
+            self.transport.writelines(parts)
+
+    async def drain(self) -> None:
+        """Wait until the socket has taken nearly everything that was written."""
+        while self._congested and not self._lost:
+            await self._news()
+
+    async def close(self) -> None:
+        """Send what is left, then close."""
+        self.transport.close()
+        while not self._lost:
+            await self._news()
+
+    def _more(self) -> asyncio.Future[None]:
+        if self.ended:
+            raise EOFError
+        if self._paused and not self.transport.is_closing():
+            self._paused = False
+            self.transport.resume_reading()
+        return self._news()
+
+    def _news(self) -> asyncio.Future[None]:
+        self._waiter = asyncio.get_running_loop().create_future()
+        return self._waiter
+
+    def _wake(self) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    # --- called by the transport -------------------------------------------------------------
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast("asyncio.Transport", transport)
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._target or self._shared[: self._ahead_max]
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if self._target:
+            self._target = self._target[nbytes:]
+            if self._target:
+                return
+        else:
+            self._received += self._shared[:nbytes]
+            if len(self._received) >= self._ahead_max and not self._paused:
+                self._paused = True
+                self.transport.pause_reading()
+        self._wake()
+
+    def pause_writing(self) -> None:
+        self._congested = True
+
+    def resume_writing(self) -> None:
+        self._congested = False
+        self._wake()
+
+    def eof_received(self) -> None:
+        self.ended = True
+        self._on_end()
+        self._wake()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._lost = True
+        self.eof_received()

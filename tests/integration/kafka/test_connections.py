@@ -1,0 +1,127 @@
+"""Order, back-pressure, limits and the end of Kafka connections."""
+
+from __future__ import annotations
+
+import asyncio
+import struct
+import threading
+from contextlib import asynccontextmanager
+
+from logd.kafka.apis import APIS
+from logd.kafka.connection import OWED_MAX
+from tests.integration.kafka.test_records import fetched, produced
+from tests.support.kafka import batch, fetching, frame, kafka_node, producing
+from tests.support.rpc_server import eventually
+
+LARGE = bytes(900_000)
+
+
+@asynccontextmanager
+async def stalled_disk(kafka):
+    go_on = threading.Event()
+    blocked = kafka.node.ports.disk.write(go_on.wait)
+    try:
+        yield
+    finally:
+        go_on.set()
+        await blocked
+
+
+async def test_produce_requests_overlap_and_are_answered_in_order(kafka):
+    client = await kafka.connect()
+    async with stalled_disk(kafka):
+        for _ in range(OWED_MAX):
+            client.send("Produce", 9, **producing("t", batch(b"a")))
+            client.send("Produce", 9, **producing("absent", batch(b"a")))
+        client.send("Fetch", 12, **fetching("t", 0))
+        await eventually(lambda: kafka.server.under_way > OWED_MAX)
+        assert kafka.node.broker.budgets["produce"].held == len(batch(b"a")) * OWED_MAX // 2
+    for offset in range(OWED_MAX):
+        assert produced(await client.receive()) == [(0, offset)]
+        assert produced(await client.receive()) == [(3, -1)]
+    assert fetched(await client.receive()) == [[b"a"] * OWED_MAX]
+
+
+async def test_a_produce_request_times_out(kafka):
+    client = await kafka.connect()
+    async with stalled_disk(kafka):
+        request = producing("t", batch(b"a")) | {"timeout_ms": 1}
+        assert produced(await client.call("Produce", 9, **request)) == [(7, -1)]
+
+
+async def test_a_stop_answers_writes_and_ends_waiting_reads(kafka):
+    writer, reader, idle = [await kafka.connect() for _ in range(3)]
+    async with stalled_disk(kafka):
+        reader.send("Fetch", 12, **fetching("t", 0, max_wait_ms=60_000))
+        writer.send("Produce", 9, **producing("t", batch(b"a")))
+        await eventually(lambda: kafka.node.broker.budgets["produce"].held > 0)
+        stopping = asyncio.create_task(kafka.server.stop(60))
+        assert await reader.is_closed()
+        assert await idle.is_closed()
+    assert produced(await writer.receive()) == [(0, 0)]
+    await stopping
+    assert await writer.is_closed()
+
+
+async def test_unusable_bytes_are_refused_in_words(kafka, caplog):
+    cases = {
+        b"\x16\x03\x01\x02\x00": "speaks TLS",
+        b"GET / HTTP/1.1\r\n": "listeners.admin",
+        b"PRI * HTTP/2.0\r\n": "listeners.grpc",
+        b"\x7f\xff\xff\xff": "limits.kafka_frame_bytes",
+        struct.pack(">ihh", 50 << 20, 999, 0): "API key 999",
+        struct.pack(">ihh", 100, 0, 2): "Produce is served in versions 3 to 12, not 2",
+        struct.pack(">ihhih", 10, 0, 3, 1, 500): "exceeds the frame",
+    }
+    for data, words in cases.items():
+        for _ in range(2):
+            client = await kafka.connect()
+            client.writer.write(data)
+            assert await client.is_closed()
+        assert caplog.text.count(words) == 1
+
+
+async def test_a_newer_api_versions_gets_the_list_in_version_0(kafka):
+    client = await kafka.connect()
+    request = frame("ApiVersions", 4)
+    client.writer.write(request[:6] + b"\0\x09" + request[8:])
+    client.expect("ApiVersions", 0)
+    response = await client.receive()
+    assert (response["error_code"], len(response["api_keys"])) == (35, len(APIS))
+    assert response["api_keys"][0] == {"api_key": 0, "min_version": 0, "max_version": 12}
+
+
+async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
+    stalled = [await kafka.connect() for _ in range(20)]
+    for each in stalled:
+        each.writer.write(struct.pack(">ihh", 99 << 20, 0, 9))
+    client = await kafka.connect()
+    response = await client.call("Produce", 9, **producing("t", *[batch(LARGE)] * 3))
+    assert produced(response) == [(0, 0)] * 3
+    assert kafka.server.connections == 21
+    now_ms = kafka.node.ports.clock.monotonic_ms()
+    kafka.server.sweep(now_ms + 31_000)
+    await eventually(lambda: kafka.server.connections == 1)
+    assert "did not complete its request" in caplog.text
+    kafka.server.sweep(now_ms + 601_000)
+    assert await client.is_closed()
+
+
+async def test_clients_that_never_read_give_way(tmp_path, caplog):
+    async with kafka_node(tmp_path, {"limits.fetch_bytes": "8MiB"}) as kafka:
+        await kafka.node.broker.create_topic("t", partitions=1)
+        budget, client = kafka.node.broker.budgets["fetch"], await kafka.connect()
+        await client.call("Produce", 9, **producing("t", batch(LARGE)))
+        for _ in range(14):
+            deaf = await kafka.connect_deaf()
+            deaf.writer.write(frame("Fetch", 12, **fetching("t", 0)) * 100)
+        while "did not read its responses" not in caplog.text:
+            assert fetched(await client.call("Fetch", 12, **fetching("t", 0))) == [[LARGE]]
+            assert budget.held <= budget.bytes_max
+    assert budget.held == 0
+
+
+async def test_a_connection_beyond_the_limit_is_closed(tmp_path, caplog):
+    async with kafka_node(tmp_path, has_room=lambda: False) as kafka:
+        assert await (await kafka.connect()).is_closed()
+    assert "limits.connections" in caplog.text

@@ -1,0 +1,141 @@
+"""A raw Kafka client on the node's own codec, and a real node with a Kafka listener."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import struct
+from collections import deque
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+
+from logd_wire import BatchBuilder, Compression
+
+from logd.app import running_node
+from logd.kafka.codec import codec_of
+from logd.kafka.edge import KafkaEdge
+from logd.kafka.primitives import Reader, Writer
+from logd.kafka.schema import SCHEMAS
+from logd.kafka.server import KafkaServer
+from logd.model.node_config import load_node_config
+from logd.node.node import Node
+
+
+def frame(api, version, correlation_id=0, /, **fields):
+    """The bytes of a request."""
+    schema = SCHEMAS[api]
+    out = Writer(flexible=version in schema.flexible)
+    out.put(struct.pack(">hhih4s", schema.key, version, correlation_id, 4, b"test"))
+    out.put(b"\0" if out.flexible else b"")
+    codec_of(schema, "request", version).write(out, fields)
+    body = b"".join(out.parts)
+    return struct.pack(">i", len(body)) + body
+
+
+def batch(*values, **producer):
+    builder = BatchBuilder(Compression.NONE, 8 << 20)
+    for value in values:
+        builder.append(1_000, None, value, ())
+    return builder.build(**producer)
+
+
+def producing(topic, *batches, acks=-1):
+    """The fields of a Produce request with a batch for each partition from 0 on."""
+    data = [{"index": index, "records": each} for index, each in enumerate(batches)]
+    topics = [{"name": topic, "partition_data": data}]
+    return {"acks": acks, "timeout_ms": 60_000, "topic_data": topics}
+
+
+def fetching(topic, *offsets, epoch=-1, **fields):
+    """The fields of a Fetch request with an offset for each partition from 0 on."""
+    common = {"partition_max_bytes": 1 << 20, "current_leader_epoch": epoch}
+    partitions = [{"partition": n, "fetch_offset": at, **common} for n, at in enumerate(offsets)]
+    naming = "topic" if isinstance(topic, str) else "topic_id"
+    return {"topics": [{naming: topic, "partitions": partitions}], "min_bytes": 1, **fields}
+
+
+class RawClient:
+    """`await client.call("Metadata", 12, topics=None)`, or several `send`, then `receive`."""
+
+    def __init__(self, reader, writer):
+        self.reader, self.writer = reader, writer
+        self._sent = 0
+        self._expected = deque()
+
+    @classmethod
+    async def connect(cls, address, **options):
+        host, _, port = address.rpartition(":")
+        return cls(*await asyncio.open_connection(host, int(port), **options))
+
+    def send(self, api, version, /, **fields):
+        self._sent += 1
+        self.writer.write(frame(api, version, self._sent, **fields))
+        if fields.get("acks") != 0:
+            self.expect(api, version, self._sent)
+
+    def expect(self, api, version, correlation_id=0):
+        self._expected.append((SCHEMAS[api], version, correlation_id))
+
+    async def receive(self):
+        schema, version, expected = self._expected.popleft()
+        size, correlation_id = struct.unpack(">ii", await self.reader.readexactly(8))
+        assert correlation_id == expected
+        data = Reader(await self.reader.readexactly(size - 4), flexible=version in schema.flexible)
+        if data.flexible and schema.name != "ApiVersions":
+            data.tags()
+        return codec_of(schema, "response", version).read(data)
+
+    async def call(self, api, version, /, **fields):
+        self.send(api, version, **fields)
+        return await self.receive()
+
+    async def is_closed(self):
+        """Wait for the next byte or the end."""
+        try:
+            return not await self.reader.read(1)
+        except ConnectionError:
+            return True
+
+    def close(self):
+        self.writer.transport.abort()
+
+
+@dataclass
+class KafkaNode:
+    node: Node
+    server: KafkaServer
+    address: str
+    clients: list = field(default_factory=list)
+
+    async def connect(self, **options):
+        self.clients.append(await RawClient.connect(self.address, **options))
+        return self.clients[-1]
+
+    async def connect_deaf(self):
+        """A client that never reads."""
+        client = await self.connect()
+        client.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.writer.transport.pause_reading()
+        return client
+
+
+@asynccontextmanager
+async def kafka_node(directory, settings=None, **options):
+    """A node in this process. `options` are those of KafkaServer."""
+    flags = {
+        "node.data_dir": str(directory),
+        "listeners.grpc": "127.0.0.1:0",
+        "listeners.admin": "",
+    }
+    async with running_node(*load_node_config(flags=flags | (settings or {}))) as node:
+        addresses = {}
+        edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
+        server = KafkaServer(edge, node.config.limits, **{"has_room": lambda: True, **options})
+        address = addresses[node.config.node.id] = await server.start("127.0.0.1:0")
+        running = KafkaNode(node, server, address)
+        try:
+            yield running
+        finally:
+            for client in running.clients:
+                client.close()
+            await server.stop(5)
