@@ -55,7 +55,7 @@ format: $(DEV) ## let ruff mend what it can
 	$(BIN)/ruff check --fix
 	$(BIN)/ruff format
 
-types: $(DEV) ## mypy --strict on everything, pyright on what users type
+types: $(DEV) ## mypy --strict on the source, pyright on what users type
 	$(BIN)/mypy
 	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python
 

@@ -6,6 +6,7 @@ import gc
 import json
 import os
 import signal
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,10 @@ from hypothesis import strategies as st
 
 #: A figure is a number, or a text where a number would not say enough.
 Figure = int | float | str
+
+# Without cached bytecode, every worker and every process that a test starts compiles all anew.
+sys.dont_write_bytecode = False
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 # A shell that starts the tests in the background has them ignore SIGINT, and what they start would
 # inherit that; a handler of this process is not inherited.
