@@ -95,7 +95,8 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "compiled",
-        "gcc's sanitizers find nothing in the compiled codec, and its tests find planted bugs",
+        "gcc's sanitizers find nothing in the compiled codec, and its tests find planted bugs; "
+        "the client's tests pass on the other codec",
         tests("tests/integration/codec"),
     ),
     Proof(
@@ -183,9 +184,15 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "planted",
-        "every bug planted into storage, the admin port, the metrics and the log's lines is seen",
+        "every bug planted into storage, the controller, groups, replication, the admin port, the "
+        "metrics and the log's lines is seen",
         tests("tests/unit/test_planted_bugs.py"),
         limit_s=6 * HOUR_S,
+    ),
+    Proof(
+        "simulations",
+        "every bug planted into a simulation is found; the fixed seeds beyond the sample pass",
+        tests("tests/sim"),
     ),
     Proof(
         "cost",
@@ -240,6 +247,7 @@ PROOFS: tuple[Proof, ...] = (
         "test_trials.py",
         "test_twenty_transfers",
     ),
+    of_nodes("cuts", "a controller that is cut off serves nobody and is replaced", "test_cuts.py"),
     of_nodes(
         "chaos",
         "ten kinds of faults ten times each, then forty in a row: nothing is lost, every replica "

@@ -18,6 +18,7 @@ from tests.sim.quorum import run as quorum
 from tests.sim.raft import run as raft
 from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
+from tests.support.samples import in_proof
 
 #: As many seeds of each as it takes to reach every state.
 SEEDS = {
@@ -73,7 +74,12 @@ def test_every_named_state_is_reached(name: str) -> None:
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
-    ("name", "seed"), [(name, seed) for name, seeds in MORE.items() for seed in seeds]
+    ("name", "seed"),
+    [
+        (name, seed) if seed in (seeds[0], seeds[-1]) else in_proof(name, seed)
+        for name, seeds in MORE.items()
+        for seed in seeds
+    ],
 )
 def test_one_more_seed(name: str, seed: int) -> None:
     command = SEEDS[name][0]

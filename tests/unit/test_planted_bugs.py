@@ -10,6 +10,10 @@ from collections.abc import Iterable
 
 import pytest
 
+from tests.sim import test_planted_bugs as node
+from tests.sim.groups import test_group_planted as groups
+from tests.sim.quorum import test_quorum_planted as quorum
+from tests.sim.replicas import test_replica_planted as replicas
 from tests.support import (
     admin_mutants,
     codec_mutants,
@@ -21,7 +25,7 @@ from tests.support import (
 )
 from tests.support.planting import ROOT, Mutant, Table
 
-#: Each bug has one test, which `make test` runs.
+#: Each bug has one test. `make test` plants the first bug of each table.
 QUICK = (
     controller_mutants.TABLE,
     group_mutants.TABLE,
@@ -33,11 +37,16 @@ LONG = (admin_mutants.TABLE, storage_mutants.TABLE)
 TABLES = (*QUICK, *LONG, codec_mutants.TABLE)
 
 
-def bugs_of(tables: Iterable[Table]) -> pytest.MarkDecorator:
+def bugs_of(tables: Iterable[Table], *, sample: bool = False) -> pytest.MarkDecorator:
     found = [
-        pytest.param(table, mutant, id=f"{table.folder}: {mutant.name}")
+        pytest.param(
+            table,
+            mutant,
+            id=f"{table.folder}: {mutant.name}",
+            marks=[pytest.mark.proof] if sample and index else [],
+        )
         for table in tables
-        for mutant in table.mutants
+        for index, mutant in enumerate(table.mutants)
     ]
     return pytest.mark.parametrize(("table", "mutant"), found)
 
@@ -50,13 +59,20 @@ def test_the_anchor_is_there_once(table: Table, mutant: Mutant) -> None:
     assert (ROOT / table.test_of(mutant).partition("::")[0]).exists()
 
 
+@pytest.mark.parametrize(
+    "bug", [*node.BUGS, *groups.BUGS, *quorum.BUGS, *replicas.BUGS], ids=lambda bug: bug.name
+)
+def test_the_anchor_of_a_simulated_bug_is_there_once(bug) -> None:
+    assert (ROOT / bug.file).read_text().count(bug.anchor) == 1
+
+
 @pytest.mark.parametrize("table", TABLES, ids=lambda each: each.folder)
 def test_names_differ(table: Table) -> None:
     assert len({mutant.name for mutant in table.mutants}) == len(table.mutants)
 
 
 @pytest.mark.slow
-@bugs_of(QUICK)
+@bugs_of(QUICK, sample=True)
 def test_its_test_sees_a_bug(table: Table, mutant: Mutant) -> None:
     assert table.seen_by(mutant).startswith(table.test_of(mutant))
 

@@ -12,6 +12,7 @@ import pytest
 from logd_wire import CODEC
 
 from tests.support import codec_build
+from tests.support.samples import in_proof
 from tests.unit.wire.codecs import needs_both
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -19,8 +20,8 @@ OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]
 
 #: The tests that compare the codecs do not care which is in use.
 SELECTIONS = (
-    ("tests/unit/wire", "--ignore-glob=*/test_compiled*"),
-    ("tests/compat/wire", "tests/unit/client"),
+    ("tests/unit/wire", "tests/compat/wire", "--ignore-glob=*/test_compiled*"),
+    in_proof(("tests/unit/client",)),
 )
 
 

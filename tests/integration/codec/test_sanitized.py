@@ -16,6 +16,8 @@ from tests.support.planting import Mutant
 ROOT = Path(__file__).resolve().parents[3]
 #: The tests that read and write everything there is; those of memory count what a sanitizer adds.
 TESTS = (
+    "tests/unit/wire/test_intake.py",
+    "tests/unit/wire/test_intake_records.py",
     "tests/unit/wire/test_outlet.py",
     "tests/unit/wire/test_span.py",
     "tests/unit/wire/test_compiled.py",

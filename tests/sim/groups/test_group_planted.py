@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.planting import first_failure
+from tests.support.samples import sampled
 from tests.support.sim_planting import check_found, plant_in_copy
 
 COPIED = ("tests", "pyproject.toml")
@@ -291,7 +292,7 @@ BUGS = (
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
+@pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_seen(bug: Bug, tmp_path: Path) -> None:
     plant_in_copy(bug, bug.file, tmp_path, COPIED)
     if bug.tests:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.samples import sampled
 from tests.support.sim_planting import check_found, plant_in_copy
 
 COPIED = ("tests/sim", "tests/__init__.py")
@@ -111,7 +112,7 @@ BUGS = (
 )
 
 
-@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
+@pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     plant_in_copy(bug, bug.file, tmp_path, COPIED)
     seeds = ["--seeds", bug.seeds, "--faults", bug.faults]

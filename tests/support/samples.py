@@ -1,0 +1,15 @@
+"""Split the cases of a test: `make test` runs a sample, and `make proof` runs the rest."""
+
+from __future__ import annotations
+
+import pytest
+
+
+def in_proof(*values):
+    """Return a case that only `make proof` runs."""
+    return pytest.param(*values, marks=pytest.mark.proof)
+
+
+def sampled(cases, first):
+    """Return all `cases`, of which `make test` runs the `first` so many."""
+    return [*cases[:first], *(in_proof(case) for case in cases[first:])]
