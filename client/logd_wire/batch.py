@@ -208,8 +208,8 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
     """`verify_batch(exact=True)` and the rules for what a producer may send.
 
     One record for each offset, at least one; no flag that only brokers set; timestamps in order;
-    producer id, epoch and sequence all there or none. Raises CorruptBatchError or
-    InvalidRecordError.
+    epoch and sequence with a producer id (without one they mean nothing, and several Kafka clients
+    send 0). Raises CorruptBatchError or InvalidRecordError.
     """
     header = verify_batch(buffer, exact=True)
     if header.records_count != header.last_offset_delta + 1:
@@ -228,10 +228,10 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
             code=ErrorCode.INVALID_TIMESTAMP,
         )
     producer = (header.producer_id, header.producer_epoch, header.base_sequence)
-    if not (min(producer) >= 0 or max(producer) < 0):
+    if header.has_producer and min(producer) < 0:
         raise InvalidRecordError(
             "the batch has producer id {}, epoch {} and sequence {}".format(*producer),
-            hint="set all three, or leave all three at -1",
+            hint="set all three, or leave the id at -1",
         )
     return header
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.kafka import fetch, login, produce
+from logd.kafka import fetch, log_offsets, login, metadata, produce
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code
@@ -34,6 +34,8 @@ async def api_versions(call: Call, request: Fields) -> Fields:
 APIS: Final[dict[str, Api]] = {
     "ApiVersions": Api(api_versions),
     **login.APIS,
+    **metadata.APIS,
+    **log_offsets.APIS,
     **produce.APIS,
     **fetch.APIS,
 }

@@ -22,6 +22,7 @@ T = TypeVar("T")
 
 _MINUTE_MS: Final = 60_000
 _WARNINGS_PER_MINUTE: Final = 100
+_SINGLE_WARNINGS_MAX: Final = 1_000
 
 
 @dataclass(slots=True)
@@ -36,6 +37,7 @@ class KafkaEdge:
     addresses: Mapping[NodeId, str] = field(default_factory=dict)
     requests: RequestMeters = field(default_factory=RequestMeters)
     _warned: set[object] = field(default_factory=set, init=False)
+    _warned_once: set[str] = field(default_factory=set, init=False)
     _warned_since_ms: int = field(default=0, init=False)
 
     def endpoint_of(self, node: NodeImage) -> Fields | None:
@@ -45,6 +47,16 @@ class KafkaEdge:
             return None
         rack = node.rack or None
         return {"node_id": node.node_id, "host": host.strip("[]"), "port": int(port), "rack": rack}
+
+    def warn_once(self, text: str) -> None:
+        """Log each text once. Texts beyond those that are remembered are logged as by `warn`."""
+        if text in self._warned_once:
+            return
+        if len(self._warned_once) < _SINGLE_WARNINGS_MAX:
+            self._warned_once.add(text)
+            _logger.warning("%s", text)
+        else:
+            self.warn(text, text)
 
     def warn(self, subject: object, text: str) -> None:
         """Log once a minute for each `subject`, because clients repeat their mistakes."""

@@ -45,6 +45,7 @@ class Code(IntEnum):
     TOPIC_ALREADY_EXISTS = 36
     INVALID_PARTITIONS = 37
     INVALID_REPLICATION_FACTOR = 38
+    INVALID_REPLICA_ASSIGNMENT = 39
     INVALID_CONFIG = 40
     NOT_CONTROLLER = 41
     INVALID_REQUEST = 42
@@ -69,6 +70,7 @@ class Code(IntEnum):
     UNRELEASED_INSTANCE_ID = 111
     UNSUPPORTED_ASSIGNOR = 112
     STALE_MEMBER_EPOCH = 113
+    MISMATCHED_ENDPOINT_TYPE = 114
     INVALID_REGULAR_EXPRESSION = 128
 
 
@@ -109,6 +111,15 @@ def code_of(error: LogdError, *, asked_epoch: int = -1) -> Code:
         # The client is ahead of this node, so new metadata would not help it.
         return Code.UNKNOWN_LEADER_EPOCH
     return code
+
+
+def is_transient(error: LogdError) -> bool:
+    """Whether a command failed because of a failover, a shutdown or overload."""
+    return code_of(error) in {
+        Code.NOT_CONTROLLER,
+        Code.NOT_LEADER_OR_FOLLOWER,
+        Code.REQUEST_TIMED_OUT,
+    }
 
 
 def message_of(error: LogdError) -> str:

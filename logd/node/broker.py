@@ -13,7 +13,6 @@ from weakref import WeakValueDictionary
 from logd_wire.errors import (
     LogdError,
     NotLeaderError,
-    OffsetNotAvailableError,
     ShuttingDownError,
     TopicExistsError,
     UnknownTopicError,
@@ -46,6 +45,7 @@ from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
 from logd.runtime.records.fetch_once import OnceFetcher
 from logd.runtime.records.fetch_session import FetchSession
+from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.cleaner import Cleaner, CompactionOutcome
@@ -276,24 +276,12 @@ class Broker:
     ) -> tuple[int, int, int]:
         """Offset, timestamp and leader epoch of the first record, of the end, or of the first
         record at or after a time in ms; -1 where there is none."""
-        found = self.find(TopicPartitionId(TopicId(topic_id), partition), -1)
-        view, end = found.view, found.high_watermark
-        if spec == "latest":
-            found.check_latest()
-            return end, -1, found.leader_epoch
-        if spec == "earliest":
-            return view.start_offset, -1, found.leader_epoch
-        unsure = None
-        try:
-            found.check_latest()
-        except OffsetNotAvailableError as error:
-            unsure = error
-        hit = await self._disk.read(partial(view.offset_for_time, spec, end))
-        if hit is None and unsure is not None:
-            # There may be one that is committed: who is told of none goes to the end.
-            raise unsure
-        offset, timestamp_ms = hit if hit is not None else (-1, -1)
-        return offset, timestamp_ms, found.leader_epoch
+        log = self.offsets(TopicPartitionId(TopicId(topic_id), partition), -1)
+        return *await log.find(spec), log.leader_epoch
+
+    def offsets(self, key: TopicPartitionId, leader_epoch: int) -> OffsetLookup:
+        """Looks up offsets of a partition; raises as `find`."""
+        return OffsetLookup(self.find(key, leader_epoch), self._disk)
 
     def find(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
         """The partition, if consumers may read it here in that epoch (-1: any)."""

@@ -18,7 +18,7 @@ from logd.metadata import (
     NodeImage,
     TopicImage,
 )
-from logd.model.ids import NodeId
+from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -38,6 +38,7 @@ from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock
 from logd.runtime.records.fetch_session import FetchSession
+from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 
 #: The start of a log, its end, or the first record at or after a time in ms.
@@ -190,6 +191,12 @@ class RecordService:
         if isinstance(spec, int):
             check_range("timestamp_ms", spec, 0, INT64_MAX)
         return await self._broker.list_offset(topic.topic_id, partition, spec)
+
+    def offsets(self, caller: Caller, name: str, partition: int, leader_epoch: int) -> OffsetLookup:
+        """Looks up offsets of a partition that is led here in `leader_epoch` (-1: any)."""
+        topic = self._access.topic(caller, Operation.DESCRIBE, name)
+        topic.partition(partition)
+        return self._broker.offsets(TopicPartitionId(topic.topic_id, partition), leader_epoch)
 
     async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
         """An unused producer id, and its epoch."""

@@ -289,6 +289,39 @@ class LogView:
                 return hit
         return None
 
+    def offset_of_max_time(self, limit_offset: int) -> tuple[int, int] | None:
+        """Return (offset, timestamp) of the first record with the largest timestamp, if any."""
+        limit = min(limit_offset, self.written_end_offset)
+        largest = -1
+        for index, segment in reversed(list(enumerate(self._segments))):
+            try:
+                summarize(self._context, segment)
+                if segment.base_offset >= limit or segment.max_timestamp <= largest:
+                    continue
+                handle = self._context.handles.acquire(segment)
+            except FileNotFoundError:
+                continue
+            try:
+                largest = max(largest, self._max_time(handle, min(limit, self._segment_end(index))))
+            finally:
+                self._context.handles.release(handle)
+        return self.offset_for_time(largest, limit) if largest >= 0 else None
+
+    def _max_time(self, handle: Handle, end: int) -> int:
+        if hit := self._find_time(handle, handle.segment.max_timestamp, end):
+            return hit[1]
+        # The record with the segment's largest timestamp is trimmed, compacted or not committed.
+        largest, start = -1, self.start_offset
+        for item in self._walk(handle, 0, handle.segment.base_offset, end):
+            if isinstance(item, Damage) or not start < item.header.next_offset <= end:
+                continue
+            if item.header.base_offset < start:
+                records = decode_batch(item.buffer, item.at, verify=False)
+                largest = max([-1, *(each.timestamp for each in records if each.offset >= start)])
+            elif item.header.records_count:
+                largest = max(largest, item.header.max_timestamp)
+        return largest
+
     def append_time_at(self, offset: int) -> int:
         """When the batch at `offset` was appended, or one shortly after it; -1: unknown."""
         return self.append_times_around(offset)[1]

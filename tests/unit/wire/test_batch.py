@@ -244,7 +244,7 @@ def test_walking_stops_with_an_error_at_what_is_no_batch() -> None:
         ({"base_timestamp": -2}, InvalidRecordError),
         ({"producer_id": 1}, InvalidRecordError),
         ({"producer_id": 1, "producer_epoch": 0}, InvalidRecordError),
-        ({"base_sequence": 0}, InvalidRecordError),
+        ({"producer_id": 1, "base_sequence": 0}, InvalidRecordError),
     ],
 )
 def test_a_producer_may_not_send_what_only_brokers_write(
@@ -261,6 +261,8 @@ def test_a_producer_may_not_send_what_only_brokers_write(
     [
         {},
         {"attributes": 4},
+        {"base_sequence": 0},
+        {"producer_epoch": 0, "base_sequence": 0},
         {"producer_id": 0, "producer_epoch": 0, "base_sequence": 0},
         {"base_timestamp": -1, "max_timestamp": -1},
     ],

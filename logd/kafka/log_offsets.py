@@ -1,0 +1,108 @@
+"""ListOffsets, OffsetForLeaderEpoch and DeleteRecords: positions in a partition's log."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.errors import LogdError
+
+from logd.kafka.codec import Fields
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code, code_of
+from logd.node.checks import check_count
+from logd.node.limits import OFFSET_QUERIES_MAX
+from logd.runtime.records.offset_lookup import Place
+
+#: -4 is the earliest offset on a local disk, where the whole log is.
+_PLACES: Final[dict[int, Place]] = {-1: "latest", -2: "earliest", -3: "max_time", -4: "earliest"}
+#: The last offset in tiered storage, and the first that waits for its upload: there is none.
+_TIERED: Final = (-5, -6)
+_FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE: Final = 5
+
+
+async def list_offsets(call: Call, request: Fields) -> Fields:
+    topics = []
+    for topic in _topics(request):
+        answers = [
+            {"partition_index": each["partition_index"], **await _offset(call, topic["name"], each)}
+            for each in topic["partitions"]
+        ]
+        topics.append({"name": topic["name"], "partitions": answers})
+    return {"topics": topics}
+
+
+async def _offset(call: Call, name: str, asked: Fields) -> Fields:
+    timestamp, epoch = asked["timestamp"], asked["current_leader_epoch"]
+    try:
+        log = call.edge.services.records.offsets(call.caller, name, asked["partition_index"], epoch)
+        if timestamp in _TIERED:
+            return {}
+        if timestamp < 0 and timestamp not in _PLACES:
+            return {"error_code": Code.UNSUPPORTED_VERSION}
+        offset, timestamp = await log.find(_PLACES.get(timestamp, timestamp))
+    except LogdError as error:
+        code = code_of(error, asked_epoch=epoch)
+        is_old = call.version < _FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE
+        if code is Code.OFFSET_NOT_AVAILABLE and is_old:
+            # Older clients do not know the code. All of them retry after this one.
+            code = Code.NOT_LEADER_OR_FOLLOWER
+        return {"error_code": code}
+    return {"offset": offset, "timestamp": timestamp, "leader_epoch": log.epoch_at(offset)}
+
+
+async def offset_for_leader_epoch(call: Call, request: Fields) -> Fields:
+    topics = []
+    for topic in _topics(request):
+        answers = [
+            {"partition": each["partition"], **_end_of_epoch(call, topic["topic"], each)}
+            for each in topic["partitions"]
+        ]
+        topics.append({"topic": topic["topic"], "partitions": answers})
+    return {"topics": topics}
+
+
+def _end_of_epoch(call: Call, name: str, asked: Fields) -> Fields:
+    current = asked["current_leader_epoch"]
+    try:
+        log = call.edge.services.records.offsets(call.caller, name, asked["partition"], current)
+        epoch, end_offset = log.end_of_epoch(asked["leader_epoch"])
+    except LogdError as error:
+        return {"error_code": code_of(error, asked_epoch=current)}
+    return {"leader_epoch": epoch, "end_offset": end_offset}
+
+
+async def delete_records(call: Call, request: Fields) -> Fields:
+    topics = []
+    for topic in _topics(request):
+        asked = {each["partition_index"]: each["offset"] for each in topic["partitions"]}
+        try:
+            starts = await call.edge.services.topics.trim(
+                call.caller, topic["name"], list(asked.items())
+            )
+        except LogdError as error:
+            starts = dict.fromkeys(asked, error)
+        answers = [{"partition_index": index, **_trimmed(start)} for index, start in starts.items()]
+        topics.append({"name": topic["name"], "partitions": answers})
+    return {"topics": topics}
+
+
+def _trimmed(start: int | LogdError) -> Fields:
+    if isinstance(start, int):
+        return {"low_watermark": start}
+    code = code_of(start)
+    if code is Code.INVALID_REQUEST:
+        code = Code.OFFSET_OUT_OF_RANGE
+    return {"low_watermark": -1, "error_code": code}
+
+
+def _topics(request: Fields) -> list[Fields]:
+    topics: list[Fields] = request["topics"]
+    check_count("partitions", sum(len(each["partitions"]) for each in topics), OFFSET_QUERIES_MAX)
+    return topics
+
+
+APIS: Final = {
+    "ListOffsets": Api(list_offsets),
+    "OffsetForLeaderEpoch": Api(offset_for_leader_epoch),
+    "DeleteRecords": Api(delete_records),
+}

@@ -1,0 +1,63 @@
+"""Finds offsets in a partition that consumers may read here."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Literal
+
+from logd_wire.errors import OffsetNotAvailableError
+
+from logd.runtime.ports import Disk
+from logd.runtime.records.partition import Partition
+
+#: The start of a log, its end, the record with the largest timestamp, or the first record at or
+#: after a time in ms.
+Place = Literal["earliest", "latest", "max_time"] | int
+
+
+class OffsetLookup:
+    """Serves one request: it does not notice a change of leader."""
+
+    def __init__(self, partition: Partition, disk: Disk) -> None:
+        self._partition = partition
+        self._disk = disk
+        self.leader_epoch = partition.leader_epoch
+
+    async def find(self, place: Place) -> tuple[int, int]:
+        """Offset and timestamp among the committed records; -1 where there is none."""
+        found = self._partition
+        view, end = found.view, found.high_watermark
+        if place == "earliest":
+            return view.start_offset, -1
+        if place == "latest":
+            found.check_latest()
+            return end, -1
+        if place == "max_time":
+            found.check_latest()
+            return await self._disk.read(partial(view.offset_of_max_time, end)) or (-1, -1)
+        unsure = None
+        try:
+            found.check_latest()
+        except OffsetNotAvailableError as error:
+            unsure = error
+        hit = await self._disk.read(partial(view.offset_for_time, place, end))
+        if hit is None and unsure is not None:
+            # A matching record may be committed, and a client that hears of none seeks to the end.
+            raise unsure
+        return hit or (-1, -1)
+
+    def epoch_at(self, offset: int) -> int:
+        """The leader epoch in which `offset` was or will be written; -1: unknown."""
+        return self._partition.view.epoch_at(offset)
+
+    def end_of_epoch(self, epoch: int) -> tuple[int, int]:
+        """The largest epoch up to `epoch`, and its end; (-1, -1) for one that has not begun.
+
+        The high watermark is no bound: a new leader's may be behind what consumers have read, and
+        they would take that for a truncation.
+        """
+        if not 0 <= epoch <= self.leader_epoch:
+            return -1, -1
+        view = self._partition.view
+        known, end_offset = view.end_offset_for_epoch(epoch)
+        return (known, end_offset) if known >= 0 else (epoch, view.start_offset)
