@@ -3,7 +3,8 @@
 #   docker compose -f cluster/docker-compose.yml up -d --build
 #
 # Clients on this machine connect to localhost:17171,localhost:17172,localhost:17173, containers of
-# the network to node1:7171,node2:7171,node3:7171. Only this machine is let in: nothing is encrypted
+# the network to node1:7171,node2:7171,node3:7171. Kafka clients use localhost:19092 to 19094, or
+# node1:9092 to node3:9092. Only this machine is let in: nothing is encrypted
 # and nobody is asked who they are yet.
 
 x-node: &node
@@ -31,6 +32,12 @@ x-environment: &environment
     1@localhost:${LOGD_PORT_1:-17171},\
     2@localhost:${LOGD_PORT_2:-17172},\
     3@localhost:${LOGD_PORT_3:-17173}"
+  LOGD__LISTENERS__KAFKA: 0.0.0.0:9092
+  LOGD__LISTENERS__KAFKA_OUTSIDE: 0.0.0.0:19092
+  LOGD__LISTENERS__KAFKA_OUTSIDE_ADVERTISED: "\
+    1@localhost:${LOGD_KAFKA_PORT_1:-19092},\
+    2@localhost:${LOGD_KAFKA_PORT_2:-19093},\
+    3@localhost:${LOGD_KAFKA_PORT_3:-19094}"
 
 services:
   node1:
@@ -39,8 +46,9 @@ services:
       <<: *environment
       LOGD__NODE__ID: 1
       LOGD__LISTENERS__ADVERTISED: node1:7171
+      LOGD__LISTENERS__KAFKA_ADVERTISED: node1:9092
     volumes: ["node1:/var/lib/logd"]
-    ports: ["127.0.0.1:${LOGD_PORT_1:-17171}:17171"]
+    ports: ["127.0.0.1:${LOGD_PORT_1:-17171}:17171", "127.0.0.1:${LOGD_KAFKA_PORT_1:-19092}:19092"]
 
   node2:
     <<: *node
@@ -48,8 +56,9 @@ services:
       <<: *environment
       LOGD__NODE__ID: 2
       LOGD__LISTENERS__ADVERTISED: node2:7171
+      LOGD__LISTENERS__KAFKA_ADVERTISED: node2:9092
     volumes: ["node2:/var/lib/logd"]
-    ports: ["127.0.0.1:${LOGD_PORT_2:-17172}:17171"]
+    ports: ["127.0.0.1:${LOGD_PORT_2:-17172}:17171", "127.0.0.1:${LOGD_KAFKA_PORT_2:-19093}:19092"]
 
   node3:
     <<: *node
@@ -57,8 +66,9 @@ services:
       <<: *environment
       LOGD__NODE__ID: 3
       LOGD__LISTENERS__ADVERTISED: node3:7171
+      LOGD__LISTENERS__KAFKA_ADVERTISED: node3:9092
     volumes: ["node3:/var/lib/logd"]
-    ports: ["127.0.0.1:${LOGD_PORT_3:-17173}:17171"]
+    ports: ["127.0.0.1:${LOGD_PORT_3:-17173}:17171", "127.0.0.1:${LOGD_KAFKA_PORT_3:-19094}:19092"]
 
   # Ends once every node serves and the topic is there; an example for what depends on the cluster.
   init:

@@ -57,13 +57,15 @@ class Cluster:
     def __init__(self, chosen: Engine, source: Path, base: str, wheels: bool) -> None:
         self._engine = chosen
         self._project = f"logd-test-{os.getpid()}"
-        self._ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
+        ports = iter(free_ports(2 * len(NODES)))
+        self._ports = {number: next(ports) for number in NODES}
         self.image = f"{self._project}:test"
         self._environment = {
             **chosen.environment,
             "LOGD_IMAGE": self.image,
             "LOGD_BASE": base,
             **{f"LOGD_PORT_{number}": str(port) for number, port in self._ports.items()},
+            **{f"LOGD_KAFKA_PORT_{number}": str(next(ports)) for number in NODES},
         }
         if wheels:
             options = "--no-index -f cluster/wheels"

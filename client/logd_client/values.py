@@ -175,6 +175,8 @@ class MemberInfo:
     heard: bool | None
     #: The highest metadata version that the node is known to read; None: unknown.
     metadata_version: int | None = None
+    #: Where Kafka clients connect; empty: the node has no such listener.
+    kafka_address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.options import Format, Invocation
-from logd.cli.output import emit
+from logd.cli.output import add_terminal_column, emit
 
 if TYPE_CHECKING:
     from logd_client import ClusterInfo, MemberInfo
@@ -108,6 +108,7 @@ def member_document(member: MemberInfo) -> dict[str, Any]:
         "directory_id": member.directory_id,
         "incarnation_id": member.incarnation_id,
         "metadata_version": member.metadata_version,
+        "kafka_address": member.kafka_address,
     }
 
 
@@ -147,4 +148,5 @@ def _table(
         ][: len(header)]
         for member in members
     ]
+    add_terminal_column(header, rows, "KAFKA", [member.kafka_address for member in members])
     return header, rows

@@ -25,7 +25,8 @@ The nodes go on in the background, with their data, their logs and their configu
 $XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). What was written is there again after a
 `down` and an `up`. Topics are created by producing to them. Clients find the nodes at ports from
 --base-port on, the nodes find each other at the ports after these, and health and metrics are at
-the ports after those.
+the ports after those. Kafka clients use the ports from 9092 on, which move with --base-port and
+give way to other programs; logd dev status shows them.
 
 \b
 Examples:
@@ -68,7 +69,7 @@ def up(
     addresses = ",".join(node.address for node in chosen.nodes)
     if chosen.base_port != layout.BASE_PORT_DEFAULT:
         invocation.say(f"export LOGD_BOOTSTRAP={addresses}")
-    _emit(invocation, chosen)
+    _emit(invocation, layout.load(folder))
 
 
 def _chosen(
@@ -229,7 +230,7 @@ def _existing(invocation: Invocation) -> LocalCluster:
 
 def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
     from logd.cli.local import cluster
-    from logd.cli.output import emit
+    from logd.cli.output import add_terminal_column, emit
 
     found = cluster.status(existing) if existing is not None else []
     document = [
@@ -239,21 +240,19 @@ def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
             "address": each.node.address,
             "data_dir": str(each.node.data_dir),
             "state": each.state,
+            "kafka_address": each.node.kafka_address,
         }
         for each in found
     ]
+    header = ["ID", "PID", "ADDRESS", "STATE", "DATA"]
+    rows = [
+        [each.node.id, each.pid, each.node.address, each.state, each.node.data_dir]
+        for each in found
+    ]
+    add_terminal_column(header, rows, "KAFKA", [each.node.kafka_address for each in found])
     emit(
         invocation,
         document={"nodes": document},
-        tables=[
-            (
-                "nodes",
-                ["ID", "PID", "ADDRESS", "STATE", "DATA"],
-                [
-                    [each.node.id, each.pid, each.node.address, each.state, each.node.data_dir]
-                    for each in found
-                ],
-            )
-        ],
+        tables=[("nodes", header, rows)],
         names=[each.node.address for each in found],
     )

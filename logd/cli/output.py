@@ -49,6 +49,16 @@ def emit(
         _print_tables(invocation, tables, wrap=wrap)
 
 
+def add_terminal_column(
+    header: list[str], rows: list[list[Any]], name: str, cells: Sequence[str]
+) -> None:
+    """Add a column that is not empty, on a terminal only: scripts count the columns in a pipe."""
+    if any(cells) and sys.stdout.isatty():
+        header.append(name)
+        for row, cell in zip(rows, cells, strict=True):
+            row.append(cell or None)
+
+
 def _print_tables(
     invocation: Invocation,
     tables: Sequence[tuple[str, Sequence[str], Sequence[Sequence[Any]]]],

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import resource
 import tempfile
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import InvalidConfigError
@@ -18,6 +16,7 @@ from logd.cli.options import Invocation, command, invocation_of
 from logd.cli.text_files import NotText, read_text
 
 if TYPE_CHECKING:
+    from logd.model.listeners import ListenersSection
     from logd.model.node_config import NodeConfig, NodeConfigEntry
 
 HELP = """Run a node until Ctrl-C or SIGTERM.
@@ -27,7 +26,7 @@ Settings come from flags, then LOGD__SECTION__KEY variables, then the file, then
 
 \b
 Examples:
-  logd serve --dev                         a folder in /tmp, topics made when written to
+  logd serve --dev                         a folder in /tmp; Kafka clients at localhost:9092
   logd serve --dev --data-dir ./data       the same, and the data stays
   logd serve --config logd.toml
   LOGD__LISTENERS__GRPC=0.0.0.0:7171 logd serve --data-dir /var/lib/logd
@@ -51,8 +50,8 @@ def serve(
         bool,
         typer.Option(
             "--dev",
-            help="For development: a temporary folder unless --data-dir is given, and topics are "
-            "created by producing to them.",
+            help="For development: a temporary folder unless --data-dir is given, topics are "
+            "created by producing to them, and Kafka clients are served at 127.0.0.1:9092.",
         ),
     ] = False,
     port: Annotated[
@@ -68,7 +67,7 @@ def serve(
     """Run a node until Ctrl-C or SIGTERM."""
     invocation = invocation_of(ctx)
     flags = _flags(node_id=node_id, data_dir=data_dir, dev=dev)
-    load = partial(_load, config, _read(config), invocation.environ)
+    load = partial(_load, config, _read(config), invocation.environ, dev=dev)
     node_config, entries = load(flags)
     if port is not None:
         flags["listeners.grpc"] = _with_port(node_config.listeners.grpc, port)
@@ -109,13 +108,20 @@ def _with_port(address: str, port: int) -> str:
 
 
 def _load(
-    path: str | None, text: str | None, environ: Mapping[str, str], flags: Mapping[str, str]
+    path: str | None,
+    text: str | None,
+    environ: Mapping[str, str],
+    flags: Mapping[str, str],
+    *,
+    dev: bool,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """The configuration in force. Raises UsageProblem, which names the file where that is wrong."""
+    from logd.model.listeners import DEV_KAFKA_ADDRESS
     from logd.model.node_config import load_node_config
 
+    defaults = {"listeners.kafka": DEV_KAFKA_ADDRESS} if dev else {}
     try:
-        return load_node_config(file_text=text, environ=environ, flags=flags)
+        return load_node_config(file_text=text, environ=environ, flags=flags, defaults=defaults)
     except InvalidConfigError as error:
         problem = str(error)
         if problem.startswith("file: "):
@@ -151,41 +157,23 @@ def _print_config(invocation: Invocation, entries: Sequence[NodeConfigEntry]) ->
 
 
 def _run(invocation: Invocation, config: NodeConfig, entries: Sequence[NodeConfigEntry]) -> None:
-    from logd.app import serve as serve_node
     from logd.cli.logs import log_to_stderr
     from logd.cli.start_notes import note_codec, note_free_space
+    from logd.node.sockets import reserved_ports
+
+    def ready(listeners: ListenersSection) -> None:
+        note_free_space(config)
+        _print_address(listeners.advertised)
 
     log_to_stderr(invocation, node_id=config.node.id)
-    os.umask(0o077)
-    _allow_open_files()
     note_codec(invocation.environ)
+    # Imports take most of the start, and Kafka clients can connect meanwhile.
+    with reserved_ports(config) as reserved:
+        from logd.app import run
 
-    def ready(address: str) -> None:
-        note_free_space(config)
-        _print_address(address)
-
-    _runner()(serve_node(config, entries, ready=ready))
-
-
-def _allow_open_files() -> None:
-    """As many as the system lets: the usual limit for a start, 1 024, is there for programs that
-    use select(). Every partition that is written to has a file open, and every client a socket."""
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with contextlib.suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        run(reserved, entries, ready)
 
 
 def _print_address(address: str) -> None:
     """The node's only line on stdout: where it answers, for scripts that asked for port 0."""
     print(address, flush=True)
-
-
-def _runner() -> Callable[[Coroutine[Any, Any, None]], None]:
-    """uvloop's `run` where it is installed, else asyncio's."""
-    import asyncio
-    from importlib import import_module
-
-    with contextlib.suppress(ImportError):
-        run: Callable[[Coroutine[Any, Any, None]], None] = import_module("uvloop").run
-        return run
-    return asyncio.run

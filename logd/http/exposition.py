@@ -185,6 +185,8 @@ def _add_node(families: _Families, snapshot: Snapshot) -> None:
     families.add("logd_disk_free_min_bytes", snapshot.free_bytes_min)
     families.add("logd_open_connections", snapshot.connections)
     families.add("logd_calls_under_way", snapshot.calls)
+    for software, connections in snapshot.kafka_clients:
+        families.add("logd_kafka_clients", connections, software)
     for log, histogram in snapshot.syncs:
         families.add_histogram("logd_fsync_duration_seconds", histogram, log)
 

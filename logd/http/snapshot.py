@@ -50,6 +50,7 @@ class Snapshot:
     cluster_id: str = ""
     connections: int = 0
     calls: int = 0
+    kafka_clients: tuple[tuple[str, int], ...] = ()
     gauges: Gauges | None = None
     traffic: tuple[TrafficNumbers, ...] = ()
     requests: tuple[ApiNumbers, ...] = ()

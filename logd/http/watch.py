@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, Protocol
@@ -14,6 +15,7 @@ from logd.model.node_config import NodeConfig
 from logd.node.gauges import Gauges
 from logd.node.node import Node
 from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
+from logd.observe.software import SoftwareLabels
 from logd.runtime.ports import Ports
 
 #: A disk that has not told its free space within this time does not answer.
@@ -26,7 +28,14 @@ class CallCounts(Protocol):
     @property
     def connections(self) -> int: ...
 
-    under_way: int
+    @property
+    def under_way(self) -> int: ...
+
+
+class KafkaCounts(CallCounts, Protocol):
+    """A port for Kafka clients."""
+
+    def clients(self) -> Counter[str]: ...
 
 
 class NodeWatch:
@@ -43,15 +52,19 @@ class NodeWatch:
         self._starting: Node | None = None
         self._node: Node | None = None
         self._calls: Sequence[CallCounts] = ()
+        self._kafka: Sequence[KafkaCounts] = ()
+        self._software = SoftwareLabels()
         self._asking_disk: asyncio.Future[int] | None = None
 
     def starts(self, node: Node) -> None:
         """The node is about to start."""
         self._starting = node
 
-    def serves(self, node: Node, calls: Sequence[CallCounts]) -> None:
-        """The node has started, and clients can reach it; `calls` of each port."""
-        self._node, self._calls = node, calls
+    def serves(
+        self, node: Node, calls: Sequence[CallCounts], kafka: Sequence[KafkaCounts] = ()
+    ) -> None:
+        """The node has started, and clients can reach it; `calls` of each gRPC port."""
+        self._node, self._calls, self._kafka = node, (*calls, *kafka), kafka
         self._phase = Phase.SERVING
         self._start_duration_ns = self._ports.clock.monotonic_ns() - self._begun_ns
 
@@ -84,6 +97,7 @@ class NodeWatch:
             cluster_id=format_id(self._node.broker.identity.cluster_id),
             connections=sum(port.connections for port in self._calls),
             calls=sum(port.under_way for port in self._calls),
+            kafka_clients=self._software.count(port.clients() for port in self._kafka),
             gauges=gauges,
             traffic=_traffic(self._node.meters),
             requests=_requests(self._node.meters),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from logd_wire.errors import InvalidRequestError
@@ -52,7 +52,8 @@ class KafkaServer:
         self._tls = tls
         buffer = memoryview(bytearray(SMALL_FRAME_BYTES))
         self._shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), buffer)
-        self._acceptor = Acceptor(name, self._accepted, backlog=_BACKLOG)
+        self._name = name
+        self._acceptors: list[Acceptor] = []
         self._connections: dict[asyncio.Task[None], Connection] = {}
         self._sweeper: asyncio.Task[None] | None = None
 
@@ -71,15 +72,26 @@ class KafkaServer:
 
     async def start(self, address: str, *, or_any_port: bool = False) -> str:
         """Listen on "host:port" and return it with the real port. Raises ConfigError."""
-        address = await self._acceptor.start(address, or_any_port=or_any_port)
+        address = await self._new_acceptor().start(address, or_any_port=or_any_port)
         self._sweeper = asyncio.create_task(self._sweep_for_ever())
         return address
+
+    def serve(self, sockets: Iterable[socket.socket]) -> None:
+        """In place of `start`: accept from non-blocking sockets that listen already."""
+        for each in sockets:
+            self._new_acceptor().adopt(each)
+        self._sweeper = asyncio.create_task(self._sweep_for_ever())
+
+    def _new_acceptor(self) -> Acceptor:
+        self._acceptors.append(Acceptor(self._name, self._accepted, backlog=_BACKLOG))
+        return self._acceptors[-1]
 
     async def stop(self, grace_s: float) -> None:
         """Refuse new connections, answer requests under way for `grace_s`, and close all."""
         if self._sweeper is None:
             return
-        self._acceptor.close()
+        for acceptor in self._acceptors:
+            acceptor.close()
         self._sweeper.cancel()
         for connection in self._connections.values():
             connection.stop()

@@ -128,6 +128,13 @@ class ListenersSection:
         }
         return {name: address for name, address in addresses.items() if address}
 
+    def wanted(self, name: str) -> str:
+        """The address that a listener tries first. A default leaves its port to a required one."""
+        address: str = getattr(self, name)
+        host, _, port = address.rpartition(":")
+        needed = {each.rpartition(":")[2] for each in self.required.values()}
+        return f"{host}:0" if name not in self.required and port in needed else address
+
 
 def check_listeners(listeners: ListenersSection, node_id: NodeId, peers: PeerAddresses) -> None:
     """Raise InvalidConfigError for settings that contradict each other."""

@@ -7,7 +7,7 @@ writer                             the write path of one stream, with its byte b
 access                             rights
 broker                             the runtime behind one facade, without checks; not for edges
 caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
-admission, accepting               for listeners: calls under way, and TCP connections
+admission, accepting, sockets      for listeners: calls under way, TCP connections, ports
 
 No module imports one above it, and none knows a wire protocol.
 """

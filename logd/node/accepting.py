@@ -46,9 +46,13 @@ class Acceptor:
                 bound = await _bind(host, 0, self._backlog)
             except OSError:
                 raise _unavailable(address, self._name) from error
-        self._listening = bound
-        self._accept_from_now_on()
+        self.adopt(bound)
         return f"{host}:{bound.getsockname()[1]}"
+
+    def adopt(self, listening: socket.socket) -> None:
+        """In place of `start`: accept from a non-blocking socket that listens already."""
+        self._listening = listening
+        self._accept_from_now_on()
 
     def close(self) -> None:
         """Stop listening; idempotent. Accepted connections stay open."""

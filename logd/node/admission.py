@@ -7,7 +7,7 @@ call under way to its last; one without calls is closed by the transport after f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Protocol
@@ -26,6 +26,8 @@ class CallLimits:
     configurable: bool = True
     #: Connections, idle ones too, beyond which the transport closes new ones; None: no limit.
     sockets_max: int | None = None
+    #: Connections of other protocols, which count towards `connections_max`.
+    other_connections: Callable[[], int] = lambda: 0
 
 
 class Stoppable(Protocol):
@@ -132,9 +134,10 @@ class Calls:
                 f"{own} calls are under way on this connection, the most there may be",
                 hint=self._hint("wait for some of them", "limits.streams_per_connection"),
             )
-        if own == 0 and len(self._by_peer) >= limits.connections_max:
+        used = len(self._by_peer) + limits.other_connections()
+        if own == 0 and used >= limits.connections_max:
             raise OverloadedError(
-                f"{len(self._by_peer)} connections are in use on this node, the most there may be",
+                f"{used} connections are in use on this node, the most there may be",
                 hint=self._hint("try again later", "limits.connections"),
             )
         if self.under_way >= limits.calls_max:

@@ -57,7 +57,13 @@ _NODE: Final = (
         "logd_disk_free_min_bytes",
         "Free space below which produce is refused (disk.free_bytes_min).",
     ),
-    _gauge("logd_open_connections", "Client connections with at least one active call."),
+    _gauge("logd_open_connections", "Kafka connections, and gRPC connections with an active call."),
+    _gauge(
+        "logd_kafka_clients",
+        "Kafka connections by client library: the first 20 names, `other` for the rest, and "
+        "`unknown` for clients that give none.",
+        "software",
+    ),
     _gauge("logd_calls_under_way", "Active client calls and streams."),
     _gauge(
         "logd_budget_held_bytes",

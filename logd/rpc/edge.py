@@ -50,6 +50,8 @@ class Edge:
     offload: Offload
     addresses: Mapping[NodeId, str] = field(default_factory=dict)
     requests: RequestMeters = field(default_factory=RequestMeters)
+    #: Like `addresses`, for the Kafka clients in the same network.
+    kafka_addresses: Mapping[NodeId, str] = field(default_factory=dict)
 
     def address_of(self, node: NodeImage) -> str:
         """Where clients of this listener find the node."""

@@ -163,6 +163,7 @@ def _members(edge: Edge, view: ClusterView) -> Iterator[admin_pb2.NodeDescriptio
             described.directory_id = node.directory_id
             described.incarnation_id = node.incarnation_id
             described.metadata_version = node.reads
+            described.kafka_address = edge.kafka_addresses.get(node_id, node.kafka_address)
         else:
             described.fenced = True
             if node_id in voters:

@@ -185,6 +185,7 @@ def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
         lag=_known(node.lag),
         heard=node.heard if node.HasField("heard") else None,
         metadata_version=node.metadata_version or None,
+        kafka_address=node.kafka_address,
     )
 
 

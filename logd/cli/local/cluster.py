@@ -57,7 +57,7 @@ def up(cluster: LocalCluster, environ: Mapping[str, str], say: Say) -> None:
     does not come up, ConfigError when a port is taken."""
     idle = [node for node in cluster.nodes if not runs(node)]
     _check_ports(cluster, idle)
-    layout.save(cluster)
+    layout.save(_with_kafka_ports(cluster, idle, say))
     with _naming_what_runs_on(cluster, say):
         for node in idle:
             processes.start(node.config, node.log, environ)
@@ -112,7 +112,7 @@ def start(cluster: LocalCluster, node: LocalNode, environ: Mapping[str, str], sa
         say(f"node {node.id} runs already")
     else:
         _check_ports(cluster, [node])
-        layout.save(cluster)
+        layout.save(_with_kafka_ports(cluster, [node], say))
         processes.start(node.config, node.log, environ)
         say(f"starting node {node.id}")
     running = [each for each in cluster.nodes if each.id == node.id or runs(each)]
@@ -154,6 +154,26 @@ def _check_ports(cluster: LocalCluster, idle: Sequence[LocalNode]) -> None:
         f"{ports} {listed} of {layout.HOST} {are} in use by another program",
         hint=f"the nodes need {cluster.base_port} to {cluster.last_port}; {advice}",
     )
+
+
+def _with_kafka_ports(cluster: LocalCluster, idle: Sequence[LocalNode], say: Say) -> LocalCluster:
+    """Give each idle node its usual Kafka port, or the next free one that is not another node's."""
+    ports = {node.id: 0 if node in idle else node.kafka_port for node in cluster.nodes}
+    distance = layout.KAFKA_PORT_DISTANCE
+    if cluster.last_port + distance > layout.PORT_MAX:
+        distance = -distance
+    for node in idle:
+        usual = node.port + distance
+        port = ports[node.id] = next(
+            filter(_can_be_bound, range(usual, layout.PORT_MAX + 1, cluster.count)), 0
+        )
+        if port != usual:
+            say(f"port {usual} is taken; the Kafka port of node {node.id} is {port or 'off'}")
+    if without := [node for node in cluster.nodes if not ports[node.id]]:
+        say(
+            f"no Kafka listener on {_names(without)} before a restart: logd dev down && logd dev up"
+        )
+    return LocalCluster(cluster.folder, cluster.base_port, cluster.count, tuple(ports.values()))
 
 
 def _can_be_bound(port: int) -> bool:

@@ -17,6 +17,8 @@ from logd.cli.text_files import read_text
 
 HOST = "127.0.0.1"
 BASE_PORT_DEFAULT = 7171
+#: Kafka ports keep this distance from client ports: 9092 beside 7171, 19092 beside 17171.
+KAFKA_PORT_DISTANCE = 9092 - BASE_PORT_DEFAULT
 NODES_DEFAULT = 3
 NODES_MAX = 9
 PORT_MAX = 65535
@@ -32,6 +34,12 @@ class LocalNode:
     peer_port: int
     admin_port: int
     folder: Path
+    #: 0: an earlier release started it, without a Kafka listener.
+    kafka_port: int = 0
+
+    @property
+    def kafka_address(self) -> str:
+        return f"{HOST}:{self.kafka_port}" if self.kafka_port else ""
 
     @property
     def address(self) -> str:
@@ -70,6 +78,8 @@ class LocalCluster:
     folder: Path
     base_port: int
     count: int
+    #: Of each node, chosen when it is started.
+    kafka_ports: tuple[int, ...] = ()
 
     @property
     def nodes(self) -> list[LocalNode]:
@@ -80,6 +90,7 @@ class LocalCluster:
                 peer_port=self.base_port + self.count + number - 1,
                 admin_port=self.base_port + 2 * self.count + number - 1,
                 folder=self.folder,
+                kafka_port=self.kafka_ports[number - 1] if number <= len(self.kafka_ports) else 0,
             )
             for number in range(1, self.count + 1)
         ]
@@ -115,13 +126,14 @@ def load(folder: Path) -> LocalCluster | None:
     try:
         document = json.loads(read_text(path))
         version, base, count = (document[key] for key in ("version", "base_port", "nodes"))
+        kafka_ports = tuple(map(int, document.get("kafka_ports", ())))
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError) as error:
         raise ConfigError(f"{path} cannot be understood: {error!r}", hint=_DELETE) from None
     if version != _VERSION or not isinstance(base, int) or not isinstance(count, int):
         raise ConfigError(f"{path} was written by another version of logd", hint=_DELETE)
-    return LocalCluster(folder, base, count)
+    return LocalCluster(folder, base, count, kafka_ports)
 
 
 _DELETE = "to begin anew: logd dev down --delete"
@@ -132,7 +144,12 @@ def save(cluster: LocalCluster) -> None:
     cluster.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for node in cluster.nodes:
         node.config.write_text(_config_text(cluster, node), encoding="utf-8")
-    document = {"version": _VERSION, "base_port": cluster.base_port, "nodes": cluster.count}
+    document = {
+        "version": _VERSION,
+        "base_port": cluster.base_port,
+        "nodes": cluster.count,
+        "kafka_ports": cluster.kafka_ports,
+    }
     path = _path(cluster.folder)
     temporary = path.with_suffix(".tmp")
     with temporary.open("w", encoding="utf-8") as file:
@@ -154,6 +171,7 @@ data_dir = {json.dumps(str(node.data_dir))}
 
 [listeners]
 grpc = "{node.address}"
+kafka = "{node.kafka_address}"
 peer = "{node.peer_address}"
 admin = "{node.admin_address}"
 

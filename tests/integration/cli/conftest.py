@@ -77,6 +77,8 @@ def start_node(
     shell: Shell, *arguments: str, environ: Mapping[str, str] | None = None
 ) -> tuple[subprocess.Popen[bytes], str]:
     """A node on a free port, and its address once it serves."""
+    if "--dev" in arguments:
+        environ = {"LOGD__LISTENERS__KAFKA": "127.0.0.1:0", **(environ or {})}
     process = shell.start(
         "serve", "--port", "0", *arguments, stdin=subprocess.DEVNULL, environ=environ
     )

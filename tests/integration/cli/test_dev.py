@@ -74,12 +74,17 @@ def runs(pid: int) -> bool:
 def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
     base = free_ports(9)
     made = up(dev, "--base-port", str(base))
-    assert [set(node) for node in made] == [{"id", "pid", "address", "data_dir", "state"}] * 3
+    assert [set(node) for node in made] == [
+        {"id", "pid", "address", "data_dir", "state", "kafka_address"}
+    ] * 3
     assert [node["address"] for node in made] == [f"127.0.0.1:{base + n}" for n in range(3)]
     assert dev.out("topic", "create", "kept", "-p", "3") is not None
     # The first write succeeds; topics are made by writing to them.
     assert dev.run("produce", "greetings", stdin=b"hello\n").returncode == 0
     assert up(dev) == made, "what runs is left alone"
+    registered = json.loads(dev.out("cluster", "info", "-F", "json"))["nodes"]
+    kafka = [node["kafka_address"] for node in made]
+    assert [node["kafka_address"] for node in registered] == kafka and len(set(kafka)) == 3
     for number in range(3):
         health = dev.run(
             "cluster", "health", "--local", "--admin", f"127.0.0.1:{base + 6 + number}"
@@ -137,6 +142,20 @@ def test_no_node_takes_a_port_of_another(count: int) -> None:
     made = layout.LocalCluster(Path("dev"), layout.BASE_PORT_DEFAULT, count)
     ports = sorted(port for node in made.nodes for port in node.ports)
     assert ports == list(range(made.base_port, made.last_port + 1))
+
+
+@pytest.mark.slow
+def test_a_cluster_of_an_earlier_release_gets_a_free_kafka_port(dev: Shell) -> None:
+    base, folder = free_ports(3), layout.state_folder(dev.environ)
+    folder.mkdir(parents=True)
+    (folder / "cluster.json").write_text(json.dumps({"version": 1, "base_port": base, "nodes": 1}))
+    assert nodes(dev)[1]["kafka_address"] == ""
+    usual = base + layout.KAFKA_PORT_DISTANCE
+    with socket.create_server(("127.0.0.1", usual)):
+        done = dev.process("dev", "up")
+    port = int(nodes(dev)[1]["kafka_address"].rpartition(":")[2])
+    assert f"port {usual} is taken; the Kafka port of node 1 is {port}" in said(done)
+    socket.create_connection(("127.0.0.1", port)).close()
 
 
 def test_ports_in_use_are_named(dev: Shell) -> None:

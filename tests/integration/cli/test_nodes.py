@@ -222,3 +222,9 @@ def test_a_node_may_have_more_files_open_than_a_shell_allows_at_first(shell: She
     finally:
         stop(process)
         process.communicate()
+
+
+@pytest.mark.parametrize(("flags", "address"), [((), ""), (("--dev",), "127.0.0.1:9092")])
+def test_only_dev_has_a_kafka_listener_by_default(shell, flags, address):
+    shown = json.loads(shell.out("serve", *flags, "--print-config", "-F", "json"))
+    assert shown["listeners.kafka"] == {"value": address, "source": "default"}

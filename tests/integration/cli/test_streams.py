@@ -164,9 +164,17 @@ def test_a_description_fits_the_terminal(
     assert set(node.out("topic", "describe", topic, "-s").decode().split()) <= set(shown.split())
 
 
+def test_kafka_addresses_add_no_column_to_a_pipe(node: Shell, terminal: tuple[int, int]) -> None:
+    screen, device = terminal
+    with running(node, "cluster nodes", stdout=device, stderr=device):
+        assert "KAFKA" in shown_until(screen, b"in service")
+    assert node.out("cluster", "nodes").splitlines()[0].endswith(b"\tLAG")
+
+
 def test_a_node_warns_of_the_slow_codec_and_a_small_disk(shell: Shell) -> None:
     unbuilt = "import sys; sys.modules['logd_wire._speed'] = None"
     env = {"LOGD__DISK__FREE_BYTES_MIN": str(2**60), "LOGD__LISTENERS__ADMIN": ""}
+    env["LOGD__LISTENERS__KAFKA"] = ""
     with running(shell, "serve --dev --port 0 -q", first=unbuilt, env=env) as process:
         wait_for_output(process.stdout)
         process.terminate()

@@ -1,0 +1,14 @@
+"""The composition root: the only package that names concrete classes for a real node.
+
+process        a process that runs one node: signals, event loop, garbage collector
+assembly       the node on real files, threads and sockets
+listeners      its servers, and the limits that they share
+announcements  what the log says about their addresses
+"""
+
+from __future__ import annotations
+
+from logd.app.assembly import running_node
+from logd.app.process import run, serve
+
+__all__ = ["run", "running_node", "serve"]

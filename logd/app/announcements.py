@@ -1,0 +1,74 @@
+"""What a starting node logs about its addresses."""
+
+from __future__ import annotations
+
+import logging
+
+from logd.model.node_config import NodeConfig
+from logd.node.sockets import host_of, is_loopback
+
+_logger = logging.getLogger("logd.node")
+
+
+def announce_to_clients(config: NodeConfig, *, taken: str) -> None:
+    """`taken`: the default address that the Kafka listener could not have, if any."""
+    at = config.listeners
+    _logger.info("listening on %s; clients are told to connect to %s", at.grpc, at.advertised)
+    _warn(at.grpc, at.advertised, "advertised", is_grpc=True)
+    if at.kafka:
+        if taken:
+            _logger.warning(
+                "%s is taken, so Kafka clients must use %s; listeners.kafka chooses another",
+                taken,
+                at.kafka,
+            )
+        _announce(at.kafka, "Kafka clients", at.kafka_advertised)
+        _warn(at.kafka, at.kafka_advertised, "kafka_advertised", is_grpc=False)
+    for listen, who, advertised in (
+        (at.outside, "clients", at.outside_advertised),
+        (at.kafka_outside, "Kafka clients", at.kafka_outside_advertised),
+    ):
+        if listen:
+            _announce(listen, f"{who} from outside", dict(advertised)[config.node.id])
+            if not is_loopback(listen):
+                warn_of_exposure(listen, is_grpc=listen == at.outside)
+
+
+def _announce(listen: str, who: str, advertised: str) -> None:
+    _logger.info("listening on %s for %s, which are told to connect to %s", listen, who, advertised)
+
+
+def _warn(listen: str, advertised: str, setting: str, *, is_grpc: bool) -> None:
+    if is_loopback(listen):
+        return
+    warn_of_exposure(listen, is_grpc=is_grpc)
+    if is_loopback(advertised) or (not is_grpc and host_of(advertised) in {"0.0.0.0", "::"}):
+        _logger.warning(
+            "clients on other machines are told to connect to %s and cannot: set listeners.%s",
+            advertised,
+            setting,
+        )
+
+
+def announce_to_peers(config: NodeConfig) -> None:
+    listen, advertised = config.listeners.peer, config.listeners.peer_advertised
+    _logger.info("listening on %s for other nodes, which are told %s", listen, advertised)
+    if is_loopback(listen):
+        return
+    warn_of_exposure(listen)
+    if is_loopback(advertised) or host_of(advertised) in {"0.0.0.0", "::"}:
+        _logger.warning(
+            "nodes on other machines are told to connect to %s and cannot: set"
+            " listeners.peer_advertised",
+            advertised,
+        )
+
+
+def warn_of_exposure(listen: str, *, is_grpc: bool = True) -> None:
+    if is_grpc and host_of(listen) in {"0.0.0.0", "::"}:
+        # gRPC binds a dual-stack socket for either wildcard.
+        listen += " (every IPv4 and IPv6 address of this machine)"
+    _logger.warning(
+        "listening on %s without encryption or authentication: leave it on a trusted network",
+        listen,
+    )

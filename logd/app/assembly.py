@@ -1,0 +1,91 @@
+"""A node on real files, threads and sockets, with its listeners around it."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from logd_client._transport.grpc import GrpcTransport
+from logd_wire.errors import ConfigError
+
+from logd import __version__
+from logd.app.listeners import admin_listener, client_listeners, file_shares, peer_listener
+from logd.http.sync_times import SyncTimes
+from logd.http.watch import NodeWatch
+from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.node.node import Node
+from logd.node.sockets import Reserved, reserved_ports
+from logd.rpc.memory import share_heaps
+from logd.rpc.peers.codec import PEER_RESPONSES
+from logd.rpc.peers.transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
+from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
+from logd.runtime.ports import Ports
+from logd.storage import RealFiles
+
+
+@asynccontextmanager
+async def running_node(
+    config: NodeConfig, entries: Sequence[NodeConfigEntry] = ()
+) -> AsyncIterator[Node]:
+    """A node that serves clients inside the block; its address is `config.listeners.advertised`
+    of the node yielded (a configured port 0 has become a real one there).
+
+    Raises ConfigError when the address or the data directory cannot be had.
+    """
+    with reserved_ports(config) as reserved:
+        async with running_on(reserved, entries) as node:
+            yield node
+
+
+@asynccontextmanager
+async def running_on(reserved: Reserved, entries: Sequence[NodeConfigEntry]) -> AsyncIterator[Node]:
+    """`running_node` for a caller that has reserved the ports."""
+    share_heaps()
+    config = reserved.config
+    syncs = SyncTimes()
+    ports = _ports(config, syncs)
+    watch = NodeWatch(config, ports, syncs, version=__version__)
+    try:
+        # It comes first and goes last: a start or a stop that takes long can be looked at.
+        async with admin_listener(config, watch) as config:
+            node = Node(config, entries, ports, version=__version__)
+            watch.starts(node)
+            # The others are needed to start, and to end what is under way.
+            async with peer_listener(config, node):
+                await node.start()
+                try:
+                    async with client_listeners(node, watch, reserved):
+                        yield node
+                finally:
+                    await node.stop()
+    finally:
+        for disk in (ports.disk, ports.metadata_disk):
+            await disk.close()
+
+
+def _ports(config: NodeConfig, syncs: SyncTimes) -> Ports:
+    root = Path(config.node.data_dir)
+    try:
+        files = RealFiles(root, synced=syncs.record)
+    except OSError as error:
+        raise ConfigError(
+            f"{root} cannot be the data directory: {error.strerror}",
+            hint="--data-dir or node.data_dir names another one",
+        ) from error
+    clock, rng = SystemClock(), SystemRng()
+    transport = None
+    if config.listeners.peer:
+        network = GrpcTransport(responses=PEER_RESPONSES, options=PEER_CHANNEL_OPTIONS)
+        transport = RpcPeerTransport(network, clock, rng)
+    return Ports(
+        files=files,
+        disk=ThreadDisk("disk"),
+        metadata_disk=ThreadDisk("metadata"),
+        clock=clock,
+        rng=rng,
+        spawn=TaskSpawn,
+        transport=transport,
+        cleaning=ChildCleaning(root.resolve(), config.cleaner.io_bytes_per_second),
+        open_segments_max=file_shares(config).segments,
+    )

@@ -1,0 +1,180 @@
+"""The servers of a node: for clients, for other nodes, and for health and metrics."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import resource
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+from logd_wire.errors import ConfigError
+
+from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
+from logd.http.endpoints import Endpoints
+from logd.http.server import HttpServer
+from logd.http.watch import NodeWatch
+from logd.kafka.edge import KafkaEdge
+from logd.kafka.server import KafkaServer
+from logd.model.ids import NodeId
+from logd.model.node_config import NodeConfig
+from logd.model.open_files import FileShares, share_open_files
+from logd.node.admission import CallLimits
+from logd.node.node import Node
+from logd.node.sockets import Reserved, choosing, is_loopback
+from logd.rpc.edge import Edge, ThreadOffload
+from logd.rpc.methods import SERVICES, build_methods
+from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
+from logd.rpc.server import RpcServer
+from logd.runtime.quorum.voters import voters_of
+
+_logger = logging.getLogger("logd.node")
+
+_Addresses = Mapping[NodeId, str]
+
+#: How long calls under way may take to end when the node is told to stop.
+STOP_GRACE_S = 5.0
+#: The same of other nodes, which have to do without this one anyway.
+PEER_STOP_GRACE_S = 1.0
+#: The same for answers of the admin port that are on their way.
+ADMIN_STOP_GRACE_S = 1.0
+
+
+def file_shares(config: NodeConfig) -> FileShares:
+    """How this process divides its limit of open files."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    at = config.listeners
+    count = sum(map(bool, (at.grpc, at.outside, at.kafka, at.kafka_outside)))
+    return share_open_files(limit, listeners=count)
+
+
+@asynccontextmanager
+async def client_listeners(node: Node, watch: NodeWatch, reserved: Reserved) -> AsyncIterator[None]:
+    """Serve clients of a node that has started, inside the block."""
+    at, servers = node.config.listeners, _ClientServers(node)
+    kafka_outside = dict(at.kafka_outside_advertised)
+    try:
+        await servers.add_grpc("grpc", {}, {})
+        if at.outside:
+            await servers.add_grpc("outside", dict(at.outside_advertised), kafka_outside)
+        if at.kafka:
+            servers.add_kafka("kafka", {}, reserved)
+        if at.kafka_outside:
+            servers.add_kafka("kafka_outside", kafka_outside, reserved)
+        announce_to_clients(node.config, taken=reserved.taken)
+        watch.serves(node, [server.calls for server in servers.grpc], servers.kafka)
+        yield
+    finally:
+        watch.stops()
+        await servers.stop()
+
+
+class _ClientServers:
+    """The servers for clients. They share `limits.connections`, and stop at the same time."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._limits = node.config.limits
+        self._offload = ThreadOffload()
+        self.grpc: list[RpcServer] = []
+        self.kafka: list[KafkaServer] = []
+
+    async def add_grpc(
+        self, setting: str, addresses: _Addresses, kafka_addresses: _Addresses
+    ) -> None:
+        node, requests = self._node, self._node.meters.requests
+        edge = Edge(
+            node.services, node.ports.clock, self._offload, addresses, requests, kafka_addresses
+        )
+        limits = CallLimits(
+            connections_max=self._limits.connections,
+            calls_per_connection_max=self._limits.streams_per_connection,
+            sockets_max=self._sockets_max(setting),
+            other_connections=self._kafka_connections,
+        )
+        server = RpcServer(build_methods(edge), services=SERVICES, limits=limits, requests=requests)
+        self.grpc.append(server)
+        await _listen(server, setting, getattr(node.config.listeners, setting))
+
+    def add_kafka(self, setting: str, addresses: _Addresses, reserved: Reserved) -> None:
+        node, sockets_max = self._node, self._sockets_max(setting)
+
+        def has_room() -> bool:
+            used = self._kafka_connections() + sum(each.calls.connections for each in self.grpc)
+            return used < self._limits.connections and server.connections < sockets_max
+
+        edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
+        server = KafkaServer(edge, self._limits, has_room=has_room, name=setting)
+        self.kafka.append(server)
+        server.serve(reserved.listening(setting))
+
+    async def stop(self) -> None:
+        grace_s = STOP_GRACE_S if self._node.failure is None else 0
+        servers: list[RpcServer | KafkaServer] = [*self.grpc, *self.kafka]
+        try:
+            await asyncio.gather(*(server.stop(grace_s) for server in servers))
+        finally:
+            self._offload.close()
+
+    def _kafka_connections(self) -> int:
+        return sum(server.connections for server in self.kafka)
+
+    def _sockets_max(self, setting: str) -> int:
+        share = file_shares(self._node.config).sockets
+        if share < self._limits.connections:
+            _logger.warning(
+                "the limit of open files leaves room for %d connections on %s, limits.connections"
+                " is %d: raise `ulimit -Hn`, or LimitNOFILE= of systemd",
+                share,
+                getattr(self._node.config.listeners, setting),
+                self._limits.connections,
+            )
+        return share
+
+
+async def _listen(server: RpcServer, setting: str, address: str) -> None:
+    """Start the server. The ConfigError of an address that cannot be had says what chooses it."""
+    try:
+        await server.start(address)
+    except ConfigError as error:
+        error.hint += f"; {choosing(setting)}"
+        raise
+
+
+@asynccontextmanager
+async def peer_listener(config: NodeConfig, node: Node) -> AsyncIterator[None]:
+    """Answer other nodes inside the block, where that is configured."""
+    address = config.listeners.peer
+    if not address:
+        yield
+        return
+    methods = build_peer_methods(node.peers, voters_of)
+    server = RpcServer(methods, services=PEER_SERVICES, limits=PEER_LIMITS)
+    try:
+        await _listen(server, "peer", address)
+        announce_to_peers(config)
+        yield
+    finally:
+        await server.stop(PEER_STOP_GRACE_S if node.failure is None else 0)
+
+
+@asynccontextmanager
+async def admin_listener(config: NodeConfig, watch: NodeWatch) -> AsyncIterator[NodeConfig]:
+    """Answer on the admin port inside the block, which gets the configuration with its real
+    address. Raises ConfigError when the address was asked for and cannot be had."""
+    listeners = config.listeners
+    if not listeners.admin:
+        yield config
+        return
+    server = HttpServer(Endpoints(watch))
+    address = await server.start(listeners.wanted("admin"), or_any_port=listeners.admin_is_default)
+    taken = listeners.admin_is_default and address != listeners.admin
+    why = f" ({listeners.admin} is taken; listeners.admin chooses another)" if taken else ""
+    _logger.info("health and metrics at http://%s%s", address, why)
+    if not is_loopback(address):
+        warn_of_exposure(address, is_grpc=False)
+    try:
+        yield replace(config, listeners=replace(listeners, admin=address))
+    finally:
+        await server.stop(ADMIN_STOP_GRACE_S)

@@ -1,0 +1,126 @@
+"""A process that runs one node until it is told to stop."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import os
+import resource
+import signal
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import AsyncExitStack, suppress
+from importlib import import_module
+from typing import Any
+
+from logd_wire.errors import StorageFailedError
+
+from logd.app.assembly import running_on
+from logd.model.listeners import ListenersSection
+from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.node.node import Node
+from logd.node.sockets import Reserved, reserved_ports
+
+_logger = logging.getLogger("logd.node")
+
+#: Called with the real addresses once the node serves.
+Ready = Callable[[ListenersSection], object]
+
+#: The collector of cycles looks at new objects once there are so many.
+_YOUNG_OBJECTS_MAX = 10_000
+
+
+async def serve(
+    config: NodeConfig,
+    entries: Sequence[NodeConfigEntry] = (),
+    *,
+    ready: Callable[[str], None] | None = None,
+) -> None:
+    """Run a node until SIGTERM or SIGINT; `ready` is called with its address once it serves.
+
+    A node that waits for others to form a cluster ends by the signals too. Raises
+    StorageFailedError when it had to stop by itself.
+    """
+    with reserved_ports(config) as reserved:
+        await _serve(reserved, entries, lambda at: ready and ready(at.advertised))
+
+
+def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) -> None:
+    """`serve` as the work of a whole process, which has reserved the ports before its imports."""
+    os.umask(0o077)
+    _allow_open_files()
+    _runner()(_serve(reserved, entries, ready))
+
+
+async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) -> None:
+    loop = asyncio.get_running_loop()
+    asked_to_stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, asked_to_stop.set)
+    async with AsyncExitStack() as stack:
+        starting = stack.enter_async_context(running_on(reserved, entries))
+        node = await _unless_asked_to_stop(starting, asked_to_stop)
+        if node is None:
+            _logger.info("stopped before the node served")
+            return
+        _spare_the_collector()
+        ready(node.config.listeners)
+        ends = [loop.create_task(asked_to_stop.wait()), loop.create_task(node.failed.wait())]
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        for end in ends:
+            end.cancel()
+        if node.failure is None:
+            _logger.info("stopping")
+    if node.failure is not None:
+        raise StorageFailedError(
+            f"the node stopped by itself: {node.failure}",
+            hint="nothing was acknowledged after the error; check the disk, then start it again",
+            retriable=False,
+        ) from node.failure
+
+
+def _spare_the_collector() -> None:
+    """Let the collector of cycles look at what is new, and that less often.
+
+    Every call that waits is a few dozen objects, thousands may wait, and what makes up the node
+    itself stays: by default a tenth of the time would go into looking at all that again and again.
+    """
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(_YOUNG_OBJECTS_MAX, 20, 50)
+
+
+async def _unless_asked_to_stop(
+    starting: Coroutine[Any, Any, Node], asked_to_stop: asyncio.Event
+) -> Node | None:
+    """The node once it has started; None: it was asked to stop before, and has given up."""
+    loop = asyncio.get_running_loop()
+    work = loop.create_task(starting, name="start")
+    asked = loop.create_task(asked_to_stop.wait())
+    try:
+        await asyncio.wait([work, asked], return_when=asyncio.FIRST_COMPLETED)
+        if work.done():
+            return work.result()
+        work.cancel()
+        with suppress(asyncio.CancelledError):
+            await work
+        return None
+    finally:
+        asked.cancel()
+        work.cancel()
+
+
+def _allow_open_files() -> None:
+    """As many as the system lets: the usual limit for a start, 1 024, is there for programs that
+    use select(). Every partition that is written to has a file open, and every client a socket."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+
+
+def _runner() -> Callable[[Coroutine[Any, Any, None]], None]:
+    """uvloop's `run` where it is installed, else asyncio's."""
+    with suppress(ImportError):
+        run: Callable[[Coroutine[Any, Any, None]], None] = import_module("uvloop").run
+        return run
+    return asyncio.run

@@ -1,0 +1,133 @@
+"""The ports of a node, reserved before it starts. This module imports little, so it can run first.
+
+A node registers its addresses before it serves, so port 0 must become a real port that no other
+process is given meanwhile. A taken port also fails at once, and not after a wait for other nodes.
+"""
+
+from __future__ import annotations
+
+import errno
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from typing import Final
+
+from logd_wire.errors import ConfigError
+
+from logd.model.node_config import NodeConfig
+
+_BACKLOG: Final = 1_024
+
+
+class Reserved:
+    """`config` has the real ports. `taken` is the default Kafka address if it was not free."""
+
+    def __init__(self, config: NodeConfig, held: ExitStack) -> None:
+        self._held = held
+        self._kafka: dict[str, list[socket.socket]] = {}
+        at = config.listeners
+        grpc, peer = self._for_grpc("grpc", at.grpc), self._for_grpc("peer", at.peer)
+        # A refused client backs off for up to a second, so a single node lets it wait in the
+        # backlog. A node of a cluster refuses until it serves, and the client asks another node.
+        alone = not at.peer
+        self._for_kafka("kafka_outside", at.kafka_outside, listen=alone)
+        try:
+            kafka = self._for_kafka(
+                "kafka", at.wanted("kafka"), listen=alone or at.kafka_is_default
+            )
+        except ConfigError:
+            if not at.kafka_is_default:
+                raise
+            kafka = self._for_kafka("kafka", _with_port(at.kafka, 0), listen=alone)
+        self.taken = at.kafka if at.kafka_is_default and kafka != at.kafka else ""
+        listeners = replace(
+            at,
+            grpc=grpc,
+            advertised=grpc if at.advertised == at.grpc else at.advertised,
+            peer=peer,
+            peer_advertised=peer if at.peer_advertised == at.peer else at.peer_advertised,
+            kafka=kafka,
+            kafka_advertised=kafka if at.kafka_advertised == at.kafka else at.kafka_advertised,
+        )
+        self.config = replace(config, listeners=listeners)
+
+    def listening(self, setting: str) -> list[socket.socket]:
+        """The sockets of a Kafka listener, ready to accept. Raises ConfigError."""
+        try:
+            for each in self._kafka[setting]:
+                each.listen(_BACKLOG)
+        except OSError as error:
+            raise _unavailable(setting, getattr(self.config.listeners, setting), error) from error
+        return self._kafka[setting]
+
+    def _for_grpc(self, setting: str, address: str) -> str:
+        """gRPC binds a socket of its own beside this one, which never listens."""
+        if not address:
+            return address
+        try:
+            bound = self._bind(address, listen=False)
+        except OSError as error:
+            if not address.endswith(":0") and error.errno != errno.EADDRINUSE:
+                # Names of hosts are the server's to look up.
+                return address
+            raise _unavailable(setting, address, error) from error
+        return _with_port(address, bound.getsockname()[1])
+
+    def _for_kafka(self, setting: str, address: str, *, listen: bool) -> str:
+        if not address:
+            return address
+        try:
+            sockets = self._kafka[setting] = [self._bind(address, listen=listen)]
+        except OSError as error:
+            raise _unavailable(setting, address, error) from error
+        host, port = sockets[0].getsockname()[:2]
+        if host == "127.0.0.1":
+            # Some clients resolve `localhost` to ::1 and try nothing else.
+            with suppress(OSError):
+                sockets.append(self._bind(f"[::1]:{port}", listen=listen))
+        return _with_port(address, port)
+
+    def _bind(self, address: str, *, listen: bool) -> socket.socket:
+        port = int(address.rpartition(":")[2])
+        # IPv4 first, for a name that has both.
+        family, kind, _, _, place = min(
+            socket.getaddrinfo(host_of(address).encode(), port, type=socket.SOCK_STREAM),
+            key=lambda found: found[0],
+        )
+        bound = self._held.enter_context(socket.socket(family, kind))
+        bound.setblocking(False)
+        # Connections that have ended do not hold the port.
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        bound.bind(place)
+        if listen:
+            bound.listen(_BACKLOG)
+        return bound
+
+
+@contextmanager
+def reserved_ports(config: NodeConfig) -> Iterator[Reserved]:
+    """Hold the ports for clients and nodes inside the block. Raises ConfigError."""
+    with ExitStack() as held:
+        yield Reserved(config, held)
+
+
+def _unavailable(setting: str, address: str, error: OSError) -> ConfigError:
+    return ConfigError(f"cannot listen on {address}: {error.strerror}", hint=choosing(setting))
+
+
+def choosing(setting: str) -> str:
+    """What chooses the address of a listener."""
+    return f"{'--port or ' if setting == 'grpc' else ''}listeners.{setting} chooses another"
+
+
+def _with_port(address: str, port: int) -> str:
+    return f"{address.rpartition(':')[0]}:{port}"
+
+
+def host_of(address: str) -> str:
+    return address.rpartition(":")[0].strip("[]")
+
+
+def is_loopback(address: str) -> bool:
+    return host_of(address).startswith(("127.", "localhost", "::1"))
