@@ -52,11 +52,15 @@ SERVED = {
         "IncrementalAlterConfigs": (0, 1),
         "DescribeLogDirs": (1, 4),
         "DescribeCluster": (0, 1),
+        "ElectLeaders": (0, 2),
+        "AlterPartitionReassignments": (0, 0),
+        "ListPartitionReassignments": (0, 0),
     },
     "access": {
         "ApiVersions": (0, 4),
         "SaslHandshake": (0, 1),
         "SaslAuthenticate": (0, 2),
+        "DescribeAcls": (1, 3),
     },
 }
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.kafka import fetch, log_offsets, login, metadata, produce
+from logd.kafka import acls, configs, fetch, log_offsets, login, metadata, produce, replicas, topics
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code
@@ -36,6 +36,10 @@ APIS: Final[dict[str, Api]] = {
     **login.APIS,
     **metadata.APIS,
     **log_offsets.APIS,
+    **topics.APIS,
+    **configs.APIS,
+    **replicas.APIS,
+    **acls.APIS,
     **produce.APIS,
     **fetch.APIS,
 }

@@ -199,6 +199,7 @@ _NOT_OFFERED: Final[dict[str, str]] = {
     "flush.ms": "set flush to interval:<duration>",
     "segment.index.bytes": "indexes grow with their segment and need no size",
     "segment.jitter.ms": "segments are closed without jitter",
+    "remote.storage.enable": "there is no tiered storage",
     "preallocate": "segments are not preallocated",
 }
 _VALUES_NOT_OFFERED: Final[dict[tuple[str, str], str]] = {

@@ -78,6 +78,10 @@ class ClusterService:
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return sorted(self._broker.config_entries)
 
+    def data_directory(self, caller: Caller) -> str:
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return self._broker.config.node.data_dir
+
     async def read_raft_log(
         self, caller: Caller, start_index: int, max_entries: int
     ) -> tuple[Sequence[StoredEntry], ConsensusStatus]:

@@ -166,6 +166,39 @@ class TopicService:
         check_drawn_id("request_id", request_id)
         return await self._broker.delete_topic(name, request_id=request_id)
 
+    async def delete_by_id(self, caller: Caller, topic_id: bytes) -> str:
+        """Delete a topic; returns its name."""
+        name = self._access.topic(caller, Operation.DELETE, topic_id).name
+        if (await self._as_decided(name)).topic_id != topic_id:
+            raise UnknownTopicError(f"topic {name} was deleted, and created again with another id")
+        await self._broker.delete_topic(name)
+        return name
+
+    async def grow(self, caller: Caller, name: str, total: int, *, validate_only: bool) -> None:
+        """Add partitions. Unlike `alter`, this refuses a total that adds none."""
+        self._access.check_topic(caller, Operation.ALTER, name)
+        present = len((await self._as_decided(name)).partitions)
+        if total <= present:
+            raise error_for(
+                ErrorCode.INVALID_PARTITIONS,
+                f"topic {name} cannot grow from {present} to {total} partitions",
+                hint=f"ask for more than {present} in total",
+            )
+        await self.alter(
+            caller,
+            name,
+            set_config={},
+            delete_config=(),
+            partitions=total,
+            validate_only=validate_only,
+        )
+
+    async def _as_decided(self, name: str) -> TopicImage:
+        """The topic as the controller has it; this node's image may be older."""
+        return await self._broker.alter_topic(
+            name, set_config={}, delete_config=(), validate_only=True
+        )
+
     async def alter(
         self,
         caller: Caller,

@@ -40,4 +40,27 @@ SaslAuthenticate 36 in=0-2 flexible=2-2
     error_message string null=0-2
     auth_bytes bytes
     session_lifetime_ms int64 in=1-2
+
+DescribeAcls 29 in=1-3 flexible=2-3
+  request struct
+    resource_type_filter int8
+    resource_name_filter string null=1-3
+    pattern_type_filter int8 default=3
+    principal_filter string null=1-3
+    host_filter string null=1-3
+    operation int8
+    permission_type int8
+  response struct
+    throttle_time_ms int32
+    error_code int16
+    error_message string null=1-3
+    resources []struct
+      resource_type int8
+      resource_name string
+      pattern_type int8 default=3
+      acls []struct
+        principal string
+        host string
+        operation int8
+        permission_type int8
 """

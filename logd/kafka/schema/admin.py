@@ -166,4 +166,58 @@ DescribeCluster 60 in=0-1 flexible=0-1
       port int32
       rack string null=0-1 default=null
     cluster_authorized_operations int32 default=-2147483648
+
+ElectLeaders 43 in=0-2 flexible=2-2
+  request struct
+    election_type int8 in=1-2
+    topic_partitions []struct null=0-2
+      topic string
+      partitions []int32
+    timeout_ms int32 default=60000
+  response struct
+    throttle_time_ms int32
+    error_code int16 in=1-2
+    replica_election_results []struct
+      topic string
+      partition_result []struct
+        partition_id int32
+        error_code int16
+        error_message string null=0-2
+
+AlterPartitionReassignments 45 in=0-0 flexible=0-0
+  request struct
+    timeout_ms int32 default=60000
+    topics []struct
+      name string
+      partitions []struct
+        partition_index int32
+        replicas []int32 null=0-0 default=null
+  response struct
+    throttle_time_ms int32
+    error_code int16
+    error_message string null=0-0
+    responses []struct
+      name string
+      partitions []struct
+        partition_index int32
+        error_code int16
+        error_message string null=0-0
+
+ListPartitionReassignments 46 in=0-0 flexible=0-0
+  request struct
+    timeout_ms int32 default=60000
+    topics []struct null=0-0 default=null
+      name string
+      partition_indexes []int32
+  response struct
+    throttle_time_ms int32
+    error_code int16
+    error_message string null=0-0
+    topics []struct
+      name string
+      partitions []struct
+        partition_index int32
+        replicas []int32
+        adding_replicas []int32
+        removing_replicas []int32
 """

@@ -1,0 +1,137 @@
+"""DescribeConfigs, AlterConfigs and IncrementalAlterConfigs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import InvalidConfigError, InvalidRequestError, LogdError
+
+from logd.kafka.codec import Fields
+from logd.kafka.commands import each_of, refusal_of
+from logd.kafka.config_entries import CLEANUP_POLICY, Entry, broker_entries, topic_entries
+from logd.kafka.edge import Api, Call, KafkaEdge
+from logd.model.ignored_settings import IGNORED_SETTINGS, is_ignored
+from logd.model.topic_config import TOPIC_SETTINGS
+from logd.node.checks import check_count
+from logd.node.limits import TOPICS_MAX
+
+_TOPIC, _BROKER = 2, 4
+_SET, _DELETE, _APPEND, _SUBTRACT = range(4)
+_KEPT: Final = tuple(setting.name for setting in TOPIC_SETTINGS)
+_NAMING: Final = ("resource_type", "resource_name")
+
+#: The values to set, and the names to give back to their defaults.
+_Changes = tuple[dict[str, str], list[str]]
+
+
+async def describe_configs(call: Call, request: Fields) -> Fields:
+    check_count("resources", len(request["resources"]), TOPICS_MAX)
+    synonyms, documentation = request["include_synonyms"], request["include_documentation"]
+    results = []
+    for asked in request["resources"]:
+        result = {name: asked[name] for name in _NAMING} | {"error_message": None}
+        keys = set(asked["configuration_keys"] or ())
+        try:
+            result["configs"] = [
+                entry.described(synonyms=synonyms, documentation=documentation)
+                for entry in _entries(call, asked["resource_type"], asked["resource_name"])
+                if not keys or entry.name in keys
+            ]
+        except LogdError as error:
+            result |= refusal_of(error)
+        results.append(result)
+        # A UI asks for all topics at once; other requests run in between.
+        await call.edge.clock.sleep_ms(0)
+    return {"results": results}
+
+
+def _entries(call: Call, resource_type: int, name: str) -> list[Entry]:
+    topics, cluster = call.edge.services.topics, call.edge.services.cluster
+    if resource_type == _TOPIC:
+        return topic_entries(topics.settings_of(topics.describe(call.caller, name)))
+    if resource_type != _BROKER:
+        raise InvalidRequestError("only topics and brokers have settings in logd")
+    own_id = cluster.describe(call.caller).identity.node_id
+    if not name:
+        # The cluster's dynamic broker settings.
+        return []
+    if name != str(own_id):
+        raise InvalidRequestError(f"this is node {own_id}, not {name[:20]!a}", hint="ask that node")
+    return broker_entries(cluster.settings(call.caller))
+
+
+def effective_settings(edge: KafkaEdge, configs: Sequence[Fields]) -> dict[str, str]:
+    """The given topic settings by name, without those that are accepted and ignored."""
+    settings = {}
+    for config in configs:
+        name, value = config["name"], config["value"]
+        if value is None:
+            raise InvalidConfigError(f"topic setting {name[:64]!a} has no value")
+        if is_ignored(name, value):
+            edge.warn_once(f"a Kafka client sets {name} of a topic, which logd ignores")
+        else:
+            settings[name] = value
+    return settings
+
+
+async def _alter(
+    changes_of: Callable[[Call, Fields], _Changes], call: Call, request: Fields
+) -> Fields:
+    async def alter(asked: Fields) -> Fields:
+        if asked["resource_type"] != _TOPIC:
+            raise InvalidRequestError(
+                "only the settings of topics can be changed while logd runs",
+                hint="change the node's configuration and restart it",
+            )
+        if len({config["name"] for config in asked["configs"]}) < len(asked["configs"]):
+            raise InvalidRequestError("a setting is named more than once")
+        values, deleted = changes_of(call, asked)
+        await call.edge.services.topics.alter(
+            call.caller,
+            asked["resource_name"],
+            set_config=values,
+            delete_config=deleted,
+            validate_only=request["validate_only"],
+        )
+        return {}
+
+    return {"responses": await each_of(request["resources"], _NAMING, alter)}
+
+
+def _replacement(call: Call, asked: Fields) -> _Changes:
+    values = effective_settings(call.edge, asked["configs"])
+    return values, [name for name in _KEPT if name not in values]
+
+
+def _increment(call: Call, asked: Fields) -> _Changes:
+    configs, deleted = [], []
+    for config in asked["configs"]:
+        operation = config["config_operation"]
+        if operation == _SET:
+            configs.append(config)
+        elif operation in {_APPEND, _SUBTRACT}:
+            configs.append(config | {"value": _edited_list(call, asked["resource_name"], config)})
+        elif operation != _DELETE:
+            raise InvalidRequestError(f"{operation} is no operation on a setting")
+        elif config["name"] in _KEPT or config["name"] not in IGNORED_SETTINGS:
+            deleted.append(config["name"])
+    return effective_settings(call.edge, configs), deleted
+
+
+def _edited_list(call: Call, topic: str, config: Fields) -> str:
+    if config["name"] != CLEANUP_POLICY:
+        raise InvalidConfigError(f"{config['name'][:64]!a} is not a list", hint="set its value")
+    topics = call.edge.services.topics
+    present = set(topics.config_of(topics.describe(call.caller, topic)).cleanup_policy.split(","))
+    given = {part.strip() for part in (config["value"] or "").split(",")}
+    edited = present | given if config["config_operation"] == _APPEND else present - given
+    return ",".join(sorted(edited - {""}))
+
+
+APIS: Final = {
+    "DescribeConfigs": Api(describe_configs),
+    "AlterConfigs": Api(partial(_alter, _replacement)),
+    "IncrementalAlterConfigs": Api(partial(_alter, _increment)),
+}

@@ -1,0 +1,136 @@
+"""Where replicas are, how large they are, and which of them leads."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import InvalidRequestError
+
+from logd.kafka.codec import Fields
+from logd.kafka.commands import each_of, refusal
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code, message_of
+from logd.metadata import PartitionImage, TopicImage
+from logd.model.ids import NO_NODE
+from logd.node.topics import Move
+
+_PREFERRED_ELECTION: Final = 0
+
+
+async def _selected(
+    call: Call, asked: Sequence[Fields] | None, name: str, indexes: str
+) -> list[tuple[TopicImage, list[PartitionImage]]]:
+    """The partitions that exist among those in the fields `name` and `indexes`; None: all."""
+    wanted = {each[name]: set(each[indexes]) for each in asked or ()}
+    everything = asked is None
+    topics = call.edge.services.topics
+    _, found = await topics.metadata(call.caller, list(wanted), all_topics=everything)
+    return [
+        (topic, [s for s in topic.partitions if everything or s.partition in wanted[topic.name]])
+        for _, topic in found
+        if isinstance(topic, TopicImage)
+    ]
+
+
+async def describe_log_dirs(call: Call, request: Fields) -> Fields:
+    services, topics = call.edge.services, []
+    directory = services.cluster.data_directory(call.caller)
+    for topic, states in await _selected(call, request["topics"], "topic", "partitions"):
+        wanted = {state.partition for state in states}
+        partitions = [
+            {"partition_index": index, "partition_size": stats.size_bytes}
+            async for index, _, stats in services.topics.copies_of(topic)
+            if index in wanted
+        ]
+        if partitions:
+            topics.append({"name": topic.name, "partitions": partitions})
+    return {"results": [{"log_dir": directory, "topics": topics}]}
+
+
+async def list_reassignments(call: Call, request: Fields) -> Fields:
+    topics = []
+    for topic, states in await _selected(call, request["topics"], "name", "partition_indexes"):
+        partitions = [
+            {
+                "partition_index": state.partition,
+                "replicas": state.replicas,
+                "adding_replicas": state.adding,
+                "removing_replicas": [node for node in state.replicas if node not in state.target],
+            }
+            for state in states
+            if state.target
+        ]
+        if partitions:
+            topics.append({"name": topic.name, "partitions": partitions})
+    return {"error_message": None, "topics": topics}
+
+
+async def alter_reassignments(call: Call, request: Fields) -> Fields:
+    responses = []
+    for topic in request["topics"]:
+        move = partial(_move, call, topic["name"])
+        partitions = await each_of(topic["partitions"], ["partition_index"], move)
+        responses.append({"name": topic["name"], "partitions": partitions})
+    return {"error_message": None, "responses": responses}
+
+
+async def _move(call: Call, name: str, asked: Fields) -> Fields:
+    topics, index, replicas = call.edge.services.topics, asked["partition_index"], asked["replicas"]
+    state = topics.describe(call.caller, name).partition(index)
+    if replicas is None and not state.target:
+        return refusal(Code.NO_REASSIGNMENT_IN_PROGRESS, "there is no reassignment to cancel")
+    if replicas is not None and not replicas:
+        return refusal(Code.INVALID_REPLICA_ASSIGNMENT, "a partition needs a replica")
+    [result] = await topics.reassign(call.caller, [Move(name, index, replicas or ())])
+    if isinstance(result, InvalidRequestError):
+        return refusal(Code.INVALID_REPLICA_ASSIGNMENT, message_of(result))
+    if isinstance(result, Exception):
+        raise result
+    return {}
+
+
+async def elect_leaders(call: Call, request: Fields) -> Fields:
+    asked, preferred = request["topic_partitions"], request["election_type"] == _PREFERRED_ELECTION
+    if asked is None:
+        asked = [
+            {"topic": topic.name, "partitions": indexes}
+            for topic, states in await _selected(call, None, "topic", "partitions")
+            if (indexes := [s.partition for s in states if _needs_election(s, preferred)])
+        ]
+    results = []
+    for each in asked:
+        items = [{"partition_id": index} for index in each["partitions"]]
+        elect = partial(_elect, call, each["topic"], preferred)
+        elected = await each_of(items, ["partition_id"], elect)
+        results.append({"topic": each["topic"], "partition_result": elected})
+    return {"replica_election_results": results}
+
+
+def _needs_election(state: PartitionImage, preferred: bool) -> bool:
+    return state.leader_id != state.replicas[0] if preferred else state.leader_id == NO_NODE
+
+
+async def _elect(call: Call, name: str, preferred: bool, asked: Fields) -> Fields:
+    topics = call.edge.services.topics
+    state = topics.describe(call.caller, name).partition(asked["partition_id"])
+    if not _needs_election(state, preferred):
+        return refusal(Code.ELECTION_NOT_NEEDED, f"node {state.leader_id} leads already")
+    if not preferred:
+        raise InvalidRequestError(
+            "logd has no unclean elections", hint="see `logd node replace --accept-data-loss`"
+        )
+    try:
+        await topics.transfer_leader(call.caller, name, state.partition, state.replicas[0])
+    except InvalidRequestError as error:
+        return refusal(Code.PREFERRED_LEADER_NOT_AVAILABLE, message_of(error))
+    return {}
+
+
+APIS: Final = {
+    "DescribeLogDirs": Api(describe_log_dirs),
+    "ListPartitionReassignments": Api(list_reassignments),
+    "AlterPartitionReassignments": Api(alter_reassignments),
+    "ElectLeaders": Api(elect_leaders),
+}

@@ -1,0 +1,92 @@
+"""CreateTopics, DeleteTopics and CreatePartitions."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import UnknownTopicError
+
+from logd.kafka.codec import Fields
+from logd.kafka.commands import each_of, refusal
+from logd.kafka.config_entries import topic_entries
+from logd.kafka.configs import effective_settings
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code, message_of
+from logd.model.ids import ID_BYTES
+
+_NO_ID: Final = bytes(ID_BYTES)
+_NO_ASSIGNMENTS: Final = refusal(
+    Code.INVALID_REPLICA_ASSIGNMENT,
+    "logd places new replicas itself: leave the assignment out, then reassign the partitions",
+)
+
+
+async def create_topics(call: Call, request: Fields) -> Fields:
+    create = partial(_create, call, validate_only=request["validate_only"])
+    return {"topics": await each_of(request["topics"], ["name"], create)}
+
+
+async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
+    partitions, replicas = asked["num_partitions"], asked["replication_factor"]
+    if asked["assignments"]:
+        return _NO_ASSIGNMENTS
+    # The service takes 0 for the default, and Kafka does not.
+    if partitions == 0:
+        return refusal(Code.INVALID_PARTITIONS, "a topic needs a partition; -1 is the default")
+    if replicas == 0:
+        return refusal(
+            Code.INVALID_REPLICATION_FACTOR, "a topic needs a replica; -1 is the default"
+        )
+    topics = call.edge.services.topics
+    topic = await topics.create(
+        call.caller,
+        asked["name"],
+        partitions=0 if partitions == -1 else partitions,
+        replication_factor=replicas,
+        config=effective_settings(call.edge, asked["configs"]),
+        validate_only=validate_only,
+    )
+    return {
+        "topic_id": topic.topic_id,
+        "num_partitions": len(topic.partitions),
+        "replication_factor": topic.replication_factor,
+        "configs": [entry.brief() for entry in topic_entries(topics.settings_of(topic))],
+    }
+
+
+async def delete_topics(call: Call, request: Fields) -> Fields:
+    named = [{"name": name, "topic_id": _NO_ID} for name in request["topic_names"]]
+    asked = request["topics"] or named
+    return {"responses": await each_of(asked, ["name", "topic_id"], partial(_delete, call))}
+
+
+async def _delete(call: Call, asked: Fields) -> Fields:
+    topics = call.edge.services.topics
+    if asked["topic_id"] == _NO_ID:
+        return {"topic_id": await topics.delete(call.caller, asked["name"] or "")}
+    if asked["name"]:
+        return refusal(Code.INVALID_REQUEST, "give the name of a topic or its id, not both")
+    try:
+        return {"name": await topics.delete_by_id(call.caller, asked["topic_id"])}
+    except UnknownTopicError as error:
+        return refusal(Code.UNKNOWN_TOPIC_ID, message_of(error))
+
+
+async def create_partitions(call: Call, request: Fields) -> Fields:
+    async def grow(asked: Fields) -> Fields:
+        if asked["assignments"]:
+            return _NO_ASSIGNMENTS
+        await call.edge.services.topics.grow(
+            call.caller, asked["name"], asked["count"], validate_only=request["validate_only"]
+        )
+        return {}
+
+    return {"results": await each_of(request["topics"], ["name"], grow)}
+
+
+APIS: Final = {
+    "CreateTopics": Api(create_topics),
+    "DeleteTopics": Api(delete_topics),
+    "CreatePartitions": Api(create_partitions),
+}
