@@ -80,6 +80,10 @@ class ErrorCode(IntEnum):
     OFFSET_METADATA_TOO_LARGE = 50
     UNSUPPORTED_ASSIGNOR = 51
     INVALID_PATTERN = 52
+    ILLEGAL_GENERATION = 53
+    REBALANCE_IN_PROGRESS = 54
+    INCONSISTENT_GROUP_PROTOCOL = 55
+    INVALID_SESSION_TIMEOUT = 56
 
     CONFIG = -1
     BOOTSTRAP = -2
@@ -375,6 +379,10 @@ _CLASSES: dict[ErrorCode, type[LogdError]] = {
     ErrorCode.OFFSET_METADATA_TOO_LARGE: InvalidGroupError,
     ErrorCode.UNSUPPORTED_ASSIGNOR: InvalidGroupError,
     ErrorCode.INVALID_PATTERN: InvalidGroupError,
+    ErrorCode.ILLEGAL_GENERATION: RebalanceError,
+    ErrorCode.REBALANCE_IN_PROGRESS: RebalanceError,
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: InvalidGroupError,
+    ErrorCode.INVALID_SESSION_TIMEOUT: InvalidGroupError,
     **{
         cls.code: cls
         for cls in (

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from logd.groups.classic import consumers
+from logd.groups.classic.group import ClassicGroup, Phase, Seat
 from logd.groups.group import Group
 from logd.groups.reconcile import NOTHING
-from logd.groups.records import CurrentMember, MemberKept, MemberState
+from logd.groups.records import CurrentMember, MemberKept, MemberState, Partitions
 from logd.groups.requests import (
     LEAVING_STATIC,
     GroupDescription,
     GroupListing,
     MemberDescription,
 )
+from logd.groups.subscriptions import Topics
 from logd.groups.watches import Watches
+from logd.model.ids import TopicPartitionId
 
 
 def state_of(group: Group) -> str:
@@ -32,7 +36,10 @@ def _arrived(group: Group, current: CurrentMember) -> bool:
     return current.state is MemberState.STABLE and current.assigned == target
 
 
-def listed(group: Group) -> GroupListing:
+def listed(group: Group | ClassicGroup) -> GroupListing:
+    if isinstance(group, ClassicGroup):
+        state, members = group.phase.value, len(group.seats)
+        return GroupListing(group.group_id, state, members, group.generation, group.protocol_type)
     return GroupListing(group.group_id, state_of(group), len(group.kept), group.epoch)
 
 
@@ -67,4 +74,60 @@ def _member(group: Group, member: MemberKept, watches: Watches, now_ms: int) -> 
         session_timeout_ms=member.session_timeout_ms,
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         silent_ms=-1 if watch is None or not watch.heard else now_ms - watch.heard_ms,
+    )
+
+
+def classic_described(group: ClassicGroup, topics: Topics, now_ms: int) -> GroupDescription:
+    """The generation stands for every epoch, and the protocol for the assignor."""
+    seats = (group.seats[member_id] for member_id in sorted(group.seats))
+    return GroupDescription(
+        group_id=group.group_id,
+        state=group.phase.value,
+        group_epoch=group.generation,
+        assignment_epoch=group.generation,
+        assignor=group.protocol,
+        members=tuple(_classic_member(group, seat, topics, now_ms) for seat in seats),
+        protocol_type=group.protocol_type,
+    )
+
+
+def classic_owners(group: ClassicGroup, topics: Topics) -> dict[TopicPartitionId, str]:
+    """Who got each partition in the last assignment."""
+    seats = group.seats.items()
+    return {each: member_id for member_id, seat in seats for each in _held(group, seat, topics)}
+
+
+def _held(group: ClassicGroup, seat: Seat, topics: Topics) -> Partitions:
+    return frozenset(
+        TopicPartitionId(topics[name].topic_id, number)
+        for name, numbers in consumers.assigned(group.protocol_type, seat.member.assignment).items()
+        if name in topics
+        for number in numbers
+        if 0 <= number < topics[name].partitions
+    )
+
+
+def _classic_member(
+    group: ClassicGroup, seat: Seat, topics: Topics, now_ms: int
+) -> MemberDescription:
+    member, held = seat.member, _held(group, seat, topics)
+    state = MemberState.UNREVOKED if seat.ticket is None else MemberState.UNRELEASED
+    return MemberDescription(
+        member_id=member.member_id,
+        instance_id=member.instance_id or None,
+        rack="",
+        client_id=member.client_id,
+        client_host=member.client_host,
+        member_epoch=group.generation,
+        state=(MemberState.STABLE if group.phase is Phase.STABLE else state).value,
+        topics=tuple(sorted(group.topics_of(member) or ())),
+        pattern="",
+        assigned=held,
+        revoking=NOTHING,
+        target=held,
+        session_timeout_ms=member.session_timeout_ms,
+        rebalance_timeout_ms=member.rebalance_timeout_ms,
+        silent_ms=max(now_ms - seat.heard_ms, 0),
+        metadata=member.metadata_for(group.protocol),
+        assignment=member.assignment,
     )

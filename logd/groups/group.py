@@ -6,6 +6,7 @@ from logd_wire.words import counted
 
 from logd.groups.assignors import UNIFORM
 from logd.groups.records import (
+    ClassicKey,
     CurrentKey,
     CurrentMember,
     Forgotten,
@@ -151,5 +152,5 @@ class Group:
                 self.targets.pop(member_id, None)
             case CurrentKey(member_id=member_id):
                 self._release(member_id)
-            case OffsetKey():
-                raise TypeError("an offset is not a group's own")
+            case OffsetKey() | ClassicKey():
+                raise TypeError(f"{record.key} is not a key of this kind of group")

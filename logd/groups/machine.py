@@ -10,11 +10,11 @@ from logd_wire.errors import (
     ErrorCode,
     GroupNotEmptyError,
     GroupNotFoundError,
-    InvalidGroupError,
     InvalidRequestError,
 )
 
-from logd.groups.descriptions import described, listed
+from logd.groups.classic.groups import ClassicGroups
+from logd.groups.descriptions import classic_described, classic_owners, described, listed
 from logd.groups.group import Group
 from logd.groups.heartbeats import (
     check_heartbeat,
@@ -32,16 +32,11 @@ from logd.groups.membership import (
     take_place,
     targets_of,
 )
-from logd.groups.offsets import (
-    Committer,
-    Ends,
-    Offsets,
-    Outcomes,
-    fenced,
-    unknown_member,
-)
+from logd.groups.offsets import Committer, Ends, Offsets, Outcomes
 from logd.groups.reconcile import NOTHING, advanced, gone_for_now
 from logd.groups.records import (
+    ClassicKept,
+    ClassicKey,
     CurrentKey,
     CurrentMember,
     Forgotten,
@@ -55,6 +50,7 @@ from logd.groups.records import (
     OffsetKey,
     TargetEpochKey,
 )
+from logd.groups.refusals import fenced, full, not_empty, unknown_member
 from logd.groups.requests import (
     JOINING,
     LEAVING,
@@ -82,7 +78,8 @@ class Groups:
         self._subscriptions = Subscriptions(new_pattern)
         self._groups: dict[str, Group] = {}
         self._offsets = Offsets()
-        self._committer = Committer(settings, self._subscriptions, self._offsets)
+        self.classic = ClassicGroups(settings, self._groups)
+        self._committer = Committer(settings, self._subscriptions, self._offsets, self.classic)
         self._watches = Watches()
         #: Groups without members whose log does not say since when.
         self._emptied: set[str] = set()
@@ -111,6 +108,10 @@ class Groups:
             self._offsets.apply(record)
         elif isinstance(record, Forgotten) and isinstance(record.key, OffsetKey):
             self._offsets.forget(record.key)
+        elif isinstance(record, ClassicKept):
+            self.classic.apply(record)
+        elif isinstance(record, Forgotten) and isinstance(record.key, ClassicKey):
+            self.classic.forget(record.key)
         else:
             group_id = record.key.group_id if isinstance(record, Forgotten) else record.group_id
             group = self._groups.get(group_id)
@@ -142,6 +143,7 @@ class Groups:
                 self._watches.begin(member, now_ms, heard=False)
             self._look_at_debts(group, now_ms)
         self._expiry_ms = now_ms + self._settings.expiry_interval_ms
+        self.classic.loaded(now_ms)
 
     def topics_changed(self, topics: Topics, now_ms: int) -> Decision[None]:
         """The topics are these, of all the cluster. Nobody is answered before this was called once,
@@ -223,6 +225,7 @@ class Groups:
         return Decision((step,), self._reply(request, member, step))
 
     def _join(self, request: Heartbeat, now_ms: int) -> Decision[HeartbeatReply]:
+        self.classic.check_empty(request.group_id)
         group, before, current = self._find(request, joining=True)
         group = group or Group(request.group_id)
         member = joining_member(request, self._settings)
@@ -264,11 +267,7 @@ class Groups:
 
     def _check_room(self, group: Group, member: MemberKept) -> None:
         if member.member_id not in group.kept and len(group.kept) >= self._settings.members_max:
-            raise InvalidGroupError(
-                f"group {group.group_id!r} has {group.members_in_words}",
-                hint="the node's groups.members_max is reached",
-                code=ErrorCode.GROUP_FULL,
-            )
+            raise full(group.group_id, len(group.kept))
 
     def _leave(self, request: Heartbeat, now_ms: int) -> Decision[HeartbeatReply]:
         """Leaving again, or leaving what one is not in, changes nothing."""
@@ -366,6 +365,7 @@ class Groups:
         group = self._groups.get(group_id)
         members = () if group is None else group.kept.values()
         read = frozenset[str]().union(*(self._subscriptions.of(member) for member in members))
+        read |= self.classic.reads(group_id, frozenset(self._subscriptions.topics))
         for partition in asked:
             if self._subscriptions.name_of(partition.topic_id) in read:
                 raise GroupNotEmptyError(
@@ -383,11 +383,8 @@ class Groups:
         self._check_exists(group_id)
         group = self._groups.get(group_id)
         if group is not None and group.kept:
-            raise GroupNotEmptyError(
-                f"group {group_id!r} has {group.members_in_words}",
-                hint="stop them first; `logd group describe GROUP -m` names them",
-                code=ErrorCode.GROUP_NOT_EMPTY,
-            )
+            raise not_empty(group_id, len(group.kept))
+        self.classic.check_empty(group_id)
         keys: list[OffsetKey | GroupKey | TargetEpochKey]
         keys = [OffsetKey(group_id, *each) for each in sorted(self._offsets.of(group_id))]
         if group is not None:
@@ -395,6 +392,8 @@ class Groups:
         return Decision(tuple(Forgotten(key) for key in keys), None)
 
     def _check_exists(self, group_id: str) -> None:
+        if group_id in self.classic.groups:
+            return
         if group_id not in self._groups and not self._offsets.of(group_id):
             raise GroupNotFoundError(
                 f"there is no group {group_id!r} that has members or committed offsets",
@@ -403,17 +402,22 @@ class Groups:
 
     def listing(self) -> tuple[GroupListing, ...]:
         """All groups, by id; those with committed offsets alone included."""
-        group_ids = sorted({*self._groups, *self._offsets.group_ids()})
-        return tuple(listed(self._groups.get(each) or Group(each)) for each in group_ids)
+        groups = self._groups | self.classic.groups
+        group_ids = sorted({*groups, *self._offsets.group_ids()})
+        return tuple(listed(groups.get(each) or Group(each)) for each in group_ids)
 
     def describe(self, group_id: str, now_ms: int) -> GroupDescription:
         """One group; raises GroupNotFoundError."""
         self._check_exists(group_id)
+        if (classic := self.classic.groups.get(group_id)) is not None:
+            return classic_described(classic, self._subscriptions.topics, now_ms)
         group = self._groups.get(group_id) or Group(group_id)
         return described(group, self._watches, now_ms)
 
     def assigned(self, group_id: str) -> Mapping[TopicPartitionId, str]:
         """Who may hold each partition, or has not given it up."""
+        if (classic := self.classic.groups.get(group_id)) is not None:
+            return classic_owners(classic, self._subscriptions.topics)
         group = self._groups.get(group_id)
         return {} if group is None else dict(group.owners)
 
@@ -452,6 +456,8 @@ class Groups:
             records.extend(forgotten)
             all_seen = len(forgotten) < self._settings.forgotten_max
             self._expiry_ms = now_ms + (self._settings.expiry_interval_ms if all_seen else 0)
+        # Last, so that a group that ends here does not look long empty to the lines above.
+        records.extend(self.classic.tick(now_ms))
         return Decision(tuple(records), None)
 
     def _expired(self, wall_ms: int, since_ms: int) -> Iterator[Forgotten]:
@@ -472,5 +478,5 @@ class Groups:
             return None
         if self._emptied:
             return 0
-        deadlines = (self._watches.next_deadline_ms(), self._expiry_ms)
+        deadlines = (self._watches.next_deadline_ms(), self._expiry_ms, self.classic.deadline_ms)
         return min((each for each in deadlines if each is not None), default=None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
 from logd_wire.errors import (
@@ -16,8 +17,11 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 
+from logd.groups.classic.groups import ClassicGroups
+from logd.groups.classic.requests import Sender
 from logd.groups.group import Group
 from logd.groups.records import Forgotten, GroupRecord, OffsetCommitted, OffsetKey
+from logd.groups.refusals import fenced, unknown_member
 from logd.groups.requests import Commit, Decision, FetchOffsets, OffsetToCommit
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import Subscriptions
@@ -70,37 +74,29 @@ def check_member(group: Group | None, member_id: str, member_epoch: int) -> None
         raise fenced(member_id, member_epoch)
 
 
-def unknown_member(member_id: str) -> RebalanceError:
-    return RebalanceError(
-        f"the group has no member {member_id!r}",
-        hint="it left, or was silent for longer than its session_timeout_ms, or took longer than"
-        " its rebalance_timeout_ms to give partitions up: drop everything and join again",
-        code=ErrorCode.UNKNOWN_MEMBER,
-    )
-
-
-def fenced(member_id: str, member_epoch: int) -> RebalanceError:
-    return RebalanceError(
-        f"member {member_id!r} is not in epoch {member_epoch}",
-        hint="drop everything and join again",
-        code=ErrorCode.FENCED_MEMBER_EPOCH,
-    )
-
-
 class Committer:
     """Judges commits and reads offsets; one for all groups."""
 
     def __init__(
-        self, settings: GroupSettings, subscriptions: Subscriptions, offsets: Offsets
+        self,
+        settings: GroupSettings,
+        subscriptions: Subscriptions,
+        offsets: Offsets,
+        classic: ClassicGroups,
     ) -> None:
         self._settings = settings
         self._subscriptions = subscriptions
         self._offsets = offsets
+        self._classic = classic
 
     def commit(
         self, group: Group | None, request: Commit, wall_ms: int, ends: Ends = _NO_ENDS
     ) -> Decision[Outcomes]:
         """Store what can be stored; raises a LogdError when the whole request is refused."""
+        if request.as_given:
+            request = self._from_kafka(request)
+        elif not request.member_id:
+            self._classic.check_empty(request.group_id)
         self._check(group, request)
         records: list[GroupRecord] = []
         outcomes: list[LogdError | None] = []
@@ -116,10 +112,23 @@ class Committer:
         if request.member_id:
             check_member(group, request.member_id, request.member_epoch)
         stored = self._offsets.of(request.group_id)
+        if not request.as_given:
+            stored = {key: each for key, each in stored.items() if each.offset >= 0}
         if request.partitions is None:
             return tuple(stored[partition] for partition in sorted(stored))
         asked = sorted(set(request.partitions))
         return tuple(stored[partition] for partition in asked if partition in stored)
+
+    def _from_kafka(self, request: Commit) -> Commit:
+        """Check a classic member's commit. It has no member epoch, so it goes on as nobody's."""
+        member_id, epoch = request.member_id, request.member_epoch
+        if (classic := self._classic.groups.get(request.group_id)) is not None:
+            classic.check_commit(Sender(request.group_id, member_id, request.instance_id, epoch))
+        elif epoch >= 0:
+            if not member_id:
+                raise unknown_member(member_id)
+            return request
+        return replace(request, member_id="", member_epoch=-1)
 
     def _check(self, group: Group | None, request: Commit) -> None:
         if len(request.offsets) > self._settings.commit_offsets_max:
@@ -162,7 +171,7 @@ class Committer:
                 code=ErrorCode.UNKNOWN_PARTITION,
             )
         end = ends.get(partition)
-        if asked.offset < 0 or (end is not None and asked.offset > end):
+        if (asked.offset < 0 and not request.as_given) or (end is not None and asked.offset > end):
             return OffsetOutOfRangeError(
                 f"offset {asked.offset} of {where} cannot be committed",
                 hint="the next offset to read lies between 0 and the end of the log"
@@ -214,6 +223,8 @@ class Committer:
     ) -> Iterator[Forgotten]:
         """The offsets of a group without members that nobody came back for in time, which begins at
         `since_ms` at the earliest."""
+        if group_id in self._classic.groups:
+            return
         if group is not None and (group.kept or (group.epoch and group.empty_since_ms < 0)):
             return
         empty_since_ms = max(since_ms, -1 if group is None else group.empty_since_ms)

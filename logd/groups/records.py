@@ -77,7 +77,14 @@ class OffsetKey:
     partition: int
 
 
-RecordKey = GroupKey | MemberKey | TargetEpochKey | TargetKey | CurrentKey | OffsetKey
+@dataclass(frozen=True, slots=True)
+class ClassicKey:
+    """Of ClassicKept."""
+
+    group_id: str
+
+
+RecordKey = GroupKey | MemberKey | TargetEpochKey | TargetKey | CurrentKey | OffsetKey | ClassicKey
 
 
 # --- records -------------------------------------------------------------------------------------
@@ -176,6 +183,38 @@ class OffsetCommitted:
 
 
 @dataclass(frozen=True, slots=True)
+class ClassicMember:
+    """A member of a classic group."""
+
+    member_id: str
+    #: Empty: a dynamic member.
+    instance_id: str
+    client_id: str
+    client_host: str
+    rebalance_timeout_ms: int
+    session_timeout_ms: int
+    #: Names with their metadata, each name once, the preferred one first.
+    protocols: tuple[tuple[str, bytes], ...]
+    assignment: bytes = b""
+
+    def metadata_for(self, protocol: str) -> bytes:
+        """The metadata of this protocol, or else of the preferred one."""
+        return dict(self.protocols).get(protocol, self.protocols[0][1])
+
+
+@dataclass(frozen=True, slots=True)
+class ClassicKept:
+    """The last generation of a classic group that has an assignment."""
+
+    group_id: str
+    generation: int
+    protocol_type: str
+    protocol: str
+    leader_id: str
+    members: tuple[ClassicMember, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Forgotten:
     """The key has no record any more: a tombstone."""
 
@@ -189,6 +228,7 @@ GroupRecord = (
     | TargetMember
     | CurrentMember
     | OffsetCommitted
+    | ClassicKept
     | Forgotten
 )
 
@@ -208,5 +248,7 @@ def key_of(record: GroupRecord) -> RecordKey:
             return CurrentKey(record.group_id, record.member_id)
         case OffsetCommitted():
             return OffsetKey(record.group_id, record.topic_id, record.partition)
+        case ClassicKept():
+            return ClassicKey(record.group_id)
         case Forgotten():
             return record.key

@@ -84,6 +84,11 @@ class Commit:
     #: Counts the commits of this member, upwards; 0: not counted. A commit that comes after one
     #: with a higher number does not take a partition back.
     sequence: int = 0
+    #: Kafka's rules: any offset is stored, `member_epoch` may be a classic generation, and a
+    #: negative one means nobody of the group.
+    as_given: bool = False
+    #: Of a static classic member.
+    instance_id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +101,8 @@ class FetchOffsets:
     member_epoch: int = -1
     #: None: all.
     partitions: tuple[TopicPartitionId, ...] | None = None
+    #: Include negative offsets, which otherwise count as none.
+    as_given: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +114,8 @@ class GroupListing:
     state: str
     members: int
     group_epoch: int
+    #: Empty unless the group has classic members.
+    protocol_type: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +140,9 @@ class MemberDescription:
     rebalance_timeout_ms: int
     #: Since it was last heard; -1: not since this coordinator took over.
     silent_ms: int
+    #: What a classic member sent, and what its leader assigned.
+    metadata: bytes = b""
+    assignment: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,3 +157,5 @@ class GroupDescription:
     assignor: str
     #: By id.
     members: tuple[MemberDescription, ...]
+    #: As in GroupListing.
+    protocol_type: str = ""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from logd_wire.limits import KIB, MIB
+
 
 @dataclass(frozen=True, slots=True)
 class GroupSettings:
@@ -31,6 +33,14 @@ class GroupSettings:
     expiry_interval_ms: int = 600_000
     #: So many offsets are forgotten in one decision at most.
     forgotten_max: int = 2_000
+    #: The members and the assignments of a classic group are one record, which holds 1 MiB.
+    classic_members_bytes_max: int = 768 * KIB
+    classic_assignments_bytes_max: int = 248 * KIB
+    #: Memory for all classic groups of one partition.
+    classic_bytes_max: int = 32 * MIB
+    #: Ids that classic members have fetched and not used yet. A member whose id is dropped asks
+    #: for another one.
+    promised_ids_max: int = 2_000
 
     def heartbeat_interval_ms(self, session_timeout_ms: int) -> int:
         """When a member with this session calls again.

@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.kafka import acls, configs, fetch, log_offsets, login, metadata, produce, replicas, topics
+from logd.kafka import (
+    acls,
+    configs,
+    fetch,
+    groups,
+    log_offsets,
+    login,
+    metadata,
+    produce,
+    replicas,
+    topics,
+)
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code
@@ -42,4 +53,5 @@ APIS: Final[dict[str, Api]] = {
     **acls.APIS,
     **produce.APIS,
     **fetch.APIS,
+    **groups.APIS,
 }

@@ -1,8 +1,9 @@
 """The service layer that every protocol edge calls. Start with `services`.
 
 node                               starts and stops one node; `gauges` measures it
-services                           the four services, as an edge receives them
+services                           the services, as an edge receives them
 records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
+classic_groups                     the same for the members of Kafka's classic groups
 writer                             the write path of one stream, with its byte budget
 access                             rights
 broker                             the runtime behind one facade, without checks; not for edges

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from logd_wire.errors import (
     InvalidRequestError,
+    LogdError,
+    UnknownTopicError,
 )
 
 from logd.groups import (
@@ -64,6 +67,33 @@ class GroupService:
         self._access.check_group(caller, Operation.DESCRIBE, group_id)
         return await self._broker.groups.find(group_id)
 
+    async def wait_loaded(self, group_id: str) -> None:
+        """Wait a moment if this node is about to coordinate the group."""
+        await self._broker.groups.wait_loaded(group_id)
+
+    def new_member_id(self, client_id: str) -> str:
+        """An id for a member that does not draw its own."""
+        return self._broker.groups.new_member_id(client_id)
+
+    async def topic_ids(
+        self, caller: Caller, names: Iterable[str]
+    ) -> dict[str, TopicId | LogdError]:
+        """The id or a refusal for each topic whose offsets are to change. Waits a moment for
+        topics that only other nodes may know yet."""
+        found: dict[str, TopicId | LogdError] = {}
+        allowed = []
+        for name in names:
+            try:
+                self._access.check_topic(caller, Operation.READ, name)
+                allowed.append(name)
+            except LogdError as error:
+                found[name] = error
+        topics = await self._broker.groups.topics_with(allowed)
+        for name in allowed:
+            view = topics.get(name)
+            found[name] = view.topic_id if view else UnknownTopicError(f"no topic is named {name}")
+        return found
+
     async def heartbeat(
         self, caller: Caller, said: Heartbeat, owned: ByTopic | None, wait_ms: int
     ) -> HeartbeatReply:
@@ -96,6 +126,15 @@ class GroupService:
             check_leader_epoch(each.leader_epoch)
         return await self._broker.groups.commit(commit)
 
+    async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
+        """Store offsets by Kafka's rules (`Commit.as_given`). A commit that begins after this call
+        has returned is stored after this one, and may share its sync."""
+        self._access.check_group(caller, Operation.READ, commit.group_id)
+        groups = self._broker.groups
+        if any(each.offset < 0 for each in commit.offsets):
+            await groups.reach_classic_level()
+        return asyncio.ensure_future(groups.commit_as_given(replace(commit, as_given=True)))
+
     async def fetch_offsets(
         self,
         caller: Caller,
@@ -103,12 +142,14 @@ class GroupService:
         topics: ByTopic | None,
         member_id: str = "",
         member_epoch: int = -1,
+        *,
+        as_given: bool = False,
     ) -> Sequence[OffsetCommitted]:
         """The committed offsets of these partitions; None: of all."""
         self._access.check_group(caller, Operation.READ, group_id)
         _check_committer(member_id, member_epoch)
         partitions = None if topics is None else _partitions(topics)
-        wanted = FetchOffsets(group_id, member_id, member_epoch, partitions)
+        wanted = FetchOffsets(group_id, member_id, member_epoch, partitions, as_given)
         return await self._broker.groups.read(group_id, lambda groups: groups.fetch_offsets(wanted))
 
     async def listing(self, caller: Caller) -> list[GroupListing]:

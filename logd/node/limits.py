@@ -33,6 +33,8 @@ COMPACT_WAIT_MS_MAX: Final = 20_000
 # Groups.
 SUBSCRIBED_TOPICS_MAX: Final = 1_000
 GROUP_PARTITIONS_MAX: Final = 10_000
+GROUP_PROTOCOLS_MAX: Final = 32
+LEAVING_MEMBERS_MAX: Final = 10_000
 
 # The metadata log. A page has at least one entry, whatever its size.
 RAFT_PAGE_ENTRIES_MAX: Final = 1_000

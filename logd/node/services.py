@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from logd.node.access import Access
 from logd.node.broker import Broker
+from logd.node.classic_groups import ClassicGroupService
 from logd.node.cluster import ClusterService
 from logd.node.groups import GroupService
 from logd.node.records import RecordService
@@ -23,4 +24,5 @@ class Services:
         self.records = RecordService(broker, access, clock)
         self.topics = TopicService(broker, access, clock)
         self.groups = GroupService(broker, access, clock)
+        self.classic_groups = ClassicGroupService(broker, access)
         self.cluster = ClusterService(broker, access)

@@ -75,6 +75,10 @@ _STATUS: Final[dict[ErrorCode, grpc.StatusCode]] = {
     ErrorCode.OFFSET_METADATA_TOO_LARGE: grpc.StatusCode.INVALID_ARGUMENT,
     ErrorCode.UNSUPPORTED_ASSIGNOR: grpc.StatusCode.INVALID_ARGUMENT,
     ErrorCode.INVALID_PATTERN: grpc.StatusCode.INVALID_ARGUMENT,
+    ErrorCode.ILLEGAL_GENERATION: grpc.StatusCode.FAILED_PRECONDITION,
+    ErrorCode.REBALANCE_IN_PROGRESS: grpc.StatusCode.FAILED_PRECONDITION,
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: grpc.StatusCode.INVALID_ARGUMENT,
+    ErrorCode.INVALID_SESSION_TIMEOUT: grpc.StatusCode.INVALID_ARGUMENT,
 }
 
 

@@ -16,6 +16,7 @@ class GroupLogKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     GROUP_LOG_KIND_TARGET: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_CURRENT: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_OFFSET: _ClassVar[GroupLogKind]
+    GROUP_LOG_KIND_CLASSIC: _ClassVar[GroupLogKind]
 GROUP_LOG_KIND_UNSPECIFIED: GroupLogKind
 GROUP_LOG_KIND_EPOCH: GroupLogKind
 GROUP_LOG_KIND_MEMBER: GroupLogKind
@@ -23,6 +24,7 @@ GROUP_LOG_KIND_TARGET_EPOCH: GroupLogKind
 GROUP_LOG_KIND_TARGET: GroupLogKind
 GROUP_LOG_KIND_CURRENT: GroupLogKind
 GROUP_LOG_KIND_OFFSET: GroupLogKind
+GROUP_LOG_KIND_CLASSIC: GroupLogKind
 
 class MetadataRecord(_message.Message):
     __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised")
@@ -271,7 +273,7 @@ class GroupLogKey(_message.Message):
     def __init__(self, kind: _Optional[_Union[GroupLogKind, str]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class GroupLogRecord(_message.Message):
-    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset")
+    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset", "classic")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     MEMBER_FIELD_NUMBER: _ClassVar[int]
@@ -279,6 +281,7 @@ class GroupLogRecord(_message.Message):
     TARGET_FIELD_NUMBER: _ClassVar[int]
     CURRENT_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
+    CLASSIC_FIELD_NUMBER: _ClassVar[int]
     version: int
     epoch: GroupEpochSet
     member: GroupMemberKept
@@ -286,7 +289,8 @@ class GroupLogRecord(_message.Message):
     target: GroupTargetSet
     current: GroupCurrentSet
     offset: GroupOffsetCommitted
-    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ...) -> None: ...
+    classic: GroupClassicKept
+    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., classic: _Optional[_Union[GroupClassicKept, _Mapping]] = ...) -> None: ...
 
 class GroupPartitions(_message.Message):
     __slots__ = ("topic_id", "partitions")
@@ -371,3 +375,45 @@ class GroupOffsetCommitted(_message.Message):
     member_epoch: int
     sequence: int
     def __init__(self, offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., commit_ms: _Optional[int] = ..., topic: _Optional[str] = ..., member_epoch: _Optional[int] = ..., sequence: _Optional[int] = ...) -> None: ...
+
+class GroupClassicKept(_message.Message):
+    __slots__ = ("generation", "protocol_type", "protocol", "leader_id", "members")
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_TYPE_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    generation: int
+    protocol_type: str
+    protocol: str
+    leader_id: str
+    members: _containers.RepeatedCompositeFieldContainer[GroupClassicMember]
+    def __init__(self, generation: _Optional[int] = ..., protocol_type: _Optional[str] = ..., protocol: _Optional[str] = ..., leader_id: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupClassicMember, _Mapping]]] = ...) -> None: ...
+
+class GroupClassicMember(_message.Message):
+    __slots__ = ("member_id", "instance_id", "client_id", "client_host", "rebalance_timeout_ms", "session_timeout_ms", "protocols", "assignment")
+    MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_HOST_FIELD_NUMBER: _ClassVar[int]
+    REBALANCE_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    SESSION_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOLS_FIELD_NUMBER: _ClassVar[int]
+    ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
+    member_id: str
+    instance_id: str
+    client_id: str
+    client_host: str
+    rebalance_timeout_ms: int
+    session_timeout_ms: int
+    protocols: _containers.RepeatedCompositeFieldContainer[GroupClassicProtocol]
+    assignment: bytes
+    def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rebalance_timeout_ms: _Optional[int] = ..., session_timeout_ms: _Optional[int] = ..., protocols: _Optional[_Iterable[_Union[GroupClassicProtocol, _Mapping]]] = ..., assignment: _Optional[bytes] = ...) -> None: ...
+
+class GroupClassicProtocol(_message.Message):
+    __slots__ = ("name", "metadata")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    metadata: bytes
+    def __init__(self, name: _Optional[str] = ..., metadata: _Optional[bytes] = ...) -> None: ...

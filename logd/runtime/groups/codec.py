@@ -17,6 +17,9 @@ from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 
 from logd.groups.records import (
+    ClassicKept,
+    ClassicKey,
+    ClassicMember,
     CurrentKey,
     CurrentMember,
     Forgotten,
@@ -46,6 +49,7 @@ _TARGET_EPOCH: Final = pb.GROUP_LOG_KIND_TARGET_EPOCH
 _TARGET: Final = pb.GROUP_LOG_KIND_TARGET
 _CURRENT: Final = pb.GROUP_LOG_KIND_CURRENT
 _OFFSET: Final = pb.GROUP_LOG_KIND_OFFSET
+_CLASSIC: Final = pb.GROUP_LOG_KIND_CLASSIC
 #: The field of a value that goes with a kind of key.
 _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
     {
@@ -55,15 +59,26 @@ _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
         _TARGET: "target",
         _CURRENT: "current",
         _OFFSET: "offset",
+        _CLASSIC: "classic",
     }
 )
 #: The least version that can express each kind. Any node may come to coordinate a group, so a kind
 #: above 1 is written only at a cluster level that implies it (`RaiseLevel`, decision 25).
 _VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
-    {"epoch": 1, "member": 1, "target_epoch": 1, "target": 1, "current": 1, "offset": 1}
+    {
+        "epoch": 1,
+        "member": 1,
+        "target_epoch": 1,
+        "target": 1,
+        "current": 1,
+        "offset": 1,
+        "classic": 2,
+    }
 )
 #: The highest version that this release reads.
 GROUP_VERSION: Final = max(_VERSIONS.values())
+#: The cluster level at which every node understands classic groups and negative offsets.
+CLASSIC_LEVEL: Final = 8
 
 
 class EncodedRecord(NamedTuple):
@@ -88,6 +103,8 @@ def _encode_key(key: RecordKey) -> bytes:
             return _key_bytes(_TARGET, key.group_id, key.member_id)
         case CurrentKey():
             return _key_bytes(_CURRENT, key.group_id, key.member_id)
+        case ClassicKey():
+            return _key_bytes(_CLASSIC, key.group_id)
         case OffsetKey():
             return _key_bytes(_OFFSET, key.group_id, "", key.topic_id, key.partition)
         case _:
@@ -132,6 +149,8 @@ def _key_from(message: pb.GroupLogKey) -> RecordKey:
         return TargetKey(group_id, message.member_id)
     if message.kind == _CURRENT:
         return CurrentKey(group_id, message.member_id)
+    if message.kind == _CLASSIC:
+        return ClassicKey(group_id)
     return OffsetKey(group_id, _topic_id(message.topic_id), message.partition)
 
 
@@ -147,7 +166,13 @@ def encode_group_record(record: GroupRecord) -> EncodedRecord:
 
 
 def _value_of(
-    record: GroupEpoch | MemberKept | TargetEpoch | TargetMember | CurrentMember | OffsetCommitted,
+    record: GroupEpoch
+    | MemberKept
+    | TargetEpoch
+    | TargetMember
+    | CurrentMember
+    | OffsetCommitted
+    | ClassicKept,
 ) -> pb.GroupLogRecord:
     message = pb.GroupLogRecord()
     match record:
@@ -168,6 +193,8 @@ def _value_of(
             message.current.state = record.state.value
             message.current.assigned.extend(_grouped(record.assigned))
             message.current.revoking.extend(_grouped(record.revoking))
+        case ClassicKept():
+            message.classic.CopyFrom(_classic_message(record))
         case OffsetCommitted():
             message.offset.CopyFrom(_offset_message(record))
         case _:
@@ -211,6 +238,8 @@ def _record_from(key: pb.GroupLogKey, message: pb.GroupLogRecord) -> GroupRecord
         return TargetMember(group_id, member_id, _partitions(message.target.partitions))
     if key.kind == _CURRENT:
         return _current(group_id, member_id, message.current)
+    if key.kind == _CLASSIC:
+        return _classic(group_id, message.classic)
     return _offset(key, message.offset)
 
 
@@ -303,6 +332,52 @@ def _offset(key: pb.GroupLogKey, message: pb.GroupOffsetCommitted) -> OffsetComm
         message.topic,
         message.member_epoch,
         message.sequence,
+    )
+
+
+def _classic_message(kept: ClassicKept) -> pb.GroupClassicKept:
+    members = (
+        pb.GroupClassicMember(
+            member_id=each.member_id,
+            instance_id=each.instance_id,
+            client_id=each.client_id,
+            client_host=each.client_host,
+            rebalance_timeout_ms=each.rebalance_timeout_ms,
+            session_timeout_ms=each.session_timeout_ms,
+            protocols=[
+                pb.GroupClassicProtocol(name=name, metadata=data) for name, data in each.protocols
+            ],
+            assignment=each.assignment,
+        )
+        for each in kept.members
+    )
+    return pb.GroupClassicKept(
+        generation=kept.generation,
+        protocol_type=kept.protocol_type,
+        protocol=kept.protocol,
+        leader_id=kept.leader_id,
+        members=members,
+    )
+
+
+def _classic(group_id: str, kept: pb.GroupClassicKept) -> ClassicKept:
+    members = tuple(
+        ClassicMember(
+            each.member_id,
+            each.instance_id,
+            each.client_id,
+            each.client_host,
+            each.rebalance_timeout_ms,
+            each.session_timeout_ms,
+            tuple((protocol.name, protocol.metadata) for protocol in each.protocols),
+            each.assignment,
+        )
+        for each in kept.members
+    )
+    if not members or not all(each.protocols for each in members):
+        raise DataLossError(f"the record of group {group_id!r} lacks members or their protocols")
+    return ClassicKept(
+        group_id, kept.generation, kept.protocol_type, kept.protocol, kept.leader_id, members
     )
 
 

@@ -5,11 +5,13 @@ coordinates it, and the coordinators of the partitions that this node leads.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import asdict
 from typing import Final, TypeVar
+from uuid import UUID
 
 from logd_wire.errors import (
+    CoordinatorLoadingError,
     NotCoordinatorError,
 )
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
@@ -28,10 +30,12 @@ from logd.groups import (
     Topics,
     TopicView,
 )
-from logd.metadata import ClusterImage, PartitionImage
+from logd.groups.classic.requests import Join, Joined, Sync, Synced
+from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
+from logd.runtime.groups.codec import CLASSIC_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
 from logd.runtime.groups.patterns import compile_pattern
@@ -53,6 +57,9 @@ PARTITIONS: Final = 16
 #: How long a commit waits for news of a topic that this node does not know, and for a leader that
 #: says whether an offset may be committed.
 COMMIT_TIMEOUT_MS: Final = 500
+#: How long `wait_loaded` waits, and how often it looks.
+LOAD_WAIT_MS: Final = 1_000
+_LOAD_POLL_MS: Final = 10
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
     # A decision about a large group is one batch.
@@ -87,6 +94,8 @@ class GroupCoordinator:
         spawn: Spawn,
     ) -> None:
         self._bounds = bounds
+        self._metadata = metadata
+        self._rng = rng
         self._clock = clock
         self._steady = steady
         self._spawn = spawn
@@ -143,6 +152,65 @@ class GroupCoordinator:
     async def find(self, group_id: str) -> PartitionImage:
         """The partition of a group, whose leader coordinates it; see `Coordinators.find`."""
         return await self._coordinators.find(group_id)
+
+    async def wait_loaded(self, group_id: str) -> None:
+        """Wait a moment if this node is about to coordinate the group."""
+        for _ in range(LOAD_WAIT_MS // _LOAD_POLL_MS):
+            try:
+                if self._coordinators.driver_of(group_id).machine is not None:
+                    return
+            except NotCoordinatorError:
+                return
+            except CoordinatorLoadingError:
+                pass
+            await self._clock.sleep_ms(_LOAD_POLL_MS)
+
+    # --- Kafka's clients ---------------------------------------------------------------------
+
+    def new_member_id(self, prefix: str) -> str:
+        return f"{prefix[:100]}-{UUID(bytes=self._rng.randbytes(16), version=4)}"
+
+    async def reach_classic_level(self) -> None:
+        """Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that are in the way."""
+        if self._metadata.image.level < CLASSIC_LEVEL:
+            await self._metadata.submit(RaiseLevel(CLASSIC_LEVEL))
+
+    async def join(self, request: Join) -> Joined:
+        """Join a classic group. All its records follow from a join, which raises the level."""
+        driver = self._coordinators.driver_of(request.group_id)
+        await self.reach_classic_level()
+        fresh_id = self.new_member_id(request.member.instance_id or request.member.client_id)
+        return await driver.answer_to(
+            lambda groups, ticket, now_ms: groups.classic.join(request, fresh_id, ticket, now_ms),
+            Joined,
+        )
+
+    async def sync(self, request: Sync) -> Synced:
+        """A classic member's assignment."""
+        return await self._coordinators.driver_of(request.sender.group_id).answer_to(
+            lambda groups, ticket, now_ms: groups.classic.sync(request, ticket, now_ms), Synced
+        )
+
+    async def topics_with(self, names: Collection[str]) -> Topics:
+        """All topics, after a short wait for those of `names` that this node does not know."""
+        deadline_ms = self._clock.monotonic_ms() + COMMIT_TIMEOUT_MS
+        while self._clock.monotonic_ms() < deadline_ms and any(
+            name not in self._topics for name in names
+        ):
+            await wait_until(self._topics_changed.next, deadline_ms, self._clock)
+        return self._topics
+
+    async def commit_as_given(self, request: Commit) -> Outcomes:
+        """Store offsets unchecked. Nothing is awaited before the append, so calls stay in order."""
+
+        def commit(groups: Groups, now_ms: int, wall_ms: int) -> Decision[Outcomes]:
+            decision = groups.commit(request, wall_ms)
+            groups.classic.hear(request.group_id, request.member_id, now_ms)
+            return decision
+
+        return await self.decide(request.group_id, commit)
+
+    # --- all clients -------------------------------------------------------------------------
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told; kept back up to `wait_ms` while there is nothing new."""

@@ -1,19 +1,24 @@
-"""What groups add to the machine driver: heartbeats that wait, and the cluster's topics."""
+"""What groups add to the machine driver: requests that wait, and the cluster's topics."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, TypeVar
 
-from logd.groups import GroupRecord, Groups, Heartbeat, HeartbeatReply, Topics
+from logd_wire.errors import LogdError
+
+from logd.groups import Decision, GroupRecord, Groups, Heartbeat, HeartbeatReply, Topics
 from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
+from logd.runtime.groups.waiting_members import WaitingMembers
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat
 from logd.runtime.records.partition import Partition
 from logd.runtime.signal import within
+
+T = TypeVar("T")
 
 GROUP_RECORDS: Final[RecordFormat[GroupRecord]] = RecordFormat(
     encode_group_record, decode_group_record
@@ -35,6 +40,7 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         #: The machine has to be told of the topics.
         self._topics_due = True
         self._parked = ParkedHeartbeats()
+        self._waiting = WaitingMembers()
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told. While that is nothing new the answer may be kept back, up to
@@ -54,6 +60,22 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
             self._parked.leave(said.group_id, said.member_id, released)
         return replace(reply, heartbeat_interval_ms=0)
 
+    async def answer_to(
+        self, ask: Callable[[Groups, int, int], Decision[None]], kind: type[T]
+    ) -> T:
+        """Call `ask` with a ticket and the time, and wait until that ticket's answer is committed.
+        Raises what `decide` raises."""
+        machine = self._loaded()
+        with self._waiting.ticket() as (ticket, answered):
+            await self.decide(lambda groups, now_ms, _wall_ms: ask(groups, ticket, now_ms))
+            answer = await answered
+        # The answer may stand on the record of a later decision.
+        await self._committed(machine)
+        if isinstance(answer, LogdError):
+            raise answer
+        assert isinstance(answer, kind)
+        return answer
+
     def topics_changed(self) -> None:
         """Topics came, went or grew, or replicas of theirs moved."""
         self._topics_due = True
@@ -66,7 +88,9 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
 
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         self._parked.look(machine, records)
+        self._waiting.answer(machine.classic.take_answers())
 
     def _on_unloaded(self) -> None:
         self._topics_due = True
         self._parked.release_all()
+        self._waiting.release_all()

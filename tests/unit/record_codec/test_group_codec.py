@@ -7,6 +7,8 @@ from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 
 from logd.groups.records import (
+    ClassicKept,
+    ClassicMember,
     CurrentMember,
     Forgotten,
     GroupEpoch,
@@ -46,7 +48,11 @@ kept: st.SearchStrategy[GroupRecord] = st.one_of(
         OffsetCommitted, texts, topic_ids, int32, int64, int32, texts, int64, texts, int32, int64
     ),
 )
-records = st.one_of(kept, kept.map(lambda record: Forgotten(key_of(record))))
+protocols = st.lists(st.tuples(texts, st.binary()), min_size=1, max_size=2).map(tuple)
+member = st.builds(ClassicMember, *[texts] * 4, int32, int32, protocols, st.binary())
+members = st.lists(member, min_size=1, max_size=2).map(tuple)
+valued = kept | st.builds(ClassicKept, texts, int32, texts, texts, texts, members)
+records = st.one_of(valued, valued.map(lambda record: Forgotten(key_of(record))))
 
 
 @given(records)
@@ -88,7 +94,7 @@ def test_a_kind_of_later_times_is_refused_in_words() -> None:
         assert "newer version" in caught.value.hint
 
 
-@pytest.mark.parametrize("version", [-1, 0, 2])
+@pytest.mark.parametrize("version", [-1, 0, 3])
 def test_another_version_is_refused_in_words(version: int) -> None:
     key, _ = encode_group_record(TargetEpoch("mailers", 1))
     message = pb.GroupLogRecord(version=version)
@@ -123,3 +129,11 @@ def test_keys_have_the_bytes_that_protobuf_wrote_into_existing_logs(record: Grou
 def test_the_bytes_of_a_key_are_fixed() -> None:
     key = encode_group_record(Forgotten(OffsetKey("é" * 64, TopicId(b"t" * 16), 300))).key
     assert key.hex() == "0806" + "128001" + "c3a9" * 64 + "2210" + "74" * 16 + "28ac02"
+
+
+def test_the_bytes_of_a_classic_group_are_fixed() -> None:
+    only = ClassicMember("m", "i", "c", "h", 5, 6, (("p", b"s"),), b"a")
+    key, value = encode_group_record(ClassicKept("g", 3, "t", "p", "m", (only,)))
+    assert key.hex() == "0808120167"
+    group, texts = "08024a2808031201741a017022016d", "2a1b0a016d1201691a0163220168"
+    assert value.hex() == group + texts + "280530063a060a0170120173420161"

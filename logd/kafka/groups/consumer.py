@@ -1,0 +1,130 @@
+"""ConsumerGroupHeartbeat and ConsumerGroupDescribe: KIP-848, on the machine of logd's members."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.errors import (
+    GroupNotEmptyError,
+    GroupNotFoundError,
+    LogdError,
+)
+
+from logd.groups import (
+    JOINING,
+    GroupSettings,
+    Heartbeat,
+    MemberDescription,
+    Partitions,
+)
+from logd.kafka.codec import Fields
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code
+from logd.kafka.groups.coordinator import group_code, refusal
+from logd.kafka.groups.members import by_topic, client_id_of, host_of
+
+#: A response is never held back, because commits share its connection. The interval therefore
+#: bounds how soon a member hears of a new assignment.
+_INTERVAL_MS_MAX: Final = 1_000
+_BOUNDS: Final = GroupSettings()
+_CONSUMER_MEMBER: Final = 1
+
+
+async def heartbeat(call: Call, request: Fields) -> Fields:
+    groups, topics = call.edge.services.groups, request["topic_partitions"]
+    owned = None if topics is None else [(each["topic_id"], each["partitions"]) for each in topics]
+    await groups.wait_loaded(request["group_id"])
+    try:
+        reply = await groups.heartbeat(call.caller, _said(call, request), owned, 0)
+    except GroupNotEmptyError as error:
+        return refusal(Code.GROUP_ID_NOT_FOUND, error)
+    except LogdError as error:
+        return refusal(group_code(call, error), error)
+    response: Fields = {
+        "member_id": reply.member_id,
+        "member_epoch": reply.member_epoch,
+        "heartbeat_interval_ms": min(reply.heartbeat_interval_ms, _INTERVAL_MS_MAX),
+    }
+    if reply.assignment is not None:
+        held = by_topic(reply.assignment)
+        response["assignment"] = {
+            "topic_partitions": [{"topic_id": each, "partitions": held[each]} for each in held]
+        }
+    return response
+
+
+def _said(call: Call, request: Fields) -> Heartbeat:
+    member_id, names = request["member_id"], request["subscribed_topic_names"]
+    if not member_id and request["member_epoch"] == JOINING:
+        member_id = call.edge.services.groups.new_member_id(client_id_of(call))
+    # This is max.poll.interval.ms, for which Kafka has no bounds. It counts only at the join.
+    rebalance_ms = max(request["rebalance_timeout_ms"], _BOUNDS.rebalance_timeout_ms_min)
+    return Heartbeat(
+        group_id=request["group_id"],
+        member_id=member_id,
+        member_epoch=request["member_epoch"],
+        instance_id=request["instance_id"],
+        rack=request["rack_id"],
+        rebalance_timeout_ms=min(rebalance_ms, _BOUNDS.rebalance_timeout_ms_max),
+        topics=None if names is None else tuple(names),
+        pattern=request["subscribed_topic_regex"],
+        assignor=request["server_assignor"],
+        client_id=client_id_of(call),
+    )
+
+
+async def describe(call: Call, request: Fields) -> Fields:
+    group_ids = dict.fromkeys(request["group_ids"])
+    return {"groups": [await _describe(call, each) | {"group_id": each} for each in group_ids]}
+
+
+async def _describe(call: Call, group_id: str) -> Fields:
+    groups = call.edge.services.groups
+    await groups.wait_loaded(group_id)
+    try:
+        group, _ = await groups.describe(call.caller, group_id)
+    except LogdError as error:
+        return refusal(group_code(call, error), error)
+    if group.protocol_type or not group.members:
+        # Clients go on with DescribeGroups.
+        other = GroupNotFoundError(f"group {group_id!r} is classic or empty")
+        return refusal(Code.GROUP_ID_NOT_FOUND, other)
+    return {
+        "group_state": group.state.title(),
+        "group_epoch": group.group_epoch,
+        "assignment_epoch": group.assignment_epoch,
+        "assignor_name": group.assignor,
+        "members": [_member(call, each) for each in group.members],
+    }
+
+
+def _member(call: Call, member: MemberDescription) -> Fields:
+    return {
+        "member_id": member.member_id,
+        "instance_id": member.instance_id,
+        "rack_id": member.rack or None,
+        "member_epoch": member.member_epoch,
+        "client_id": member.client_id,
+        "client_host": host_of(member),
+        "subscribed_topic_names": member.topics,
+        "subscribed_topic_regex": member.pattern or None,
+        "assignment": _named(call, member.assigned),
+        "target_assignment": _named(call, member.target),
+        "member_type": _CONSUMER_MEMBER,
+    }
+
+
+def _named(call: Call, partitions: Partitions) -> Fields:
+    name_of = call.edge.services.topics.name_of
+    return {
+        "topic_partitions": [
+            {"topic_id": topic_id, "topic_name": name_of(topic_id), "partitions": numbers}
+            for topic_id, numbers in by_topic(partitions).items()
+        ]
+    }
+
+
+APIS: Final = {
+    "ConsumerGroupHeartbeat": Api(heartbeat),
+    "ConsumerGroupDescribe": Api(describe, waits=True),
+}

@@ -1,0 +1,96 @@
+"""FindCoordinator, and the error codes of requests to a coordinator."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.errors import (
+    CoordinatorLoadingError,
+    ErrorCode,
+    GroupNotEmptyError,
+    InstanceIdError,
+    InvalidRequestError,
+    LogdError,
+)
+
+from logd.kafka.codec import Fields
+from logd.kafka.edge import Api, Call
+from logd.kafka.errors import Code, code_of, message_of, no_transactions
+from logd.node.incidents import presentable
+
+_GROUP_KEY: Final = 0
+_TRANSACTION_KEY: Final = 1
+_FIRST_VERSION_WITH_MANY_KEYS: Final = 4
+_NOBODY: Final[Fields] = {"node_id": -1, "port": -1}
+#: The cluster's level is too low, or the groups' log is unreadable: an operator has to act.
+_BLOCKED: Final = frozenset({ErrorCode.UNSUPPORTED_VERSION, ErrorCode.DATA_LOSS})
+
+
+def group_code(call: Call, error: LogdError) -> Code:
+    """The code for a refused request about a group.
+
+    Whatever may pass is NOT_COORDINATOR, the only code that all clients retry in all these APIs.
+    Most responses have no field for a message, so the node logs those that a person must read.
+    """
+    error = presentable(error, "a Kafka group request")
+    is_mistake = isinstance(error, InvalidRequestError | InstanceIdError)
+    if error.code in _BLOCKED or (is_mistake and not isinstance(error, GroupNotEmptyError)):
+        _warn(call, error)
+    if error.retriable or error.code in _BLOCKED:
+        return Code.NOT_COORDINATOR
+    if error.code is ErrorCode.AUTHORIZATION_FAILED:
+        return Code.GROUP_AUTHORIZATION_FAILED
+    return code_of(error)
+
+
+def refusal(code: Code, error: LogdError) -> Fields:
+    return {"error_code": code, "error_message": message_of(error)}
+
+
+def _warn(call: Call, error: LogdError) -> None:
+    client = ascii(call.client_id[:64])
+    text = f"refusing the Kafka client {client} at {call.caller.peer}: {message_of(error)}"
+    call.edge.warn((client, error.code), text)
+
+
+async def find_coordinator(call: Call, request: Fields) -> Fields:
+    key_type = request["key_type"]
+    if call.version < _FIRST_VERSION_WITH_MANY_KEYS:
+        return _NOBODY | await _find(call, key_type, request["key"])
+    keys = request["coordinator_keys"]
+    return {
+        "coordinators": [_NOBODY | await _find(call, key_type, key) | {"key": key} for key in keys]
+    }
+
+
+async def _find(call: Call, key_type: int, key: str) -> Fields:
+    if key_type == _TRANSACTION_KEY:
+        _warn(call, no_transactions())
+        # librdkafka retries any refusal but that of a right until its timeout.
+        return refusal(Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, no_transactions())
+    if key_type != _GROUP_KEY:
+        unknown = InvalidRequestError(
+            f"key type {key_type} is not served", hint="use a consumer group"
+        )
+        return refusal(Code.INVALID_REQUEST, unknown)
+    services = call.edge.services
+    try:
+        state = await services.groups.find(call.caller, key)
+    except LogdError as error:
+        code = group_code(call, error)
+        return refusal(
+            Code.COORDINATOR_NOT_AVAILABLE if code is Code.NOT_COORDINATOR else code, error
+        )
+    node = services.cluster.node_of(state.leader_id)
+    if node is None or (endpoint := call.edge.endpoint_of(node)) is None:
+        unreachable = CoordinatorLoadingError(
+            f"node {state.leader_id} coordinates group {key!r} and has no Kafka listener",
+            hint="set listeners.kafka on every node",
+        )
+        _warn(call, unreachable)
+        return refusal(Code.COORDINATOR_NOT_AVAILABLE, unreachable)
+    await services.groups.wait_loaded(key)
+    return {name: endpoint[name] for name in ("node_id", "host", "port")}
+
+
+APIS: Final = {"FindCoordinator": Api(find_coordinator, waits=True)}

@@ -1,0 +1,187 @@
+"""OffsetCommit, OffsetFetch and OffsetDelete."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from logd_wire.errors import (
+    GroupNotEmptyError,
+    GroupNotFoundError,
+    LogdError,
+)
+
+from logd.groups import (
+    Commit,
+    OffsetCommitted,
+    OffsetToCommit,
+)
+from logd.kafka.codec import Fields
+from logd.kafka.edge import Api, Call, Pending
+from logd.kafka.errors import Code, code_of
+from logd.kafka.groups.coordinator import group_code
+from logd.model.ids import TopicId
+
+_FIRST_FETCH_WITH_MANY_GROUPS: Final = 8
+
+_Ids = dict[str, TopicId | LogdError]
+
+
+async def _topic_ids(call: Call, request: Fields) -> _Ids:
+    groups = call.edge.services.groups
+    await groups.wait_loaded(request["group_id"])
+    return await groups.topic_ids(call.caller, (topic["name"] for topic in request["topics"]))
+
+
+def _outcomes(request: Fields, code_for: Callable[[str, int], Code]) -> Fields:
+    def outcome(name: str, index: int) -> Fields:
+        return {"partition_index": index, "error_code": code_for(name, index)}
+
+    return {
+        "topics": [
+            {
+                "name": topic["name"],
+                "partitions": [
+                    outcome(topic["name"], each["partition_index"]) for each in topic["partitions"]
+                ],
+            }
+            for topic in request["topics"]
+        ]
+    }
+
+
+# --- commit --------------------------------------------------------------------------------------
+
+
+async def commit(call: Call, request: Fields) -> Fields | Pending:
+    ids = await _topic_ids(call, request)
+    offsets = {
+        (topic["name"], each["partition_index"]): OffsetToCommit(
+            topic_id,
+            each["partition_index"],
+            each["committed_offset"],
+            max(each["committed_leader_epoch"], -1),
+            each["committed_metadata"] or "",
+        )
+        for topic in request["topics"]
+        if not isinstance(topic_id := ids[topic["name"]], LogdError)
+        for each in topic["partitions"]
+    }
+    asked = Commit(
+        request["group_id"],
+        request["member_id"],
+        request["generation_id_or_member_epoch"],
+        tuple(offsets.values()),
+        instance_id=request["group_instance_id"] or "",
+    )
+    try:
+        stored = await call.edge.services.groups.begin_commit(call.caller, asked)
+    except LogdError as error:
+        return _refused_commit(call, request, error)
+
+    async def respond() -> Fields | None:
+        try:
+            outcomes = dict(zip(offsets, await stored, strict=True))
+        except LogdError as error:
+            return _refused_commit(call, request, error)
+
+        def code_for(name: str, index: int) -> Code:
+            outcome = outcomes.get((name, index), ids[name])
+            return code_of(outcome) if isinstance(outcome, LogdError) else Code.NONE
+
+        return _outcomes(request, code_for)
+
+    return asyncio.ensure_future(respond())
+
+
+def _refused_commit(call: Call, request: Fields, error: LogdError) -> Fields:
+    is_outsider = isinstance(error, GroupNotEmptyError)
+    code = Code.UNKNOWN_MEMBER_ID if is_outsider else group_code(call, error)
+    return _outcomes(request, lambda _name, _index: code)
+
+
+# --- fetch ---------------------------------------------------------------------------------------
+
+
+async def fetch(call: Call, request: Fields) -> Fields:
+    if call.version < _FIRST_FETCH_WITH_MANY_GROUPS:
+        return await _fetch(call, request)
+    asked = {each["group_id"]: each for each in request["groups"]}
+    return {"groups": [await _fetch(call, asked[each]) | {"group_id": each} for each in asked]}
+
+
+async def _fetch(call: Call, asked: Fields) -> Fields:
+    groups, group_id = call.edge.services.groups, asked["group_id"]
+    is_member = asked.get("member_id") and asked["member_epoch"] >= 0
+    member = (asked["member_id"], asked["member_epoch"]) if is_member else ("", -1)
+    stored: dict[str, dict[int, OffsetCommitted]] = {}
+    code = Code.NONE
+    await groups.wait_loaded(group_id)
+    try:
+        for each in await groups.fetch_offsets(call.caller, group_id, None, *member, as_given=True):
+            stored.setdefault(each.topic, {})[each.partition] = each
+    except LogdError as error:
+        code = group_code(call, error)
+    wanted: dict[str, dict[int, OffsetCommitted | None]] = {}
+    for topic in asked["topics"] or ():
+        found = stored.get(topic["name"], {})
+        of_topic = wanted.setdefault(topic["name"], {})
+        of_topic.update((index, found.get(index)) for index in topic["partition_indexes"])
+    return {
+        "error_code": code,
+        "topics": [
+            {"name": name, "partitions": [_offset(*each, code) for each in offsets.items()]}
+            for name, offsets in (stored if asked["topics"] is None else wanted).items()
+        ],
+    }
+
+
+def _offset(index: int, stored: OffsetCommitted | None, code: Code) -> Fields:
+    """Each partition repeats the group's code: a client that missed it would reset its position."""
+    return {
+        "partition_index": index,
+        "committed_offset": stored.offset if stored else -1,
+        "committed_leader_epoch": stored.leader_epoch if stored else -1,
+        "metadata": stored.metadata if stored else "",
+        "error_code": code,
+    }
+
+
+# --- delete --------------------------------------------------------------------------------------
+
+
+async def delete(call: Call, request: Fields) -> Fields:
+    groups, ids = call.edge.services.groups, await _topic_ids(call, request)
+    codes: dict[str, Code] = {}
+    try:
+        await groups.delete_offsets(call.caller, request["group_id"], ())
+        for topic in request["topics"]:
+            name = topic["name"]
+            codes[name] = await _delete(call, request["group_id"], ids[name], topic["partitions"])
+    except LogdError as error:
+        return {"error_code": group_code(call, error)}
+    return _outcomes(request, lambda name, _index: codes[name])
+
+
+async def _delete(
+    call: Call, group_id: str, topic_id: TopicId | LogdError, partitions: list[Fields]
+) -> Code:
+    if isinstance(topic_id, LogdError):
+        return code_of(topic_id)
+    numbers = [each["partition_index"] for each in partitions]
+    try:
+        await call.edge.services.groups.delete_offsets(call.caller, group_id, [(topic_id, numbers)])
+    except GroupNotEmptyError:
+        return Code.GROUP_SUBSCRIBED_TO_TOPIC
+    except GroupNotFoundError:
+        # The group existed, and went with the offsets of an earlier topic.
+        pass
+    return Code.NONE
+
+
+APIS: Final = {
+    "OffsetCommit": Api(commit),
+    "OffsetFetch": Api(fetch, waits=True),
+    "OffsetDelete": Api(delete),
+}
