@@ -75,6 +75,17 @@ _WITH_BASELINE = (
     ("getmany", ("read", "logd-bulk", "baseline-bulk")),
 )
 
+_ON_BOTH_SERVERS = (
+    "everyday",
+    "everyday-3-nodes",
+    "keys-100",
+    "unsynced",
+    "1-KiB",
+    "synced",
+    "unsynced-3-nodes",
+    "synced-3-nodes",
+)
+
 GOALS = (
     *(
         _rate(f"{group}: {text}", lanes, limit, group=group)
@@ -103,6 +114,26 @@ GOALS = (
             figure=name,
         )
         for name in ("p50", "p99")
+    ),
+    *(
+        _rate(
+            f"{group}: {call} on logd / on Kafka",
+            (phase, "confluent-logd", "confluent"),
+            1,
+            group=group,
+        )
+        for group in _ON_BOTH_SERVERS
+        for phase, call in (("send", "produce"), ("read", "consume"))
+    ),
+    Goal(
+        "end to end, p50 of confluent-kafka on logd / on Kafka",
+        "end-to-end",
+        "read",
+        "confluent-logd",
+        "confluent",
+        1,
+        at_least=False,
+        figure="p50",
     ),
     _rate("send_many / RabbitMQ streams", ("send", "logd-bulk", "rabbit-stream"), 6),
     _rate("send_many / confluent-kafka", ("send", "logd-bulk", "confluent"), 2),

@@ -24,6 +24,7 @@ class Lane:
 
 
 _CONFLUENT, _RSTREAM = "Kafka, confluent-kafka", "RabbitMQ streams, rstream"
+_ON_LOGD = "confluent-kafka on logd"
 
 LANES = {
     lane.name: lane
@@ -36,6 +37,7 @@ LANES = {
         Lane("sketch", "sketch", "sketch", "batch", "batch", "bare gRPC and one file"),
         Lane("confluent", "kafka", "confluent", "produce", "consume", _CONFLUENT),
         Lane("confluent-each", "kafka", "confluent", "produce", "poll", _CONFLUENT),
+        Lane("confluent-logd", "logd-kafka", "confluent", "produce", "consume", _ON_LOGD),
         Lane("aiokafka", "kafka", "aio_kafka", "send", "iterate", "Kafka, aiokafka"),
         Lane("kafka-java", "kafka", "kafka_tools", "java", "java", "Kafka, its perf tools"),
         Lane("rabbit-stream", "rabbitmq", "rabbit_streams", "send_batch", "callback", _RSTREAM),
@@ -93,7 +95,9 @@ SYNCED = "like for like: everybody syncs before every acknowledgement"
 SHIPPED = "as shipped: every server and every client with its own defaults"
 SERVERS_SHIPPED = "servers as shipped: logd syncs before every acknowledgement, Kafka does not"
 
-_BOTH = ("logd-each", "logd-bulk", "confluent-each", "confluent")
+#: The same client with the same settings on both servers.
+_SAME_CLIENT = ("confluent", "confluent-logd")
+_BOTH = ("logd-each", "logd-bulk", "confluent-each", *_SAME_CLIENT)
 #: These run only with `--baseline`.
 _BASELINE = ("baseline-each", "baseline-bulk")
 
@@ -101,7 +105,7 @@ _EVERYDAY = Group(
     "everyday",
     "Everyday, one node",
     SERVERS_SHIPPED,
-    ("logd-each", "logd-aio", "logd-bulk", "confluent-each", "confluent", "aiokafka"),
+    ("logd-each", "logd-aio", "logd-bulk", "confluent-each", *_SAME_CLIENT, "aiokafka"),
     durability="default",
     size=events.VALUE_BYTES_MEAN,
     key_bytes=events.KEY_BYTES,
@@ -155,7 +159,7 @@ _SYNCED = Group(
     "synced",
     "100 B, one node, synced",
     SYNCED,
-    ("logd-bulk", "logd-each", "sketch", "confluent", "redis", "nats", "rabbit-quorum"),
+    ("logd-bulk", "logd-each", "sketch", *_SAME_CLIENT, "redis", "nats", "rabbit-quorum"),
     durability="sync",
     rounds=1,
 )
@@ -167,6 +171,13 @@ _CLUSTER = Group(
     durability="sync",
     nodes=3,
     rounds=5,
+)
+_CLUSTER_UNSYNCED = Group(
+    "unsynced-3-nodes",
+    "100 B, three nodes, acks=all, not synced",
+    UNSYNCED,
+    ("logd-bulk", *_SAME_CLIENT),
+    nodes=3,
 )
 _CLUSTER_PACED = replace(
     _CLUSTER,
@@ -192,7 +203,7 @@ _PACED = Group(
     "end-to-end",
     "100 B at 1 000 records a second, one node: latency (clients do not linger)",
     UNSYNCED,
-    ("logd-each", "baseline-each", "sketch", "confluent", "rabbit-stream", "redis"),
+    ("logd-each", "baseline-each", "sketch", *_SAME_CLIENT, "rabbit-stream", "redis"),
     rate=1_000.0,
     linger_ms=0.0,
 )
@@ -209,6 +220,7 @@ _KIB = Group(
 QUICK = (
     _EVERYDAY_3,
     _ZSTD_3,
+    _CLUSTER_UNSYNCED,
     _EVERYDAY,
     _ZSTD,
     *_KEYS,
@@ -252,7 +264,6 @@ def _grown() -> list[Group]:
         ),
         replace(base, name="acks-0", title="acks=0", acks="0"),
         replace(base, name="acks-1", title="acks=1", acks="1"),
-        replace(base, name="unsynced-3-nodes", title="three nodes, not synced", nodes=3),
         replace(
             base,
             name="synced-1-KiB-3-nodes",
@@ -268,7 +279,7 @@ def _grown() -> list[Group]:
             title="1 000 records a second, synced: latency",
             comparison=SYNCED,
             durability="sync",
-            lanes=("logd-each", "confluent", "redis"),
+            lanes=("logd-each", *_SAME_CLIENT, "redis"),
         ),
     ]
     return found

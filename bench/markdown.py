@@ -29,7 +29,8 @@ _COLUMNS = {
 }
 #: A peer's calls that handle many records; they compare with `send_many` and `getmany`.
 _BULK_CALLS = ("consume", "send_batch", "xadd", "xread", "fetch", "java")
-_NO_PEERS = ("logd", "baseline", "sketch")
+_SAME_CLIENT = ("confluent-logd", "confluent")
+_NO_PEERS = ("logd", "logd-kafka", "baseline", "sketch")
 
 
 def table(heads: Sequence[str], rows: Sequence[Sequence[str]], labels: int = 1) -> str:
@@ -58,10 +59,27 @@ def _rates(documents: Sequence[Document], phase: str) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         lanes = figures_of(documents, group, phase)
+        if lanes.keys() == set(_SAME_CLIENT):
+            continue
         rounds = min(len(each.rounds) for each in lanes.values())
         rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
     word = "Writing" if phase == "send" else "Reading"
     return table([word, "rounds", *_COLUMNS[phase].values()], rows)
+
+
+def _same_client(documents: Sequence[Document]) -> str:
+    rows = []
+    for group, title in _titles(documents, paced=False).items():
+        cells = []
+        for phase in _COLUMNS:
+            ours, theirs = map(figures_of(documents, group, phase).get, _SAME_CLIENT)
+            if ours and theirs:
+                rounds = str(len(ours.rounds))
+                cells += [_cell(ours), _cell(theirs), f"{ours.rate / theirs.rate:.2f}"]
+        if cells:
+            rows.append([title, rounds, *cells])
+    heads = ["`produce` on logd", "on Kafka", "ratio", "`consume` on logd", "on Kafka", "ratio"]
+    return table(["confluent-kafka", "rounds", *heads], rows)
 
 
 def _other_peers(documents: Sequence[Document]) -> str:
@@ -69,7 +87,7 @@ def _other_peers(documents: Sequence[Document]) -> str:
         [LANES[lane].label, title, _cell(sent), _cell(figures_of(documents, group, "read")[lane])]
         for group, title in _titles(documents, paced=False).items()
         for lane, sent in figures_of(documents, group, "send").items()
-        if lane not in _COLUMNS["read"]
+        if lane not in (*_COLUMNS["read"], "confluent-logd")
     ]
     return table(["Others", "workload", "writing", "reading"], rows, labels=2)
 
@@ -112,6 +130,7 @@ def results(documents: Sequence[Document]) -> str:
         "Medians in **thousands of records a second** (client + server CPU, µs per record).",
         _rates(documents, "send"),
         _rates(documents, "read"),
+        _same_client(documents),
         _other_peers(documents),
     ]
     parts += [note for mark, note in NOTES.items() if mark in "".join(parts)]
@@ -136,7 +155,7 @@ def faster_peers(documents: Sequence[Document]) -> str:
                     rows[title, theirs.label, ours.label] = f"{theirs.rate / ours.rate:.2f}"
     found = [[*names, ratio] for names, ratio in rows.items()]
     text = table(["Workload", "peer", "is faster than", "times"], found, labels=3)
-    return text or "In the runs above, no peer has a higher rate than logd's call of the same kind."
+    return text or "In the runs above, no peer has a higher rate than logd's own client."
 
 
 def headline(documents: Sequence[Document]) -> str:

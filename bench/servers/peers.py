@@ -12,6 +12,7 @@ import sys
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable
+from functools import partial
 
 from logd_client import Admin
 from logd_wire.errors import LogdError
@@ -24,10 +25,16 @@ _UP_SECONDS = 60.0
 
 
 def start_logd(
-    processes: Processes, durability: str, nodes: int, python: Interpreter | None = None
+    processes: Processes,
+    durability: str,
+    nodes: int,
+    python: Interpreter | None = None,
+    *,
+    kafka: bool = False,
 ) -> str:
-    """Nodes as `logd serve` runs them; `default` changes no setting."""
-    ports = free_ports(2 * nodes)
+    """Nodes as `logd serve` runs them. With `kafka`, the addresses are of Kafka listeners."""
+    ports = free_ports(3 * nodes)
+    for_clients = ports[2 * nodes :] if kafka else ports[:nodes]
     peers = ", ".join(f'"{n + 1}@{HOST}:{ports[nodes + n]}"' for n in range(nodes))
     flush = {"none": "none", "sync": "batch"}.get(durability)
     processes.settings = {"flush": flush} if flush else {}
@@ -39,6 +46,8 @@ def start_logd(
             f'[node]\nid = {number + 1}\ndata_dir = "{data}"',
             f'[listeners]\ngrpc = "{HOST}:{ports[number]}"',
         ]
+        if kafka:
+            lines.append(f'kafka = "{HOST}:{for_clients[number]}"')
         if nodes > 1:
             lines.append(f'peer = "{HOST}:{ports[nodes + number]}"\n[cluster]\npeers = [{peers}]')
         if flush:
@@ -49,7 +58,7 @@ def start_logd(
     for port in ports[:nodes]:
         processes.wait_for_port(port)
         _wait_in_service(processes, f"{HOST}:{port}", nodes)
-    return ",".join(f"{HOST}:{port}" for port in ports[:nodes])
+    return ",".join(f"{HOST}:{port}" for port in for_clients)
 
 
 def _wait_in_service(processes: Processes, address: str, nodes: int) -> None:
@@ -215,6 +224,7 @@ def start_rabbitmq(processes: Processes, _durability: str, _nodes: int) -> str:
 SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]] = {
     "logd": (start_logd, ()),
     "baseline": (start_logd, ()),
+    "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "sketch": (start_sketch, ()),
     "kafka": (start_kafka, ("clients", "kafka")),
     "nats": (start_nats, ("clients", "nats")),
