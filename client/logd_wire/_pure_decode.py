@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 from logd_wire.batch import INT64_MAX, INT64_MIN, BatchHeader, verify_batch, whole_header
 from logd_wire.compression import decompress
 from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
-from logd_wire.limits import BATCH_HEADER_BYTES, HEADERS_MAX
+from logd_wire.limits import ANY_HEADERS_AREA_BYTES_MAX, BATCH_HEADER_BYTES, HEADERS_MAX
 from logd_wire.records import Buffer, Headers, RecordView, WireRecord
 
 R = TypeVar("R")
@@ -36,7 +36,7 @@ def decode_records(buffer: Buffer, position: int, make: Make[R], *, verify: bool
     """Decode the batch at `position`, `make(offset, timestamp, key, value, headers)` each record.
 
     `verify=False` leaves out the CRC alone. Raises CorruptBatchError, RecordTooLargeError (more
-    than `DECOMPRESSED_BYTES_MAX` bytes, or more than `HEADERS_MAX` headers) or
+    than `DECOMPRESSED_BYTES_MAX` bytes, or too many headers for so large a batch) or
     UnsupportedCompressionError; what `make` raises passes through.
     """
     return decode_area(*open_area(buffer, position, verify=verify), make)
@@ -254,7 +254,7 @@ def _read_record(
         delta, position = read_varint(area, position, end)
         key, position = _read_bytes(area, position, end)
         value, position = _read_bytes(area, position, end)
-        headers, position = _read_headers(area, position, end)
+        headers, position = _read_headers(area, position, end, area_bytes=limit)
     except (CorruptBatchError, RecordTooLargeError) as error:
         where = f"record at byte {start} of the batch at offset {header.base_offset}"
         raise type(error)(f"{where}: {error.message}") from None
@@ -296,22 +296,23 @@ def _read_bytes(area: bytes, position: int, limit: int) -> tuple[bytes | None, i
     return area[position:end], end
 
 
-def _read_headers(area: bytes, position: int, limit: int) -> tuple[Headers, int]:
+def _read_headers(
+    area: bytes, position: int, limit: int, *, area_bytes: int
+) -> tuple[Headers, int]:
     count, position = read_varint(area, position, limit)
     if count < 0:
         raise CorruptBatchError(f"the number of headers is {count}")
-    if count > HEADERS_MAX:
-        raise RecordTooLargeError(f"{count} headers, more than {HEADERS_MAX},")
+    if count > HEADERS_MAX and area_bytes > ANY_HEADERS_AREA_BYTES_MAX:
+        raise RecordTooLargeError(
+            f"{count} headers, more than {HEADERS_MAX} in a batch of {area_bytes} bytes"
+        )
     headers: list[tuple[str, bytes | None]] = []
     for _ in range(count):
         name, position = _read_bytes(area, position, limit)
         value, position = _read_bytes(area, position, limit)
         if name is None:
             raise CorruptBatchError("a header has no name")
-        try:
-            headers.append((name.decode(), value))
-        except UnicodeDecodeError as error:
-            raise CorruptBatchError(f"a header name is not UTF-8: {error}") from error
+        headers.append((name.decode(errors="replace"), value))
     return tuple(headers), position
 
 

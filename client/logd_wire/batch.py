@@ -207,7 +207,7 @@ def verify_batch(buffer: Buffer, position: int = 0, *, exact: bool = False) -> B
 def verify_produced_batch(buffer: Buffer) -> BatchHeader:
     """`verify_batch(exact=True)` and the rules for what a producer may send.
 
-    One record for each offset, at least one; no flag that only brokers set; timestamps in order;
+    One record for each offset, at least one; no flag that only brokers set; no time below -1;
     epoch and sequence with a producer id (without one they mean nothing, and several Kafka clients
     send 0). Raises CorruptBatchError or InvalidRecordError.
     """
@@ -221,7 +221,7 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
         raise InvalidRecordError(
             f"the batch has attributes {header.attributes:#06x}; a producer may set the codec only"
         )
-    if not -1 <= header.base_timestamp <= header.max_timestamp:
+    if header.base_timestamp < -1 or header.max_timestamp < -1:
         raise InvalidRecordError(
             f"the batch has base timestamp {header.base_timestamp} and largest timestamp"
             f" {header.max_timestamp}",

@@ -29,6 +29,9 @@ BATCH_RECORDS_MAX: Final = 100_000
 BATCH_BYTES_MAX: Final = 8 * MIB
 #: The record area of one batch after decompression. Absolute: honest batches exceed 900:1.
 DECOMPRESSED_BYTES_MAX: Final = 64 * MIB
+#: In a record area up to this size, records are decoded with any number of headers, as Kafka's
+#: clients write them. A header takes two bytes or more, so this admits no more headers per batch.
+ANY_HEADERS_AREA_BYTES_MAX: Final = 2 * HEADERS_MAX * BATCH_RECORDS_MAX
 #: One gRPC message, on both ends.
 MESSAGE_BYTES_MAX: Final = 16 * MIB
 

@@ -73,36 +73,12 @@ static inline int read_nullable(const uint8_t **at, const uint8_t *limit, const 
 
 /* ---- a batch --------------------------------------------------------------------------------- */
 
-/* Whether bytes are UTF-8 as Python has it: shortest form, no surrogates, no more than U+10FFFF. */
-static int is_utf8(const uint8_t *at, int64_t size)
-{
-    const uint8_t *end = at + size;
-    while (at < end) {
-        uint8_t first = *at++;
-        if (first < 0x80)
-            continue;
-        int more = first < 0xE0 ? 1 : first < 0xF0 ? 2 : 3;
-        if (first < 0xC2 || first > 0xF4 || end - at < more)
-            return 0;
-        uint8_t low = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80;
-        uint8_t high = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF;
-        if (at[0] < low || at[0] > high)
-            return 0;
-        for (int i = 1; i < more; i++) {
-            if ((at[i] & 0xC0) != 0x80)
-                return 0;
-        }
-        at += more;
-    }
-    return 1;
-}
-
 static int skip_headers(const uint8_t **at, const uint8_t *limit, int64_t count)
 {
     const uint8_t *bytes;
     int64_t size;
     for (int64_t i = 0; i < count; i++) {
-        if (!read_nullable(at, limit, &bytes, &size) || bytes == NULL || !is_utf8(bytes, size)
+        if (!read_nullable(at, limit, &bytes, &size) || bytes == NULL
             || !read_nullable(at, limit, &bytes, &size))
             return 0;
     }
@@ -134,7 +110,9 @@ int speed_read_record(const speed_state *state, const batch *from, const uint8_t
         return 0;
     found->headers = at;
     if (found->headers_count != 0
-        && (found->headers_count < 0 || found->headers_count > state->headers_max
+        && (found->headers_count < 0
+            || (found->headers_count > state->headers_max
+                && from->limit - from->area > state->any_headers_area_bytes_max)
             || !skip_headers(&at, end, found->headers_count)))
         return 0;
     time += from->fields.base_timestamp;
@@ -341,7 +319,8 @@ static PyObject *header_pair(const uint8_t **at, const uint8_t *end, PyObject *l
     if (named && is_value(PyTuple_GET_ITEM(like, 1), value, value_size))
         return Py_NewRef(like);
     PyObject *text = named ? Py_NewRef(PyTuple_GET_ITEM(like, 0))
-                           : PyUnicode_DecodeUTF8((const char *)name, (Py_ssize_t)name_size, NULL);
+                           : PyUnicode_DecodeUTF8((const char *)name, (Py_ssize_t)name_size,
+                                                  "replace");
     PyObject *data = text == NULL ? NULL : speed_nullable_bytes(value, value_size);
     PyObject *pair = data == NULL ? NULL : PyTuple_New(2);
     if (pair == NULL) {

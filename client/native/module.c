@@ -151,6 +151,7 @@ static int speed_exec(PyObject *module)
     if (find_objects(module, state) < 0 || limit("BATCH_BYTES_MAX", &state->batch_bytes_max) < 0
         || limit("BATCH_RECORDS_MAX", &state->records_max) < 0
         || limit("DECOMPRESSED_BYTES_MAX", &state->decompressed_bytes_max) < 0
+        || limit("ANY_HEADERS_AREA_BYTES_MAX", &state->any_headers_area_bytes_max) < 0
         || limit("HEADERS_MAX", &state->headers_max) < 0
         || limit("HEADER_BYTES_MAX", &state->header_bytes_max) < 0
         || limit("KEY_BYTES_MAX", &state->key_bytes_max) < 0

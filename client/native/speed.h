@@ -82,6 +82,7 @@ typedef struct {
     int64_t records_max;
     int64_t decompressed_bytes_max;
     int64_t headers_max;
+    int64_t any_headers_area_bytes_max;
     int64_t header_bytes_max;
     int64_t key_bytes_max;
     int64_t record_bytes_max;

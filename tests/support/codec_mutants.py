@@ -69,14 +69,8 @@ MUTANTS = (
         "return position >= 0 && position <= size\n",
         "return position <= size\n",
     ),
-    Mutant(
-        "utf8-continues-beyond-the-name",
-        "decode",
-        "first > 0xF4 || end - at < more)",
-        "first > 0xF4)",
-    ),
     # what is accepted and wrong
-    Mutant("surrogates-are-text", "decode", "first == 0xED ? 0x9F", "first == 0xED ? 0xBF"),
+    Mutant("bad-text-is-dropped", "decode", '"replace")', '"ignore")'),
     Mutant(
         "number-of-ten-bytes-loses-its-top",
         "decode",

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
+from logd_wire.batch import empty_batch, read_header
 from logd_wire.errors import InvalidRecordError, LogdError
 
 from logd.runtime.adapters import TaskSpawn
@@ -171,5 +172,5 @@ class Bench:
                 self.disk.finish_sync()
 
     def append(self, target: Target, batch: bytes = b"x") -> asyncio.Future[Any]:
-        header: Any = None
+        header = read_header(empty_batch(0, 1, 0))
         return self.driver.append(target, batch, header, 0, -1)

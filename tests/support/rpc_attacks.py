@@ -261,10 +261,10 @@ def batch_cases() -> Iterable[Case]:
         ("count 0", forged(records_count=0), (corrupt,)),
         ("delta -1", forged(last_offset_delta=-1), (corrupt,)),
         ("producer id -2", forged(producer_id=-2), (corrupt,)),
-        ("a sequence without a producer", forged(base_sequence=5), (record,)),
+        ("a producer without a sequence", forged(producer_id=5), (record,)),
         (
-            "timestamps upside down",
-            forged(base_timestamp=9, max_timestamp=3),
+            "a timestamp below -1",
+            forged(base_timestamp=9, max_timestamp=-2),
             (ErrorCode.INVALID_TIMESTAMP,),
         ),
         ("8 MiB and a byte", forged(bytes(BATCH_BYTES_MAX - 60)), (big,)),

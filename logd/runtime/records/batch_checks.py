@@ -29,9 +29,9 @@ def check_batch(
         error.message = f"batch for {name}: {error.message}"
         raise
     latest_ms = now_ms + config.message_timestamp_after_max_ms
-    if header.max_timestamp > latest_ms:
+    if (newest_ms := max(header.base_timestamp, header.max_timestamp)) > latest_ms:
         raise InvalidRecordError(
-            f"batch for {name} carries the timestamp {header.max_timestamp}, more than"
+            f"batch for {name} carries the timestamp {newest_ms}, more than"
             f" {config.message_timestamp_after_max_ms} ms in the future",
             code=ErrorCode.INVALID_TIMESTAMP,
             hint="check the producer's clock; message.timestamp.after.max.ms sets the bound",

@@ -398,7 +398,7 @@ class DiskDriver:
             if isinstance(operation, QueuedCall):
                 operation.result = operation.work()
                 return room - size
-            operation.target.check_records(operation.batch)
+            operation.prepare()
             operation.result = operation.target.log.append(
                 operation.batch,
                 operation.header,

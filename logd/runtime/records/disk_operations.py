@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 from logd_wire import BatchHeader
 from logd_wire.records import Buffer
+from logd_wire.timestamps import with_max_timestamp
 
 from logd.storage import Appended, LogKey, PartitionLog
 
@@ -61,6 +62,12 @@ class QueuedAppend:
     @property
     def size(self) -> int:
         return len(self.batch)
+
+    def prepare(self) -> None:
+        """Do what needs the batch decoded; on the writer. Raises LogdError."""
+        self.target.check_records(self.batch)
+        if self.header.max_timestamp < self.header.base_timestamp:
+            self.batch, self.header = with_max_timestamp(self.batch, self.header)
 
 
 @dataclass(slots=True)

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire import iter_headers
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
@@ -183,7 +184,7 @@ def _read_all(reads: list[_Read], room: int) -> tuple[_Results, int]:
     for number, each, view, end in reads:
         bytes_max = max(min(each.bytes_max, room - size), 1)
         try:
-            result = view.read(each.offset, bytes_max=bytes_max, limit_offset=end)
+            result = _read_records(view, each.offset, bytes_max, end)
         except LogdError as error:
             results[number] = error
             continue
@@ -194,6 +195,15 @@ def _read_all(reads: list[_Read], room: int) -> tuple[_Results, int]:
         if room - size < len(result.records):
             break
     return results, size
+
+
+def _read_records(view: LogView, offset: int, bytes_max: int, end: int) -> ReadResult:
+    """Read past the empty batches that compaction leaves: kafkajs advances only by records."""
+    while True:
+        result = view.read(offset, bytes_max=bytes_max, limit_offset=end)
+        offset = result.next_offset
+        if offset >= end or any(header.records_count for _, header in iter_headers(result.records)):
+            return result
 
 
 def _outcome(each: Wanted, result: ReadResult | LogdError | None) -> Chunk | LogdError:

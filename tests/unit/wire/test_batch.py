@@ -240,7 +240,7 @@ def test_walking_stops_with_an_error_at_what_is_no_batch() -> None:
         ({"attributes": 0x40}, InvalidRecordError),
         ({"attributes": 0x80}, InvalidRecordError),
         ({"attributes": -0x8000}, InvalidRecordError),
-        ({"max_timestamp": 1}, InvalidRecordError),
+        ({"max_timestamp": -2}, InvalidRecordError),
         ({"base_timestamp": -2}, InvalidRecordError),
         ({"producer_id": 1}, InvalidRecordError),
         ({"producer_id": 1, "producer_epoch": 0}, InvalidRecordError),

@@ -27,7 +27,7 @@ from logd_wire.errors import (
     RecordTooLargeError,
     UnsupportedCompressionError,
 )
-from logd_wire.limits import HEADERS_MAX, MIB
+from logd_wire.limits import ANY_HEADERS_AREA_BYTES_MAX, HEADERS_MAX, MIB
 
 from tests.unit.wire import twin
 
@@ -221,7 +221,8 @@ def test_a_timestamp_stays_within_64_bits() -> None:
 
 def test_header_names_are_there_and_text() -> None:
     refused(twin.record_bytes(0, 0, headers=((None, b""),)))
-    assert "UTF-8" in refused(twin.record_bytes(0, 0, headers=((b"\xff", b""),)))
+    [record] = decode_batch(twin.batch_bytes(twin.record_bytes(0, 0, headers=((b"a\xff", b""),))))
+    assert record.headers == (("a\ufffd", b""),)
     for value in (b"\0", b"\1"):
         body = b"\0\0\0\1" + value + twin.varint(1)
         assert "cut" in refused(twin.varint(len(body)) + body)
@@ -232,8 +233,9 @@ def test_header_names_are_there_and_text() -> None:
 def test_a_flood_of_headers_is_refused_before_it_is_read() -> None:
     """Two bytes make a header, so a small batch could ask for gigabytes of objects."""
     flood = HEADERS_MAX + 1
-    for count in (flood, 30 * MIB):
-        body = b"\0\0\0\1\1" + twin.varint(count) + b"\0\1" * count
+    for count, size in ((flood, ANY_HEADERS_AREA_BYTES_MAX), (30 * MIB, 0)):
+        body = b"\0\0\0\1\1" + twin.varint(count) + b"\0\1" * (count - 1)
+        body += b"\0" + twin.nullable(bytes(size))
         area = twin.varint(len(body)) + body
         batch = twin.batch_bytes(compress(area, Compression.ZSTD), attributes=4)
         tracemalloc.start()

@@ -1,0 +1,24 @@
+"""Corrects a batch's largest timestamp, on which lookups by time and retention rely.
+
+Some versions of Sarama leave it at -1, and kafkajs may send one below the base timestamp.
+"""
+
+from __future__ import annotations
+
+from logd_wire._codec import iter_records
+from logd_wire.batch import CRC, CRC_FIELD_POSITION, CRC_POSITION, HEADER, BatchHeader
+from logd_wire.checksum import crc32c
+from logd_wire.records import Buffer
+
+
+def with_max_timestamp(batch: Buffer, header: BatchHeader) -> tuple[bytes, BatchHeader]:
+    """A copy of a verified batch whose header has the largest timestamp of its records.
+
+    The records keep their bytes and their compression. Raises what `iter_records` raises.
+    """
+    times = [record.timestamp for record in iter_records(batch, verify=False)]
+    header = header._replace(max_timestamp=max([-1, *times]))
+    fixed, area = HEADER.pack(*header), memoryview(batch)[HEADER.size :]
+    crc = crc32c(area, crc32c(fixed[CRC_POSITION:]))
+    parts = (fixed[:CRC_FIELD_POSITION], CRC.pack(crc), fixed[CRC_POSITION:], area)
+    return b"".join(parts), header._replace(crc=crc)
