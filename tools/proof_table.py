@@ -278,6 +278,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/dist/test_installers.py"),
     ),
     Proof(
+        "plugin",
+        "two commands lead from an empty environment to a passing aiokafka test, and the pytest "
+        "fixtures work under xdist",
+        tests("tests/integration/node/test_served.py"),
+    ),
+    Proof(
         "floors",
         "node and client build and work with the oldest dependencies that they declare",
         tests("tests/integration/dist/test_floors.py"),

@@ -47,6 +47,9 @@ async def serve(
 
 def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) -> None:
     """`serve` as the work of a whole process, which has reserved the ports before its imports."""
+    # The caller may have paused the collector for those imports.
+    gc.freeze()
+    gc.enable()
     os.umask(0o077)
     _allow_open_files()
     _runner()(_serve(reserved, entries, ready))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
@@ -169,6 +170,7 @@ def _run(invocation: Invocation, config: NodeConfig, entries: Sequence[NodeConfi
     note_codec(invocation.environ)
     # Imports take most of the start, and Kafka clients can connect meanwhile.
     with reserved_ports(config) as reserved:
+        gc.disable()
         from logd.app import run
 
         run(reserved, entries, ready)

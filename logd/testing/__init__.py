@@ -1,10 +1,29 @@
-"""A whole node inside one test: memory files, an in-memory network and a virtual clock.
+"""Nodes for the tests of applications; docs/testing.md is the manual.
 
-`MemoryCluster` and `run` are for tests of applications; see `logd.testing.cluster`.
+`serve` starts a real node for any client. `MemoryCluster` and `run` hold whole nodes inside one
+test, with memory files, an in-memory network and a virtual clock.
+
+Every pytest run imports this package for its plugin, so the names load at their first use.
 """
 
 from __future__ import annotations
 
-from logd.testing.cluster import MemoryCluster, run
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING
 
-__all__ = ["MemoryCluster", "run"]
+__all__ = ["MemoryCluster", "ServedNode", "run", "serve"]
+
+_MODULES = {"MemoryCluster": "cluster", "run": "cluster", "ServedNode": "served", "serve": "served"}
+
+if TYPE_CHECKING:
+    from logd.testing.cluster import MemoryCluster, run
+    from logd.testing.served import ServedNode, serve
+else:
+
+    def __getattr__(name: str) -> object:
+        if name in _MODULES:
+            return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
+        if not name.startswith("_") and find_spec(f"{__name__}.{name}"):
+            return import_module(f"{__name__}.{name}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,21 +1,68 @@
-"""A pytest fixture: `pytest_plugins = ["logd.testing.pytest_plugin"]` in your conftest.py.
-
-def test_orders(run_in_memory):
-    async def scenario(cluster):
-        await cluster.create_topic("orders")
-        ...
-
-    run_in_memory(scenario)
-"""
+"""Fixtures for the tests of applications. pytest loads this module wherever logd is installed, so
+the lazy names of `logd.testing` are used only inside functions."""
 
 from __future__ import annotations
 
+import os
+import re
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING, Any
+
 import pytest
 
-from logd.testing.cluster import run as run_scenario
+from logd import testing
+
+if TYPE_CHECKING:
+    from logd.testing.served import ServedNode, Settings
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "logd(settings): settings of this test's logd_own_node")
+
+
+@pytest.fixture(scope="session")
+def logd_settings() -> Settings:
+    """Settings of `logd_node` and `logd_own_node`; override this fixture in conftest.py."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def logd_node(logd_settings: Settings) -> Iterator[ServedNode]:
+    """A real node for all tests of this process, with the addresses `.kafka` and `.grpc`."""
+    with testing.serve(logd_settings) as node:
+        yield node
+
+
+@pytest.fixture
+def logd_prefix(request: pytest.FixtureRequest) -> str:
+    """A prefix for names of topics and groups that no other test has."""
+    return f"{re.sub('[^A-Za-z0-9]+', '-', request.node.name)[:60]}-{os.urandom(6).hex()}-"
+
+
+@pytest.fixture
+def logd_own_node(request: pytest.FixtureRequest, logd_settings: Settings) -> Iterator[ServedNode]:
+    """An empty node for this test alone; `@pytest.mark.logd({...})` adds settings."""
+    settings = dict(logd_settings)
+    for marker in reversed(list(request.node.iter_markers("logd"))):
+        settings.update(*marker.args, **marker.kwargs.get("settings", marker.kwargs))
+    with testing.serve(settings) as node:
+        yield node
 
 
 @pytest.fixture
 def run_in_memory() -> object:
     """`logd.testing.run`: takes a scenario, and options of the cluster by name."""
-    return run_scenario
+    return testing.run
+
+
+# The older form of wrapper, because the plugin loads into whichever pytest is installed.
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Show the node's log with a failed test."""
+    report = (yield).get_result()
+    if not report.failed or report.when != "call":
+        return
+    for name, node in getattr(item, "funcargs", {}).items():
+        # A project may have a fixture of its own by such a name.
+        if name in {"logd_node", "logd_own_node"} and isinstance(node, testing.ServedNode):
+            report.sections.append((f"log of {name}", node.log()))

@@ -78,7 +78,11 @@ class Environment(NamedTuple):
             subprocess.Popen(
                 [self.python.with_name("logd"), "serve", "--dev", "--port", "0"],
                 cwd=self.folder,
-                env={**self.environ, "LOGD__LISTENERS__ADMIN": "127.0.0.1:0", "LOGD__LISTENERS__KAFKA": "127.0.0.1:0"},
+                env={
+                    **self.environ,
+                    "LOGD__LISTENERS__ADMIN": "127.0.0.1:0",
+                    "LOGD__LISTENERS__KAFKA": "127.0.0.1:0",
+                },
                 stdout=subprocess.PIPE,
                 stderr=log,
                 text=True,

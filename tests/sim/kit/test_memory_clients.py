@@ -15,7 +15,8 @@ from logd.testing import run
 from tests.architecture.sources import ROOT
 
 TP = TopicPartition("t", 0)
-EXAMPLES = re.findall(r"```python\n(.*?)```", (ROOT / "docs/testing.md").read_text(), re.DOTALL)
+MANUAL = (ROOT / "docs/testing.md").read_text().split("## A cluster in memory")[1]
+EXAMPLES = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda text: re.findall(r"test_\w+", text)[0])

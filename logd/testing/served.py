@@ -1,0 +1,132 @@
+"""A real node for a test, in a child process."""
+
+from __future__ import annotations
+
+import json
+import os
+import selectors
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from logd_wire.errors import ConfigError, LogdError
+
+Settings = Mapping[str, str | int | float | bool | os.PathLike[str]]
+
+_STOP_S: Final = 15.0
+_LOG_LINES: Final = 50
+_ENTRY: Final = "logd.cli.served:main"
+#: The child finds logd also where only this process's `sys.path` leads to it.
+_MAIN: Final = (
+    "import pkgutil, sys; sys.path += sys.argv[3:]; "
+    f"pkgutil.resolve_name({_ENTRY!r})(sys.argv[1], int(sys.argv[2]))"
+)
+
+
+@dataclass(frozen=True)
+class ServedNode:
+    """A running node. Each address is `host:port`, or empty if a setting turned it off."""
+
+    #: For `bootstrap_servers` of Kafka's clients.
+    kafka: str
+    #: For `bootstrap_servers` of `logd_client`, and for `logd -b`.
+    grpc: str
+    #: Health and metrics over HTTP.
+    admin: str
+    pid: int
+    log_path: Path
+
+    def log(self) -> str:
+        """The last lines that the node has logged."""
+        return _tail(self.log_path)
+
+
+@contextmanager
+def serve(settings: Settings | None = None, *, timeout_s: float = 60.0) -> Iterator[ServedNode]:
+    """Run a node on free loopback ports and a temporary directory inside the block.
+
+    `settings` are those of docs/settings.md, such as `{"num.partitions": 3}`. Topics are created
+    on first use. Raises ConfigError for a wrong setting, and LogdError with the node's log if it
+    does not serve within `timeout_s` or ends before the block does.
+    """
+    texts = _texts({} if settings is None else settings)
+    with tempfile.TemporaryDirectory(prefix="logd-test-", ignore_cleanup_errors=True) as folder:
+        Path(folder, "settings.json").write_text(json.dumps(texts))
+        log = Path(folder, "node.log")
+        with _child(folder, log) as child:
+            node = ServedNode(**_addresses(child, log, timeout_s), pid=child.pid, log_path=log)
+            try:
+                yield node
+            except Exception as error:
+                if child.poll() is not None:
+                    error.add_note(str(_ended(child, log)))
+                raise
+            if child.poll() is not None:
+                raise _ended(child, log)
+
+
+def _texts(settings: object) -> dict[str, str]:
+    if not isinstance(settings, Mapping):
+        raise ConfigError(
+            f"settings is a {type(settings).__name__}", hint='pass a dict: {"num.partitions": 3}'
+        )
+    for name, value in settings.items():
+        if not isinstance(value, str | int | float | os.PathLike):
+            raise ConfigError(
+                f"setting {name} is {value!r}", hint="pass a text, a number, a bool or a path"
+            )
+    return {
+        str(name): str(value).lower() if isinstance(value, bool) else str(value)
+        for name, value in settings.items()
+    }
+
+
+@contextmanager
+def _child(folder: str, log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with log.open("wb") as stream:
+        child = subprocess.Popen(
+            [sys.executable, "-P", "-c", _MAIN, folder, str(os.getpid()), *sys.path],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=stream,
+            # Ctrl-C is for the test or its debugger, whose clients still have to close.
+            start_new_session=True,
+        )
+    with child:
+        try:
+            yield child
+        finally:
+            try:
+                child.terminate()
+                with suppress(subprocess.TimeoutExpired):
+                    child.wait(_STOP_S)
+            finally:
+                child.kill()
+
+
+def _addresses(child: subprocess.Popen[bytes], log: Path, timeout_s: float) -> dict[str, str]:
+    assert child.stdout is not None
+    with selectors.DefaultSelector() as selector:
+        selector.register(child.stdout, selectors.EVENT_READ)
+        if not selector.select(timeout_s):
+            raise LogdError(f"the node does not serve after {timeout_s:g} s:\n{_tail(log)}")
+    line = child.stdout.readline()
+    if not line:
+        raise _ended(child, log)
+    report: dict[str, str] = json.loads(line)
+    if "refusal" in report:
+        raise ConfigError(report["refusal"], hint=report["hint"])
+    return report
+
+
+def _ended(child: subprocess.Popen[bytes], log: Path) -> LogdError:
+    return LogdError(f"the node ended with exit code {child.wait()}:\n{_tail(log)}")
+
+
+def _tail(log: Path) -> str:
+    return "\n".join(log.read_text(errors="replace").splitlines()[-_LOG_LINES:])

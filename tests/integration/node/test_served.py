@@ -1,0 +1,143 @@
+"""`logd.testing.serve` and the pytest plugin, as an application uses them."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+from logd_wire.errors import ConfigError, LogdError
+
+from logd.testing import serve
+from tests.integration.cli.test_dev import runs
+from tests.integration.dist.environments import Environment
+from tests.support.nodes import ROOT, environment
+from tests.support.quorum import wait_for
+from tools import dist
+
+MANUAL = (ROOT / "docs/testing.md").read_text().split("## A cluster in memory")[0]
+EXAMPLES = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
+
+CONFTEST = """
+import pytest
+
+pytest_plugins = ["logd.testing.pytest_plugin"]
+
+@pytest.fixture(scope="session")
+def logd_settings():
+    return {"num.partitions": 2, "log.cleaner.enable": False}
+"""
+FIXTURES = """
+import pytest
+from logd_client import Admin
+
+@pytest.mark.parametrize("long_name", ["é /" * 99 + end for end in "abc"])
+def test_shared(logd_node, logd_prefix, long_name):
+    with Admin(logd_node.grpc) as admin:
+        assert len(admin.create_topic(logd_prefix + "t").partitions) == 2
+
+@pytest.mark.logd({"num.partitions": 5})
+def test_own(logd_own_node):
+    with Admin(logd_own_node.grpc) as admin:
+        assert len(admin.create_topic("t").partitions) == 5
+
+def test_failing(logd_node):
+    assert False
+"""
+LIGHT = """
+import sys
+
+def test_light(logd_prefix):
+    loaded = {name for name in sys.modules if name.startswith(("logd", "grpc"))}
+    assert loaded == {"logd", "logd.testing", "logd.testing.pytest_plugin"}
+    assert sys.modules["logd.testing"].network.LinkProfile
+"""
+
+
+def run_pytest(folder, *arguments, **modules):
+    """Run it in a project that sees the entry points of pyproject.toml, however old the install."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    ((name, module),) = project["entry-points"]["pytest11"].items()
+    (info := folder / "logd-0.dist-info").mkdir()
+    (info / "METADATA").write_text("Name: logd\nVersion: 0\n")
+    (info / "entry_points.txt").write_text(f"[pytest11]\n{name} = {module}\n")
+    for name, text in modules.items():
+        (folder / f"{name}.py").write_text(text)
+    environ = {name: text for name, text in environment().items() if not name.startswith("PYTEST")}
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", "--strict-markers", *arguments],
+        cwd=folder,
+        env=environ | {"LOGD__NUM__PARTITIONS": "ignored"},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+    ).stdout
+
+
+@pytest.mark.slow
+def test_the_plugin_is_found_and_imports_nothing_else(tmp_path):
+    assert " 1 passed in " in run_pytest(tmp_path, test_light=LIGHT)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", ["0", pytest.param("2", marks=pytest.mark.proof)])
+def test_the_manual_and_the_fixtures(tmp_path, workers):
+    modules = {"conftest": CONFTEST, "test_manual": "\n".join(EXAMPLES), "test_more": FIXTURES}
+    shown = run_pytest(tmp_path, "-n", workers, **modules)
+    assert " 1 failed, 6 passed in " in shown, shown
+    assert "for Kafka clients" in shown.partition("log of logd_node")[2]
+
+
+@pytest.mark.proof
+def test_two_commands_lead_from_an_empty_environment_to_a_passing_test(tmp_path):
+    wheel = dist.build(tmp_path / "wheels").node
+    empty = Environment.create(tmp_path / "project")
+    (empty.folder / "test_orders.py").write_text(EXAMPLES[0])
+    (commands,) = re.findall(r"```sh\n(.*?)```", MANUAL, re.DOTALL)
+    assert " 1 passed in " in empty.shell(commands, LOGD=str(wheel))
+
+
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        ({"num.partition": 3}, "^unknown setting 'num.partition'.*num.partitions"),
+        ({"node.rack": None}, "node.rack is None"),
+        ("num.partitions=3", "settings is a str"),
+    ],
+)
+def test_wrong_settings_are_refused(settings, words):
+    with pytest.raises(ConfigError, match=words), serve(settings):
+        pass
+
+
+def test_a_start_has_a_time_limit():
+    with pytest.raises(LogdError, match="does not serve after 0 s"), serve(timeout_s=0):
+        pass
+
+
+def test_a_node_that_dies_is_reported_with_its_log():
+    with pytest.raises(LogdError, match=r"(?s)exit code -9.*listening on"), serve() as node:
+        os.kill(node.pid, signal.SIGKILL)
+        os.waitid(os.P_PID, node.pid, os.WEXITED | os.WNOWAIT)
+    assert not node.log_path.parent.exists()
+
+
+def test_a_node_does_not_outlive_a_killed_parent():
+    program = """
+import os, logd.testing
+with logd.testing.serve() as node:
+    print(node.pid, node.log_path.parent, flush=True)
+    os.kill(os.getpid(), 9)
+"""
+    command = [sys.executable, "-c", program]
+    done = subprocess.run(
+        command, env=environment(), stdout=subprocess.PIPE, text=True, check=False
+    )
+    pid, folder = done.stdout.split()
+    wait_for("the node has ended", lambda: not runs(int(pid)))
+    assert not Path(folder).exists()
