@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -13,6 +16,7 @@ from logd_client import LogdError
 
 from logd.metadata import METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
+from tests.support.kafka import RawClient
 from tests.support.nodes import START_S, RealNode, free_port, installed_environment
 from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
 from tests.support.releases import install_release
@@ -151,6 +155,33 @@ def test_each_release_reads_the_snapshots_of_the_other(cluster: RealCluster, old
     for number in cluster.nodes:
         restart(cluster, number, old)
     assert "altered" in old_cli(old, cluster, "topic", "list")
+
+
+async def brokers_at(address):
+    with closing(await RawClient.connect(address)) as client:
+        brokers = (await client.call("Metadata", 12, topics=[]))["brokers"]
+    return {each["node_id"]: f"{each['host']}:{each['port']}" for each in brokers}
+
+
+@pytest.mark.parametrize("snapshot", [False, True])
+def test_an_upgrade_turns_the_kafka_listener_on(cluster, old, snapshot):
+    addresses = {number: f"{LOOPBACK}:{free_port()}" for number in cluster.nodes}
+    *others, last = sorted(cluster.nodes, key=cluster.controller().__eq__)
+    for number in (*others, last):
+        if snapshot and number == last:
+            # As a follower it receives the addresses of the others, and its snapshot drops them.
+            restart(cluster, last, old)
+            known = {each: addresses[each] for each in others}
+            wait_for("two addresses are known", partial(all_name, known))
+            force_snapshot(cluster, last)
+        cluster.nodes[number].set("LOGD__LISTENERS__KAFKA", addresses[number])
+        restart(cluster, number, None)
+    wait_for("every node knows every address", partial(all_name, addresses))
+    assert versions(cluster) == (6, NEW, NEW, NEW)
+
+
+def all_name(addresses):
+    return all(asyncio.run(brokers_at(each)) == addresses for each in addresses.values())
 
 
 def last_words(node: RealNode, installation: Path) -> str:

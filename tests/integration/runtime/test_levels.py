@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+from dataclasses import replace
+
 import pytest
 from logd_proto.v1 import peer_pb2, record_pb2
 from logd_wire.errors import LogdError
 
 from logd.metadata import METADATA_VERSION, AlterTopic, RaiseLevel
 from logd.metadata.records import TopicConfigured
+from logd.metadata.replay import _Draft
 from logd.testing import MemoryCluster, run
 from tests.integration.runtime.test_clusters import broker, formed, same_image
 from tests.support.loops import until
@@ -95,3 +99,29 @@ def test_a_controller_without_the_command_is_named(monkeypatch: pytest.MonkeyPat
         monkeypatch.undo()
 
     run(scenario, nodes=3)
+
+
+def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
+    register = _Draft._register
+
+    async def scenario(cluster):
+        def addresses():
+            images = (broker(cluster, number).image for number in cluster.processes)
+            return {each.kafka_address for image in images for each in image.nodes.values()}
+
+        assert await formed(cluster, 1, 2, 3) == 1
+        assert addresses() == {"kafka:9092"}
+        # Node 3 loses all addresses, as from an old snapshot, and the controller loses that of 3.
+        monkeypatch.setattr(
+            _Draft,
+            "_register",
+            lambda draft, node: register(draft, replace(node, kafka_address="")),
+        )
+        await cluster.restart(3)
+        assert "" in addresses()
+        await until(lambda: addresses() == {"kafka:9092"})
+        end = broker(cluster, 1).quorum.end_index
+        await asyncio.sleep(3)
+        assert (broker(cluster, 1).quorum.end_index, broker(cluster, 1).image.level) == (end, 6)
+
+    run(scenario, nodes=3, config={"listeners.kafka": "kafka:9092"})
