@@ -1,7 +1,7 @@
 """A `dataclass` decorator that generates each method at its first use.
 
 The standard decorator compiles up to six methods at import, about 1 ms a class. The client has
-fifty such classes, and a short process calls `__init__` of a dozen. The classes made here are
+fifty such classes and the node far more, and a start uses few of them. The classes made here are
 ordinary dataclasses, and their generated methods come from the standard decorator.
 """
 

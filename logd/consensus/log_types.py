@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final, NamedTuple
+
+from logd_wire.deferred import dataclass
 
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 

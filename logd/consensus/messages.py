@@ -6,7 +6,7 @@ Indexes are end indexes (half-open): a `LogPoint` names the entry before it. Wha
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from logd_wire.deferred import dataclass
 
 from logd.consensus.log_types import Entry, LogPoint, SnapshotMeta
 from logd.model.ids import DirectoryId, LogIndex, NodeId, Term

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from logd_wire.deferred import dataclass
 
 from logd.consensus.log_types import Entry, HardState, SnapshotMeta
 from logd.consensus.messages import Message

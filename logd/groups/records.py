@@ -7,8 +7,9 @@ away. Replay therefore takes records of different keys in any order that compact
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
+
+from logd_wire.deferred import dataclass
 
 from logd.model.ids import TopicId, TopicPartitionId
 

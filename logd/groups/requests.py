@@ -5,8 +5,9 @@ Text and numbers are as in `proto/logd/v1/group.proto`; what is absent there is 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, TypeVar
+
+from logd_wire.deferred import dataclass
 
 from logd.groups.records import GroupRecord, Partitions
 from logd.model import machines

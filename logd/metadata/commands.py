@@ -10,8 +10,10 @@ Commands of operators and nodes come first; those that the leader of the metadat
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, Generic, TypeVar
+
+from logd_wire.deferred import dataclass
 
 from logd.metadata.image import NodeImage, TopicImage
 from logd.metadata.records import MetadataRecord, PartitionImage, VoterImage

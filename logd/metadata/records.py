@@ -12,8 +12,9 @@ type declares the next version, which becomes `METADATA_VERSION`. A type that ga
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import ClassVar, Final
+
+from logd_wire.deferred import dataclass
 
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.model.addresses import PeerAddresses

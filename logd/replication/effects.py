@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from logd_wire.deferred import dataclass
 
 from logd.model.ids import NodeId
 

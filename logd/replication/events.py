@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from logd_wire.deferred import dataclass
 
 from logd.model.ids import LeaderEpoch, NodeId
 from logd.replication.divergence import Diverges

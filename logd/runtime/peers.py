@@ -7,9 +7,9 @@ its sender, so that a node of another cluster, or an emptied one, is refused in 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import Final, Generic, Protocol, TypeVar
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
 from logd.consensus.log_types import SnapshotMeta

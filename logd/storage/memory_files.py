@@ -20,8 +20,10 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Protocol
+
+from logd_wire.deferred import dataclass
 
 from logd.storage.files import Entry, parent_and_name
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
 from logd.groups.records import ClassicMember
