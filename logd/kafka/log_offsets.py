@@ -32,7 +32,8 @@ async def list_offsets(call: Call, request: Fields) -> Fields:
 
 
 async def _offset(call: Call, name: str, asked: Fields) -> Fields:
-    timestamp, epoch = asked["timestamp"], asked["current_leader_epoch"]
+    timestamp: int = asked["timestamp"]
+    epoch = asked["current_leader_epoch"]
     try:
         log = call.edge.services.records.offsets(call.caller, name, asked["partition_index"], epoch)
         if timestamp in _TIERED:
