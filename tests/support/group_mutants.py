@@ -282,6 +282,42 @@ MUTANTS = (
         "            elif known and self._targets_differ(group):\n",
         "test_replay.py::test_a_decision_that_was_cut_is_completed",
     ),
+    # --- classic groups ---------------------------------------------------------------------------
+    Mutant(
+        "classic-any-generation",
+        "classic/group",
+        "if sender.generation != self.generation:",
+        "if sender.generation > self.generation:",
+        "test_classic.py::test_members_commit_until_the_next_generation_begins",
+    ),
+    Mutant(
+        "classic-anybody-assigns",
+        "classic/group",
+        "elif seat.member.member_id == self._leader_id:",
+        "elif request.assignments:",
+        "test_classic.py::test_followers_wait_for_the_leaders_assignment",
+    ),
+    Mutant(
+        "classic-not-stored",
+        "classic/groups",
+        "Decision(() if kept is None else (kept,), None)",
+        "Decision((), None)",
+        "test_classic.py::test_random_events_keep_the_invariants",
+    ),
+    Mutant(
+        "classic-new-id-not-stored",
+        "classic/groups",
+        "return Decision(records, None)",
+        "return Decision((), None)",
+        "test_classic.py::test_a_static_member_restarts_without_a_rebalance",
+    ),
+    Mutant(
+        "classic-offsets-expire-in-use",
+        "offsets",
+        "if group_id in self._classic.groups:",
+        "if False:",
+        "test_classic.py::test_offsets_expire_only_after_the_last_member",
+    ),
 )
 
 TABLE = Table("logd/groups", MUTANTS, "tests/unit/groups")
