@@ -18,6 +18,7 @@ PACKAGES = [
     "logd/testing",
     "logd/rpc",
     "logd/http",
+    "logd/kafka",
     "logd/node",
     "logd/runtime/cluster",
     "logd/runtime/groups",
