@@ -109,7 +109,9 @@ class Committer:
 
     def fetch(self, group: Group | None, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """The offsets of these partitions that have one, by topic and partition."""
-        if request.member_id:
+        # Kafka does not check the member that a fetch names in a classic group.
+        is_classic = request.as_given and request.group_id in self._classic.groups
+        if request.member_id and not is_classic:
             check_member(group, request.member_id, request.member_epoch)
         stored = self._offsets.of(request.group_id)
         if not request.as_given:

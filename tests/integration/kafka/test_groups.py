@@ -88,7 +88,8 @@ async def life_of_a_group(kafka, client, version):
     assert (await call("Heartbeat", **me))["error_code"] == 0
     assert column(await call("OffsetCommit", **committing(7, **me))) == [0]
     asked = {"group_id": "g", "topics": [{"name": "t", "partition_indexes": [0, 1]}]}
-    fetched = await call("OffsetFetch", **asked, groups=[asked])
+    # franz-go names its classic member, too.
+    fetched = await call("OffsetFetch", **asked, groups=[asked | named | {"member_epoch": 1}])
     assert column((fetched["groups"] or [fetched])[0], "committed_offset") == [7, -1]
     assert [each["protocol_type"] for each in (await call("ListGroups"))["groups"]] == ["consumer"]
     group, missing = (await call("DescribeGroups", groups=["g", "other"]))["groups"]
