@@ -9,7 +9,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 from logd_wire import Compression, WireRecord, encode_batch, read_header
+from logd_wire.compression import compress
 from logd_wire.limits import (
+    ANY_HEADERS_AREA_BYTES_MAX,
     BATCH_RECORDS_MAX,
     HEADER_BYTES_MAX,
     HEADERS_MAX,
@@ -135,6 +137,13 @@ def test_header_names_of_any_bytes_are_read_alike(
     name: bytes | None, value: bytes | None, count: int
 ) -> None:
     same_reading(twin.batch_bytes(twin.record_bytes(0, 0, b"k", None, ((name, value),) * count)))
+
+
+@pytest.mark.parametrize("count", [HEADERS_MAX, HEADERS_MAX + 1])
+def test_headers_in_a_very_large_batch_are_limited_alike(count: int) -> None:
+    area = twin.record_bytes(0, 0, None, bytes(ANY_HEADERS_AREA_BYTES_MAX), ((b"", None),) * count)
+    batch = twin.batch_bytes(compress(area, Compression.ZSTD), attributes=4)
+    same(lambda codec, data: list(codec.iter_keys(data)), batch)
 
 
 def test_every_text_of_three_bytes_that_may_be_wrong_is_read_alike() -> None:
