@@ -17,8 +17,12 @@ DEV := $(VENV)/.dev
 GENERATOR := .venv-proto
 # The generator is older than the runtime on purpose: docs/decisions/0003-generated-code.md.
 GENERATOR_PACKAGES := grpcio-tools==1.74.0 'setuptools<81'
+# A worker runs whole files and so sets up their fixtures once; tests/conftest.py orders them.
+PYTEST := $(BIN)/python -m pytest -q --dist loadfile --no-loadscope-reorder
 PIP := -m pip --disable-pip-version-check
+# More workers than cores: tests of real processes mostly wait.
 WORKERS ?= 3
+QUICK := tests/unit tests/scenarios tests/architecture
 DIST ?= dist
 SEEDS ?= 0:100
 
@@ -29,7 +33,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help demo cluster-test test proof lint format types layers sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help demo cluster-test check test proof lint format types layers sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | \
@@ -41,8 +45,11 @@ demo: $(RUNTIME) ## produce, consume and replay records of this machine, through
 cluster-test: $(RUNTIME) ## the demo on three containers, one of them killed; skips where it cannot
 	$(BIN)/python -m tools.cluster_test
 
-test: lint types layers ## every check and every test once, 12 to 40 minutes on 2 cores
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist loadgroup
+check: lint types layers ## the inner loop: lint, types and the quick tests, within a minute
+	$(PYTEST) -n 2 -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
+
+test: lint types layers ## every check and every kind of test, within 8 minutes on 2 cores
+	$(PYTEST) -n $(WORKERS)
 
 proof: $(DEV) ## everything at full size, for hours; writes docs/proof.md
 	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing)
@@ -56,8 +63,9 @@ format: $(DEV) ## let ruff mend what it can
 	$(BIN)/ruff format
 
 types: $(DEV) ## mypy --strict on the source, pyright on what users type
-	$(BIN)/mypy
-	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python
+	$(BIN)/mypy & status=0; \
+		PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
+		wait $$! && exit $$status
 
 layers: $(DEV) ## who may import whom
 	$(BIN)/lint-imports --no-cache

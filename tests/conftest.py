@@ -36,7 +36,7 @@ FIGURES_VARIABLE = "PROOF_FIGURES"
 _PROPERTY = "figure"
 
 # `make test` must not fail by chance on an unrelated change: its examples are always the same.
-# `make proof` draws new ones, many more of them; name a profile with --hypothesis-profile.
+# `make check` tries a few, `make proof` many new ones; name a profile with --hypothesis-profile.
 # Explaining a failure takes as long as finding it, so that is left to whoever asks for it.
 _COMMON = settings(
     deadline=None,
@@ -45,6 +45,7 @@ _COMMON = settings(
     phases=[Phase.explicit, Phase.generate, Phase.target, Phase.shrink],
 )
 settings.register_profile("test", _COMMON, derandomize=True)
+settings.register_profile("quick", _COMMON, derandomize=True, max_examples=10)
 settings.register_profile("proof", _COMMON, max_examples=5_000)
 settings.load_profile("test")
 

@@ -99,25 +99,21 @@ def render(results: Mapping[str, Result], proofs: Sequence[Proof] = PROOFS) -> s
     lines = [
         "# Proof",
         "",
-        "Written by `make proof`; do not edit. `make proof ONLY=name` runs one row again. What is",
-        "run is in `tools/proof_table.py`; `make test` runs a sample of each. Many seeds run in",
-        "parts: with `MISSING=1`, `make proof` goes on where it ended.",
+        "`make proof` runs the rows of `tools/proof_table.py` and writes this page; do not edit.",
+        "`ONLY=name` runs one row, and `MISSING=1` runs what has not passed yet. The page shows",
+        "each row's latest result. [proof.json](proof.json) names the commit on which it ran.",
         "",
-        "| Proof | What it shows | Result | Took | Date | Commit |",
-        "| --- | --- | --- | --- | --- | --- |",
+        "| Proof | What it shows | Result | Took |",
+        "| --- | --- | --- | --- |",
     ]
     for name, parts in _rows(proofs).items():
         found = [results[part.name] for part in parts if part.name in results]
         what = f"| {name} | {parts[0].shows}"
         if not found:
-            lines.append(f"{what} | not run yet | | | |")
+            lines.append(f"{what} | not run yet | |")
             continue
         seconds = sum(result["seconds"] for result in found)
-        newest = max(found, key=lambda result: str(result["date"]))
-        lines.append(
-            f"{what} | {_outcome_of(parts, results)} | {seconds:.0f} s | {newest['date']} "
-            f"| {newest['commit']} |"
-        )
+        lines.append(f"{what} | {_outcome_of(parts, results)} | {seconds:.0f} s |")
     for proof in proofs:
         lines += _figure_section(proof, results.get(proof.name))
     return "\n".join(lines) + "\n"

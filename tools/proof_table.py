@@ -195,6 +195,15 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/sim"),
     ),
     Proof(
+        "variants",
+        "further seeds and variants of integration tests pass",
+        tests(
+            "tests/integration/cli",
+            "tests/integration/runtime/test_cluster_faults.py",
+            "tests/integration/runtime/test_replication.py",
+        ),
+    ),
+    Proof(
         "cost",
         "finding a record in 10 GiB reads one interval; a clean start scans nothing; recovery",
         tests("tests/integration/storage"),

@@ -7,7 +7,16 @@ import subprocess
 import sys
 import time
 
-TESTS = [sys.executable, "-m", "pytest", "-q", "-n", "2", "--dist", "loadgroup"]
+TESTS = [
+    sys.executable,
+    "-m",
+    "pytest",
+    "-q",
+    "-n",
+    "3",
+    "--dist=loadfile",
+    "--no-loadscope-reorder",
+]
 
 
 def main() -> None:

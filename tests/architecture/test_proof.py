@@ -1,66 +1,74 @@
 from __future__ import annotations
 
+import subprocess
 import sys
 from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
 
-from tests.architecture.sources import ROOT, Source, python_files
+from tests.architecture.sources import ROOT
 from tools import proof
 from tools.proof_table import PROOFS, Proof, of_seeds
 from tools.proof_table import tests as selected
 
 
-def marked(sources: Iterable[Source]) -> list[str]:
-    """Files with tests that only `make proof` runs."""
-    return [source.path for source in sources if "pytest.mark." + "proof" in source.text]
+@pytest.fixture(scope="module")
+def marked() -> list[str]:
+    """The ids of the tests that only `make proof` runs."""
+    command = [sys.executable, "-m", "pytest", "-q", "--collect-only", "-m", "proof"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout[-4_000:] + done.stderr
+    return [line for line in done.stdout.splitlines() if line.startswith("tests/")]
 
 
 def selections(row: Proof) -> list[str]:
-    """Files and folders of the tests of a row; none when it runs something else."""
-    return [part.partition("::")[0] for part in row.command if part.startswith("tests/")]
+    """Folders, files and ids of the tests of a row; none when it runs something else."""
+    return [part for part in row.command if part.startswith("tests/")]
 
 
-def forgotten(files: Iterable[str], rows: Iterable[Proof]) -> list[str]:
-    """Of `files`, those of whose proofs no row runs."""
-    asking = [row for row in rows if "proof" in row.command]
-    folders = [selection for row in asking for selection in selections(row)]
-    return [
-        path
-        for path in files
-        if not any(path == folder or path.startswith(f"{folder}/") for folder in folders)
-    ]
+def asked(rows: Iterable[Proof]) -> list[str]:
+    return [selection for row in rows if "proof" in row.command for selection in selections(row)]
 
 
-def idle(files: list[str], rows: Iterable[Proof]) -> list[str]:
-    """Rows that ask for proofs and would find none."""
-    asking = [row for row in rows if "proof" in row.command]
-    return [row.name for row in asking if len(forgotten(files, [row])) == len(files)]
+def selects(selection: str, test: str) -> bool:
+    return test == selection or test.startswith(tuple(selection + end for end in ("/", "::", "[")))
 
 
-def test_every_proof_is_run_by_a_row() -> None:
-    assert forgotten(marked(python_files("tests")), PROOFS) == []
+def forgotten(ids: list[str], rows: Iterable[Proof]) -> list[str]:
+    """The tests that no row runs."""
+    wanted = asked(rows)
+    return [test for test in ids if not any(selects(each, test) for each in wanted)]
 
 
-def test_every_row_runs_something() -> None:
-    assert idle(marked(python_files("tests")), PROOFS) == []
+def idle(ids: list[str], rows: Iterable[Proof]) -> list[str]:
+    """The selections that ask for proofs and find none."""
+    return [each for each in asked(rows) if not any(selects(each, test) for test in ids)]
+
+
+@pytest.mark.slow
+def test_every_proof_is_run_by_a_row(marked) -> None:
+    assert forgotten(marked, PROOFS) == []
+
+
+@pytest.mark.slow
+def test_every_row_runs_something(marked) -> None:
+    assert idle(marked, PROOFS) == []
     for row in PROOFS:
-        assert all((ROOT / selection).exists() for selection in selections(row))
+        assert all((ROOT / each.partition("::")[0]).exists() for each in selections(row))
 
 
 def test_a_forgotten_proof_and_an_idle_row_are_seen() -> None:
     rows = [
-        Proof("a", "", selected("tests/unit/wire")),
+        Proof("a", "", selected("tests/unit/wire", "tests/a.py::one", "tests/a.py::two[x]")),
         Proof("b", "", selected("tests/compat/test_b.py")),
         Proof("c", "", (sys.executable, "x.py")),
         Proof("d", "", selected("tests/unit", mark="not proof")),
     ]
-    mark = "@pytest.mark." + "proof\n"
-    sources = [Source(f"tests/unit/{folder}/test_a.py", mark) for folder in ("wire", "wired")]
-    assert marked([*sources, Source("tests/unit/test_c.py", "")]) == [s.path for s in sources]
-    assert forgotten(marked(sources), rows) == ["tests/unit/wired/test_a.py"]
-    assert idle(marked(sources), rows) == ["b"]
+    run = ["tests/unit/wire/a.py::one", "tests/a.py::one[x]", "tests/a.py::two[x]"]
+    left = ["tests/unit/wired/a.py::one", "tests/a.py::one_more", "tests/a.py::two[y]"]
+    assert forgotten(run + left, rows) == left
+    assert idle(run + left, rows) == ["tests/compat/test_b.py"]
 
 
 def test_names_are_unique_and_claims_are_words() -> None:
@@ -90,8 +98,8 @@ def test_a_result_says_what_happened(script: str, limit_s: int, outcome: str) ->
     assert result["outcome"] == outcome
     page = proof.render({"row": result}, [row, Proof("other", "not yet", ())])
     assert f"| row | shows it | {outcome} |" in page
-    assert result["date"] in page
-    assert result["commit"] in page
+    assert result["date"] and result["date"] not in page
+    assert result["commit"] and result["commit"] not in page
     assert "| other | not yet | not run yet |" in page
     assert ("| speed_mb_s | 301.5 | `x.py::test` |" in page) == (outcome == "passed")
 
@@ -101,9 +109,7 @@ def test_parts_of_seeds_are_one_row(tmp_path: Path) -> None:
     assert [part.command[-1] for part in parts] == ["0:10", "10:20", "20:30"]
     done = {"outcome": "passed", "seconds": 2, "date": "today", "commit": "c", "figures": []}
     results = {"sim-0": done, "sim-20": done}
-    assert "| sim | shows it | 20 of 30 seeds passed | 4 s | today | c |" in proof.render(
-        results, parts
-    )
+    assert "| sim | shows it | 20 of 30 seeds passed | 4 s |\n" in proof.render(results, parts)
     results["sim-10"] = {**done, "outcome": "FAILED: exit 1"}
     assert "| FAILED: sim-10; 20 of 30 seeds passed |" in proof.render(results, parts)
 

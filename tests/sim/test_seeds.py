@@ -20,7 +20,7 @@ from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
 from tests.support.samples import in_proof
 
-#: As many seeds of each as it takes to reach every state.
+#: The seeds of a simulation must reach every state together.
 SEEDS = {
     "node": (node.COMMAND, range(50)),
     # In the last one a member seeks ahead.
@@ -39,12 +39,17 @@ MORE = {
     "replicas": (*range(12), *range(FEW_FROM + 60, FEW_FROM + 288)),
 }
 
+#: The seeds of `make test`: a few that reach every state, and some of `MORE`. `make proof` runs the
+#: others.
+SAMPLE = {
+    "node": (2, 3, 9, 10, 23, FEW_FROM, FEW_FROM + 307),
+    "groups": (2, 4, 5, 6, 12, FEW_FROM),
+    "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
+    "raft": range(130),
+    "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27))),
+}
+
 pytestmark = pytest.mark.slow
-
-
-def on_one_worker(name: str, *values: object) -> object:
-    """Parameters of a test. One worker runs all seeds, so that the last test can add up."""
-    return pytest.param(name, *values, marks=pytest.mark.xdist_group(f"{name}-seeds"))
 
 
 @cache
@@ -55,7 +60,11 @@ def outcome_of(name: str, seed: int) -> Result:
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("name", "seed"),
-    [on_one_worker(name, seed) for name, (_, seeds) in SEEDS.items() for seed in seeds],
+    [
+        (name, seed) if seed in SAMPLE[name] else in_proof(name, seed)
+        for name, (_, seeds) in SEEDS.items()
+        for seed in (*seeds, *MORE.get(name, ()))
+    ],
 )
 def test_seed(name: str, seed: int) -> None:
     outcome = outcome_of(name, seed)
@@ -63,32 +72,22 @@ def test_seed(name: str, seed: int) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", [on_one_worker(name) for name in SEEDS])
+@pytest.mark.parametrize("name", SEEDS)
 def test_every_named_state_is_reached(name: str) -> None:
+    """A change of the code changes what a seed reaches, so further seeds run while states lack."""
     command, seeds = SEEDS[name]
     sometimes = Sometimes(command.states, command.rare)
-    for seed in seeds:
-        sometimes.add(outcome_of(name, seed).counts)
+    for seed in sorted(seeds, key=lambda seed: seed not in SAMPLE[name]):
+        outcome = outcome_of(name, seed)
+        assert not outcome.problems, command.report(outcome)
+        sometimes.add(outcome.counts)
+        if not sometimes.missing():
+            break
     assert sometimes.missing() == []
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize(
-    ("name", "seed"),
-    [
-        (name, seed) if seed in (seeds[0], seeds[-1]) else in_proof(name, seed)
-        for name, seeds in MORE.items()
-        for seed in seeds
-    ],
-)
-def test_one_more_seed(name: str, seed: int) -> None:
-    command = SEEDS[name][0]
-    outcome = command.run_seed(seed)
-    assert not outcome.problems, command.report(outcome)
-
-
-@pytest.mark.timeout(300)
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, in_proof(1)])
 def test_what_stays_is_read_on_while_members_come_and_go(seed: int) -> None:
     faults = tuple(sorted(PEACEFUL))
     outcome = groups.COMMAND.run_seed(seed, faults=faults)

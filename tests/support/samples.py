@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from hypothesis import settings
 
 
 def in_proof(*values):
@@ -13,3 +14,10 @@ def in_proof(*values):
 def sampled(cases, first):
     """Return all `cases`, of which `make test` runs the `first` so many."""
     return [*cases[:first], *(in_proof(case) for case in cases[first:])]
+
+
+def examples(count):
+    """Return `count` as a test's own `max_examples`, or the few examples of `make check`."""
+    if settings.get_current_profile_name() == "quick":
+        return min(count, settings().max_examples)
+    return count

@@ -14,6 +14,7 @@ import pytest
 
 from logd.cli.benchmark.processes import stop
 from tests.integration.cli.conftest import ROOT, Shell, start_node
+from tests.support.samples import in_proof
 from tools.demo import TEN_LINES
 
 
@@ -134,7 +135,7 @@ def test_dump_and_verify(shell: Shell, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "arguments",
     [
-        "produce --records 2000",
+        in_proof("produce --records 2000"),
         "produce --records 2000 --api send_many --size 1024 --key-bytes 10 --partitions 3",
         "consume --records 2000",
         "e2e --records 500 --rate 1000",

@@ -17,8 +17,7 @@ from tests.integration.dist.environments import Environment
 from tests.support import codec_build
 from tools import demo, dist
 
-# One worker has the whole module, and so makes the environment once.
-pytestmark = [pytest.mark.dist, pytest.mark.timeout(400), pytest.mark.xdist_group("dist")]
+pytestmark = [pytest.mark.dist, pytest.mark.timeout(400)]
 
 ROOT = Path(__file__).resolve().parents[3]
 CLIENT = {"logd_client", "logd_proto", "logd_wire"}

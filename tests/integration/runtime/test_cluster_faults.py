@@ -12,6 +12,7 @@ from logd.model.ids import NodeId
 from logd.testing import MemoryCluster, run
 from logd.testing.process import ProcessDiedError
 from tests.support.loops import until
+from tests.support.samples import sampled
 
 NODES = (1, 2, 3)
 ROUNDS = 12
@@ -126,7 +127,7 @@ class Chaos:
         )
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", sampled(range(6), first=2))
 def test_nothing_that_was_promised_is_lost(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("logd.runtime.quorum.snapshot_taker.SNAPSHOT_ENTRIES", 25)
     play(seed)

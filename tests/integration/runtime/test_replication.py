@@ -23,6 +23,7 @@ from logd.testing.disk import DiskLatency
 from tests.sim.rot import corrupt
 from tests.sim.watch import read_segments
 from tests.support import loops
+from tests.support.samples import sampled
 
 NODES = (1, 2, 3)
 #: Virtual seconds; copies that take longer do not get there.
@@ -406,7 +407,7 @@ def test_acks_of_the_leader_are_its_own_and_no_more() -> None:
 # --- readers -------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sampled(range(3), first=1))
 @pytest.mark.parametrize("how", ["stop", "kill", "power", "isolate"])
 def test_a_reader_sees_every_record_once_and_in_order_through_leader_changes(
     how: str, seed: int

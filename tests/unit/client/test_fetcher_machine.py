@@ -18,6 +18,8 @@ from logd_client.values import TopicPartition
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode, error_for
 
+from tests.support.samples import examples
+
 WINDOW = 4_000
 END = 400
 BATCHES = {
@@ -201,5 +203,5 @@ class FetcherMachine(RuleBasedStateMachine):
         raise AssertionError(f"stuck at {self.expected}")
 
 
-FetcherMachine.TestCase.settings = settings(max_examples=100, stateful_step_count=60)
+FetcherMachine.TestCase.settings = settings(max_examples=examples(100), stateful_step_count=60)
 TestFetcher = FetcherMachine.TestCase

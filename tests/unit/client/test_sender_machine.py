@@ -24,6 +24,7 @@ from logd_client._core.sender import Ack, Sender
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, error_for
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
+from tests.support.samples import examples
 from tests.unit.client.memory_log import MemoryLog
 
 DELIVERY_TIMEOUT_MS = 30_000.0
@@ -207,7 +208,7 @@ class SenderMachine(RuleBasedStateMachine):
         assert self.accumulator.used_bytes == 0
 
 
-SenderMachine.TestCase.settings = settings(max_examples=150, stateful_step_count=60)
+SenderMachine.TestCase.settings = settings(max_examples=examples(150), stateful_step_count=60)
 TestSender = SenderMachine.TestCase
 
 

@@ -22,6 +22,7 @@ from logd_wire.errors import InvalidRequestError, NotLeaderError
 
 from logd.consensus import Entry, InstallSnapshot, Message, Ready, Role
 from logd.model.ids import LogIndex, NodeId
+from tests.support.samples import examples
 from tests.unit.consensus.rig import TIMING, Cluster, Disk, Node, identity, voter
 
 NODES = (1, 2, 3, 4)
@@ -235,7 +236,7 @@ class GroupUnderFaults(RuleBasedStateMachine):
 
 
 TestGroupUnderFaults = GroupUnderFaults.TestCase
-TestGroupUnderFaults.settings = settings(stateful_step_count=60, max_examples=60)
+TestGroupUnderFaults.settings = settings(stateful_step_count=60, max_examples=examples(60))
 
 
 @pytest.mark.proof

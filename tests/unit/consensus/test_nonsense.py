@@ -23,6 +23,7 @@ from logd.consensus import (
     VoteResponse,
 )
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
+from tests.support.samples import examples
 from tests.unit.consensus.rig import (
     TIMING,
     Disk,
@@ -125,7 +126,7 @@ class Promises:
                 assert self.committed.setdefault(item.index, item) == item
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(
     role=st.sampled_from(list(Role)),
     several=st.lists(st.tuples(messages, st.integers(0, 700), st.booleans()), max_size=25),

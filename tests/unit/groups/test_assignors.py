@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from logd.groups import ASSIGNORS, RANGE, UNIFORM, Topics, TopicView
 from logd.groups.assignors import Subscriber, Targets, preferred_assignor, range_, uniform
 from logd.model.ids import TopicPartitionId
+from tests.support.samples import examples
 from tests.unit.groups.rig import parts, topic_id, topics
 
 TEN = topics(orders=10)
@@ -175,7 +176,7 @@ clusters = st.dictionaries(names, st.integers(0, 5)).map(
 
 
 @given(before=groups, after=groups, known=clusters, grown=clusters)
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=examples(400), deadline=None)
 def test_any_group_is_as_level_as_subscriptions_allow(
     before: dict[str, Subscriber], after: dict[str, Subscriber], known: Topics, grown: Topics
 ) -> None:
@@ -209,7 +210,7 @@ def improvable(members: dict[str, Subscriber], known: Topics, targets: Targets) 
     count=st.integers(1, 30),
     dice=st.randoms(use_true_random=False),
 )
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 def test_from_anywhere_as_few_as_possible_move(
     before: int, after: set[int], count: int, dice: Random
 ) -> None:

@@ -58,6 +58,7 @@ from logd.metadata.records import PartitionChanged, VotersChanged
 from logd.model.ids import NO_NODE, DirectoryId, NodeId, TopicId, TopicPartitionId
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from tests.support.image_problems import find_problems
+from tests.support.samples import examples
 from tests.unit.metadata.disks import Disk, ends_asked_for, id_of, left_in
 from tests.unit.metadata.samples import CLUSTER, NOW_MS, begins_anew
 
@@ -490,11 +491,10 @@ def test_the_model_is_worth_something() -> None:
 
 
 TestControllerOfAModel = ControllerOfAModel.TestCase
-TestControllerOfAModel.settings = settings(max_examples=300, stateful_step_count=50)
+TestControllerOfAModel.settings = settings(max_examples=examples(300), stateful_step_count=50)
 
 
 @pytest.mark.proof
 def test_long_runs() -> None:
-    run_state_machine_as_test(
-        ControllerOfAModel, settings=settings(max_examples=500, stateful_step_count=300)
-    )
+    long = settings(max_examples=500, stateful_step_count=300)
+    run_state_machine_as_test(ControllerOfAModel, settings=long)

@@ -15,6 +15,7 @@ from hypothesis.stateful import (
 )
 
 from logd.model.ids import NodeId
+from tests.support.samples import examples
 from tests.unit.replication.world import World
 
 which = st.sampled_from([NodeId(1), NodeId(2), NodeId(3)])
@@ -198,7 +199,7 @@ class Replication(RuleBasedStateMachine):
 
 
 TestReplication = Replication.TestCase
-TestReplication.settings = settings(max_examples=300, stateful_step_count=60)
+TestReplication.settings = settings(max_examples=examples(300), stateful_step_count=60)
 
 
 @pytest.mark.proof

@@ -12,6 +12,7 @@ from logd_wire import Compression
 
 from logd.storage import MemoryFiles, create_log
 from logd.storage.cleaner import clean
+from tests.support.samples import examples
 from tests.unit.storage.compaction_kit import (
     COMPACT,
     HOUR_MS,
@@ -257,4 +258,4 @@ class CleaningMachine(RuleBasedStateMachine):
 
 
 TestCleaningMachine = CleaningMachine.TestCase
-TestCleaningMachine.settings = settings(max_examples=120, stateful_step_count=40)
+TestCleaningMachine.settings = settings(max_examples=examples(120), stateful_step_count=40)

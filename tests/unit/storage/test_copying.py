@@ -25,6 +25,7 @@ from logd.storage import (
 )
 from logd.storage.epochs import LeaderEpochs, load_epochs
 from logd.storage.producers import decode_snapshot
+from tests.support.samples import examples
 from tests.unit.storage.compaction_kit import A, Put, clean_once, filled_log, rows
 from tests.unit.storage.kit import (
     CONFIG,
@@ -113,7 +114,7 @@ def write(log: PartitionLog, steps: list[tuple[str, int, int]]) -> None:
 
 
 @given(steps=st.lists(step, min_size=1, max_size=25), bytes_max=st.integers(1, 2500))
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 def test_a_copy_holds_the_same_bytes_epochs_and_producers(
     steps: list[tuple[str, int, int]], bytes_max: int
 ) -> None:

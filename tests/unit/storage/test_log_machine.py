@@ -15,6 +15,7 @@ from logd_wire import decode_batch, stamp
 from logd_wire.errors import FencedError, OutOfOrderSequenceError, StorageFullError
 
 from logd.storage import Ledger, LogConfig, MemoryFiles, create_log
+from tests.support.samples import examples
 from tests.unit.storage.kit import (
     CONFIG,
     DIRECTORY,
@@ -452,4 +453,4 @@ def _producer_of(batch: Stored) -> tuple[int, int, int]:
 
 
 TestLogMachine = LogMachine.TestCase
-TestLogMachine.settings = settings(max_examples=120, stateful_step_count=40)
+TestLogMachine.settings = settings(max_examples=examples(120), stateful_step_count=40)
