@@ -17,7 +17,8 @@ DEV := $(VENV)/.dev
 GENERATOR := .venv-proto
 # The generator is older than the runtime on purpose: docs/decisions/0003-generated-code.md.
 GENERATOR_PACKAGES := grpcio-tools==1.74.0 'setuptools<81'
-# A worker runs whole files and so sets up their fixtures once; tests/conftest.py orders them.
+# A worker runs whole files and so sets up their fixtures once. In the order of their
+# paths, the long tests come first and the unit tests fill the end.
 PYTEST := $(BIN)/python -m pytest -q --dist loadfile --no-loadscope-reorder
 PIP := -m pip --disable-pip-version-check
 # More workers than cores: tests of real processes mostly wait.
@@ -46,7 +47,7 @@ cluster-test: $(RUNTIME) ## the demo on three containers, one of them killed; sk
 	$(BIN)/python -m tools.cluster_test
 
 check: lint types layers ## the inner loop: lint, types and the quick tests, within a minute
-	$(PYTEST) -n 2 -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
+	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
 
 test: lint types layers ## every check and every kind of test, within 8 minutes on 2 cores
 	$(PYTEST) -n $(WORKERS)

@@ -199,6 +199,7 @@ PROOFS: tuple[Proof, ...] = (
         "further seeds and variants of integration tests pass",
         tests(
             "tests/integration/cli",
+            "tests/integration/dist/test_wheels.py",
             "tests/integration/runtime/test_cluster_faults.py",
             "tests/integration/runtime/test_replication.py",
         ),
@@ -218,6 +219,8 @@ PROOFS: tuple[Proof, ...] = (
         "the controller killed twenty times; ten minutes of as much as the disk takes, and no "
         "election",
         "test_quorum.py",
+        "test_the_controller_is_killed",
+        "test_all_nodes_are_killed_at_once",
         "test_the_controller_is_killed_twenty_times",
         "test_saturated_produce_costs_no_election",
     ),

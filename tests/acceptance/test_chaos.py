@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.chaos import NUMBERS, Chaos, why_not
+from tests.support.samples import in_proof
 
 pytestmark = [pytest.mark.acceptance]
 
@@ -50,7 +51,7 @@ def _disturb(chaos: Chaos, fault: Fault, number: int) -> None:
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("name", ["cut off", "power of all"])
+@pytest.mark.parametrize("name", [in_proof("cut off"), "power of all"])
 def test_nothing_is_lost(chaos: Chaos, name: str) -> None:
     _disturb(chaos, FAULTS[name], chaos.cluster.controller())
     verdict = chaos.judge(acknowledged_min=600)

@@ -1,9 +1,8 @@
 """Consumer groups on three real nodes: members and coordinators are killed and frozen, and nothing
 is skipped, nobody waits for long.
 
-`make test` runs a small storm and one frozen coordinator, beside other tests, and so only measures
-how long things take; `make proof` runs every kind several times, and the whole storm, and holds
-them to their bounds.
+`make test` runs a small storm beside other tests, and so only measures how long things take;
+`make proof` runs every kind several times, and the whole storm, and holds them to their bounds.
 `python -m tests.acceptance.group_trials` and `... group_load` run any by hand.
 """
 
@@ -41,6 +40,7 @@ def test_members_come_go_freeze_and_die(tmp_path: Path, record_figure: RecordFig
 
 
 @pytest.mark.timeout(240)
+@pytest.mark.proof
 def test_a_frozen_coordinator_is_got_over(tmp_path: Path, record_figure: RecordFigure) -> None:
     # Members that nobody answers for a whole session give up what they hold, and are right to: no
     # load that other tests make may keep a failover from ending before that.

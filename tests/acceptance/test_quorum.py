@@ -81,6 +81,7 @@ def _create_patiently(cluster: RealCluster, name: str, numbers: list[int]) -> No
     wait_for(f"topic {name} is made", created)
 
 
+@pytest.mark.proof
 def test_the_controller_is_killed(cluster: RealCluster) -> None:
     assert len(_kill_controller(cluster, rounds=2)) == 2
 
@@ -109,6 +110,7 @@ def test_a_node_that_stops_is_fenced_at_once(cluster: RealCluster) -> None:
         cluster.wait_complete()
 
 
+@pytest.mark.proof
 def test_all_nodes_are_killed_at_once(cluster: RealCluster) -> None:
     cluster.ask(lambda admin: admin.create_topic("kept", partitions=3))
     with Load(cluster.nodes[1].address, "kept", 1, partitions=3) as load:

@@ -13,6 +13,8 @@ import pytest
 
 from tests.architecture.sources import ROOT
 
+pytestmark = pytest.mark.slow
+
 PACKAGES = [
     "logd/cli",
     "logd/testing",

@@ -15,6 +15,7 @@ PUBLIC = ["logd_client", "logd_client.aio", "logd_wire", "logd.testing"]
 ENTRIES = ["logd", "logd.__main__", "logd_client", "logd_client.aio", "logd_wire", "logd_proto"]
 
 
+@pytest.mark.slow
 def test_every_module_is_used() -> None:
     entries = list(ENTRIES)
     # A double that a test uses is in use.

@@ -92,6 +92,7 @@ open(os.environ["PROOF_FIGURES"], "a").write(line + os.linesep)
         ("while True: pass", 1, "FAILED: over its time limit"),
     ],
 )
+@pytest.mark.slow
 def test_a_result_says_what_happened(script: str, limit_s: int, outcome: str) -> None:
     row = Proof("row", "shows it", (sys.executable, "-c", script), limit_s=limit_s)
     result = proof.run(row)
@@ -114,6 +115,7 @@ def test_parts_of_seeds_are_one_row(tmp_path: Path) -> None:
     assert "| FAILED: sim-10; 20 of 30 seeds passed |" in proof.render(results, parts)
 
 
+@pytest.mark.slow
 def test_figures_are_kept(tmp_path: Path) -> None:
     inner = tmp_path / "test_inner.py"
     inner.write_text("def test(record_figure):\n    record_figure('answer', 42)\n")

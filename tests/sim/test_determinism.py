@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim.seeds import parse_seeds
+from tests.support.samples import in_proof
 
 pytestmark = pytest.mark.slow
 
@@ -20,11 +21,16 @@ ROOT = Path(__file__).parents[2]
 @pytest.mark.parametrize(
     ("module", "seeds"),
     [
-        ("tests.sim.run", "100:102"),
-        ("tests.sim.raft.run", "100:120"),
-        ("tests.sim.quorum.run", "100:104"),
-        ("tests.sim.replicas.run", "1100000:1100004"),
-        ("tests.sim.groups.run", "100:102"),
+        ("tests.sim.run", "100:101"),
+        in_proof("tests.sim.run", "100:102"),
+        ("tests.sim.raft.run", "100:105"),
+        in_proof("tests.sim.raft.run", "100:120"),
+        ("tests.sim.quorum.run", "100:102"),
+        in_proof("tests.sim.quorum.run", "100:104"),
+        ("tests.sim.replicas.run", "1100000:1100002"),
+        in_proof("tests.sim.replicas.run", "1100000:1100004"),
+        ("tests.sim.groups.run", "100:101"),
+        in_proof("tests.sim.groups.run", "100:102"),
     ],
 )
 def test_a_seed_has_one_trace(module: str, seeds: str) -> None:

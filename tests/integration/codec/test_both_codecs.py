@@ -19,8 +19,10 @@ ROOT = Path(__file__).resolve().parents[3]
 OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]
 
 #: The tests that compare the codecs do not care which is in use.
+WIRE = ("tests/unit/wire", "tests/compat/wire", "--ignore-glob=*/test_compiled*")
 SELECTIONS = (
-    ("tests/unit/wire", "tests/compat/wire", "--ignore-glob=*/test_compiled*"),
+    ("--hypothesis-profile=quick", *WIRE),
+    in_proof(WIRE),
     in_proof(("tests/unit/client",)),
 )
 

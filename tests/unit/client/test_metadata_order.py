@@ -191,6 +191,7 @@ def planted(name: str) -> Iterator[ModuleType]:
 
 
 @pytest.mark.parametrize("name", PLANTED)
+@pytest.mark.slow
 def test_a_planted_bug_is_found(name: str) -> None:
     with planted(name) as module:
 
