@@ -229,7 +229,7 @@ def _read_paced(consumer: Consumer, task: Task, measure: Measure) -> None:
         if message is not None:
             if message.error() is not None:
                 raise KafkaException(message.error())
-            record_latency(measure.latency, message.value(), time.monotonic_ns())
+            record_latency(measure.latency, message.value() or b"", time.monotonic_ns())
             done += 1
         stall.got(message is not None, done, task.records)
     measure.finish(done)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from confluent_kafka import KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec  # type: ignore[attr-defined]
 
 from bench.drivers.worker import until
 from bench.task import Task
@@ -39,7 +39,7 @@ def create_topic(task: Task) -> None:
 def end_offsets(task: Task) -> dict[int, int]:
     """Of this worker's partitions."""
     admin = _admin(task)
-    asked = {TopicPartition(task.topic, n): OffsetSpec.latest() for n in task.own_partitions}
+    asked = {TopicPartition(task.topic, n): OffsetSpec.latest() for n in task.own_partitions}  # type: ignore[no-untyped-call]
     answers = admin.list_offsets(asked, request_timeout=_READY_SECONDS)
     return {place.partition: answer.result().offset for place, answer in answers.items()}
 
