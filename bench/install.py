@@ -146,6 +146,10 @@ def install_redis(folder: Path) -> None:
     _unpack(folder, _DEBIAN_REDIS)
 
 
+def install_kcat(folder: Path) -> None:
+    _unpack(folder, ("kcat", "librdkafka1", "libyajl2"))
+
+
 def install_rabbitmq(folder: Path) -> None:
     """Erlang's start script names its own folder, which is another one here."""
     _unpack(folder, _DEBIAN_RABBITMQ)
@@ -159,6 +163,7 @@ def install_rabbitmq(folder: Path) -> None:
 _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
     "clients": (install_clients, "clients"),
     "kafka": (install_kafka, f"kafka-{KAFKA_VERSION}"),
+    "kcat": (install_kcat, "debian"),
     "nats": (install_nats, "nats"),
     "redis": (install_redis, "debian"),
     "rabbitmq": (install_rabbitmq, "debian"),

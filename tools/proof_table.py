@@ -278,6 +278,18 @@ PROOFS: tuple[Proof, ...] = (
         "fails, nothing is lost; snapshots cross releases; a raised level keeps old nodes out",
         "test_upgrade.py",
     ),
+    of_nodes(
+        "kafka-failover",
+        "leader and coordinator killed 20 times under Kafka clients: nothing lost or doubled, no "
+        "rebalance; a member of each library follows a failover",
+        "test_kafka_failover.py",
+    ),
+    Proof(
+        "kafka-clients",
+        "Java, franz-go, Sarama, kcat and Kafka's tools work on logd; Kafka 4.3.1 gives the same "
+        "transcripts for them and for the clients of `make test`",
+        tests("tests/compat/kafka_clients"),
+    ),
     Proof(
         "cluster",
         "the demo on the three containers of cluster/docker-compose.yml, one of them killed",

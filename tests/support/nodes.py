@@ -86,6 +86,12 @@ class RealNode:
         """Change an environment setting for the next start."""
         self._settings[name] = value
 
+    def with_kafka(self) -> Self:
+        """Serve Kafka clients at `self.kafka` from the next start on."""
+        self.kafka = f"{self.host}:{free_port()}"
+        self.set("LOGD__LISTENERS__KAFKA", self.kafka)
+        return self
+
     def traced(self, *command: str) -> Self:
         """Run the node under another command, such as strace."""
         self._prefix = command

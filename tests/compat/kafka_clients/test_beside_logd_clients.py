@@ -1,0 +1,78 @@
+"""logd's client and CLI share records, offsets and groups with Kafka's clients."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+from logd_client import Admin, Consumer, Producer
+
+from tests.compat.kafka_clients import scenario
+from tests.compat.kafka_clients.programs import running
+from tests.compat.kafka_clients.python.commands import parse
+from tests.support.nodes import environment
+from tests.support.quorum import PATIENCE_S, wait_for
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
+
+
+def cli(node, words):
+    command = [sys.executable, "-m", "logd", *words.split()]
+    return subprocess.check_output(command, env=environment(LOGD_BOOTSTRAP=node.address), text=True)
+
+
+def shown(record):
+    texts = b",".join((record.key, record.value, dict(record.headers)["trace"])).decode()
+    return f"{record.partition},{record.timestamp_ms},{texts}@{record.offset}"
+
+
+@pytest.mark.parametrize("name", ["aiokafka", "confluent-consumer"])
+def test_a_group_moves_to_logd_clients_and_back(node, name):
+    topic = group = f"moving-{name}"
+    with running(name, node.kafka) as client:
+
+        def consume(offsets):
+            client.expect(f"join {topic} {group}", "ok")
+            client.eventually("consumed", *scenario.stored([0], offsets))
+            client.expect("leave", "ok")
+            client.eventually(f"describe {group}", "empty", 0)
+
+        client.expect(f"create {topic} 1 retention.ms -1", "ok")
+        scenario.produce(client, topic, [0], range(2))
+        consume(range(2))
+        for offset, codec in enumerate(scenario.CODECS, 2):
+            scenario.produce(client, topic, [0], [offset], f"{codec} plain")
+        (lag,) = json.loads(cli(node, f"group lag {group} -F json"))
+        assert (lag["committed"], lag["end_offset"], lag["lag"]) == (2, 7, 5)
+        assert cli(node, rf"consume {topic} -e -f %o=%k\n").split() == [
+            f"{n}=k{n}" for n in range(7)
+        ]
+
+        with Consumer(topic, bootstrap_servers=node.address, group_id=group) as consumer:
+            read = [shown(consumer.getone(timeout=PATIENCE_S)) for _ in range(5)]
+            assert read == scenario.stored([0], range(2, 7))
+            consumer.commit()
+        client.expect(f"committed {group} {topic}", 7)
+        for offset, codec in enumerate(("gzip", "lz4", "zstd"), 7):
+            with Producer(node.address, compression_type=codec) as producer:
+                producer.send_and_wait(topic, **parse(scenario.record(0, offset), "timestamp"))
+        consume(range(7, 10))
+
+
+def test_a_reader_reaches_the_end_behind_dropped_tombstones(node):
+    config = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
+    with Admin(node.address) as admin, running("confluent-classic", node.kafka) as client:
+        admin.create_topic("emptied", partitions=1, config=config)
+        scenario.produce(client, "emptied", [0], range(2), "snappy plain")
+        with Producer(node.address, enable_idempotence=False) as producer:
+            producer.send_and_wait("emptied", None, key="k1")
+
+        def is_dropped():
+            admin.compact_topic("emptied", now=True, wait=True)
+            return client.ask("read emptied 2").split() == scenario.stored([0], [0])
+
+        wait_for("the tombstone is dropped", is_dropped)
+    with running("aiokafka", node.kafka) as client:
+        client.expect("read emptied 2", *scenario.stored([0], [0]))

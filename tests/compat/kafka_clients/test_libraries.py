@@ -1,0 +1,32 @@
+"""Unmodified client libraries give the same transcript on logd and on Kafka."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.compat.kafka_clients import scenario
+from tests.compat.kafka_clients.programs import HEAVY, HERE, LIGHT, running
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
+
+
+@pytest.mark.parametrize(
+    "name", [*LIGHT, *(pytest.param(name, marks=pytest.mark.proof) for name in HEAVY)]
+)
+def test_scenario_on_logd(on_logd, name):
+    with running(name, on_logd) as client:
+        scenario.run(client)
+        refusal = client.ask(f"transact {name}")
+    # TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which kafkajs swallows.
+    assert refusal == f"error {'Failed to find group coordinator' if name == 'kafkajs' else 53}"
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("name", [*LIGHT, *HEAVY])
+def test_scenario_on_kafka(on_kafka, name):
+    with running(name, on_kafka) as client:
+        scenario.run(client)
+
+
+def test_the_lock_file_works_with_any_registry():
+    assert "://" not in (HERE / "kafkajs/package-lock.json").read_text()
