@@ -1,0 +1,55 @@
+"""The examples for Kafka users run as printed, and the list of served requests is true."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from logd.kafka.apis import APIS
+from logd.kafka.schema import SCHEMAS
+from logd.testing import serve
+from tests.support.nodes import ROOT, environment
+from tests.support.quorum import PATIENCE_S
+
+GUIDE = (ROOT / "docs/coming-from-kafka.md").read_text()
+
+
+def blocks(text):
+    return re.findall(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+@pytest.mark.slow
+def test_the_examples(tmp_path):
+    def run(language, code):
+        path = os.pathsep.join((os.path.dirname(sys.executable), os.environ["PATH"]))
+        return subprocess.check_output(
+            [
+                language,
+                "-ec" if language == "sh" else "-c",
+                code.replace("127.0.0.1:9092", node.kafka),
+            ],
+            env=environment(LOGD_BOOTSTRAP=node.grpc, PATH=path),
+            cwd=tmp_path,
+            text=True,
+            timeout=PATIENCE_S,
+        )
+
+    _, first_screen = blocks((ROOT / "README.md").read_text())[1]
+    without_setup = re.sub(r"(?m)^(\. |make ).*", "", first_screen)
+    with serve() as node:
+        assert run("sh", without_setup) == "hello from a Kafka client\nhello\n"
+        with_kafka, rewound, with_logd = (run(*block) for block in blocks(GUIDE))
+    assert with_kafka == "b'tea'\n"
+    assert "mailers\torders\t0\t0\t0\t1\t1\t" in rewound
+    assert "b'tea'" in with_logd
+
+
+def test_the_list_of_served_requests():
+    section = GUIDE.partition("## Served requests")[2].partition("\n## ")[0]
+    found = re.findall(r"`(\w+)` (\d+)-?(\d*)", section)
+    listed = {name: range(int(first), int(last or first) + 1) for name, first, last in found}
+    assert listed == {name: SCHEMAS[name].versions for name in APIS}
