@@ -21,7 +21,7 @@ class HttpServer:
     def __init__(self, handler: Handler, limits: HttpLimits | None = None) -> None:
         self._handler = handler
         self._limits = limits or HttpLimits()
-        self._acceptor = Acceptor("admin", self._serve, backlog=_BACKLOG)
+        self._acceptor = Acceptor("admin", self._serve)
         # A dict keeps the order in which they came.
         self._connections: dict[HttpConnection, asyncio.Task[None]] = {}
 
@@ -35,7 +35,7 @@ class HttpServer:
         `or_any_port`: take a free port of that host when the one named is taken. Raises
         ConfigError when the address cannot be had.
         """
-        return await self._acceptor.start(address, or_any_port=or_any_port)
+        return await self._acceptor.start(address, backlog=_BACKLOG, or_any_port=or_any_port)
 
     async def stop(self, grace_s: float) -> None:
         """Accept nobody, let answers under way be taken, and close; at most about `grace_s`."""

@@ -27,7 +27,6 @@ PATIENCE_MS: Final = {Phase.IDLE: 600_000, Phase.RECEIVING: 30_000, Phase.SENDIN
 #: The same while other clients wait for the kind of memory that it holds.
 CONTENDED_PATIENCE_MS: Final = 2_000
 _SWEEP_MS: Final = 500
-_BACKLOG: Final = 1_024
 _HANDSHAKE_S: Final = 10.0
 
 
@@ -70,21 +69,13 @@ class KafkaServer:
         """Connections by the name of the client library; "" where it gave none."""
         return Counter(each.session.software for each in self._connections.values())
 
-    async def start(self, address: str, *, or_any_port: bool = False) -> str:
-        """Listen on "host:port" and return it with the real port. Raises ConfigError."""
-        address = await self._new_acceptor().start(address, or_any_port=or_any_port)
-        self._sweeper = asyncio.create_task(self._sweep_for_ever())
-        return address
-
     def serve(self, sockets: Iterable[socket.socket]) -> None:
-        """In place of `start`: accept from non-blocking sockets that listen already."""
+        """Accept from non-blocking sockets that listen already; `stop` closes them."""
         for each in sockets:
-            self._new_acceptor().adopt(each)
+            acceptor = Acceptor(self._name, self._accepted)
+            acceptor.adopt(each)
+            self._acceptors.append(acceptor)
         self._sweeper = asyncio.create_task(self._sweep_for_ever())
-
-    def _new_acceptor(self) -> Acceptor:
-        self._acceptors.append(Acceptor(self._name, self._accepted, backlog=_BACKLOG))
-        return self._acceptors[-1]
 
     async def stop(self, grace_s: float) -> None:
         """Refuse new connections, answer requests under way for `grace_s`, and close all."""

@@ -26,24 +26,23 @@ _CLOSED = -1
 class Acceptor:
     """Listens for the setting `listeners.NAME`. `serve` owns each new, non-blocking socket."""
 
-    def __init__(self, name: str, serve: Callable[[socket.socket], None], *, backlog: int) -> None:
+    def __init__(self, name: str, serve: Callable[[socket.socket], None]) -> None:
         self._name = name
         self._serve = serve
-        self._backlog = backlog
 
-    async def start(self, address: str, *, or_any_port: bool = False) -> str:
+    async def start(self, address: str, *, backlog: int, or_any_port: bool = False) -> str:
         """Listen on "host:port" and return it with the real port; raises ConfigError.
 
         Port 0 means any free one; `or_any_port` falls back to that.
         """
         host, _, port = address.rpartition(":")
         try:
-            bound = await _bind(host, int(port), self._backlog)
+            bound = await _bind(host, int(port), backlog)
         except OSError as error:
             if not or_any_port:
                 raise _unavailable(address, self._name) from error
             try:
-                bound = await _bind(host, 0, self._backlog)
+                bound = await _bind(host, 0, backlog)
             except OSError:
                 raise _unavailable(address, self._name) from error
         self.adopt(bound)

@@ -131,7 +131,10 @@ async def kafka_node(directory, settings=None, **options):
         addresses = {}
         edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
         server = KafkaServer(edge, node.config.limits, **{"has_room": lambda: True, **options})
-        address = addresses[node.config.node.id] = await server.start("127.0.0.1:0")
+        listening = socket.create_server(("127.0.0.1", 0), backlog=1_024)
+        listening.setblocking(False)
+        server.serve([listening])
+        address = addresses[node.config.node.id] = f"127.0.0.1:{listening.getsockname()[1]}"
         running = KafkaNode(node, server, address)
         try:
             yield running
