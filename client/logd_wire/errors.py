@@ -333,6 +333,10 @@ class NetworkError(LogdError):
     code = ErrorCode.NETWORK
 
 
+class TlsError(NetworkError):
+    """Client and node disagree about TLS or a certificate. The message names the address."""
+
+
 class TimeoutError(LogdError, builtins.TimeoutError):
     code = ErrorCode.TIMEOUT
 

@@ -18,6 +18,7 @@ from logd_wire.errors import (
     LogdError,
     NetworkError,
     NotLeaderError,
+    TlsError,
     UnknownTopicError,
     error_for,
 )
@@ -388,16 +389,19 @@ def _no_node(causes: Mapping[str, LogdError]) -> LogdError:
     silent = [each for each in causes.values() if each.code is not ErrorCode.CLUSTER_ID_MISMATCH]
     if causes and not silent:
         return next(iter(causes.values()))
-    lines = "; ".join(f"{address}: {_in_words(error)}" for address, error in causes.items())
+    lines = "; ".join(_in_words(address, error) for address, error in causes.items())
+    has_remedy = any(isinstance(error, TlsError) for error in causes.values())
     return BootstrapError(
         f"no node could be reached: {lines}",
-        hint="check bootstrap_servers and that a node runs there",
+        hint="" if has_remedy else "check bootstrap_servers and that a node runs there",
         retriable=True,
     )
 
 
-def _in_words(error: LogdError) -> str:
-    return f"{error.message} ({error.hint})" if error.hint else error.message
+def _in_words(address: str, error: LogdError) -> str:
+    if isinstance(error, TlsError):
+        return error.message
+    return f"{address}: {error.message}" + (f" ({error.hint})" if error.hint else "")
 
 
 def snapshot_of(answer: log_pb2.GetMetadataResponse, broker: str) -> Snapshot:

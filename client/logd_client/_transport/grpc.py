@@ -1,4 +1,4 @@
-"""The transport over gRPC (grpc.aio). Plaintext; TLS comes with a later release."""
+"""The transport over gRPC (grpc.aio)."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import builtins
 import re
 import socket
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, ClassVar, Final
+from urllib.parse import unquote
 
 import grpc
 import grpc.aio
@@ -18,6 +19,7 @@ from logd_wire.errors import (
     LogdError,
     NetworkError,
     TimeoutError,
+    TlsError,
 )
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
@@ -26,6 +28,14 @@ from logd_client import _fork, _threads
 from logd_client._transport.errors import ERROR_TRAILER, from_trailer
 from logd_client._transport.methods import HELLO, RESPONSES
 from logd_client._transport.resolving import ResolvingChannel, can_move
+from logd_client._transport.security import (
+    PLAINTEXT,
+    Certificates,
+    Metadata,
+    Security,
+    is_socket_file,
+)
+from logd_client._transport.tls_diagnosis import tls_problem
 
 Options = Sequence[tuple[str, Any]]
 
@@ -95,7 +105,11 @@ async def _try_to_connect(address: str, timeout_s: float) -> None:
     loop = asyncio.get_running_loop()
     error: OSError | None = None
     async with asyncio.timeout(timeout_s):
-        found = await loop.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM)
+        found: Sequence[tuple[Any, ...]]
+        if is_socket_file(address):
+            found = [(socket.AF_UNIX, socket.SOCK_STREAM, 0, "", unquote(address[len("unix:") :]))]
+        else:
+            found = await loop.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM)
         for family, kind, protocol, _, end in found:
             with socket.socket(family, kind, protocol) as connection:
                 connection.setblocking(False)
@@ -109,7 +123,7 @@ async def _try_to_connect(address: str, timeout_s: float) -> None:
         raise error
 
 
-async def diagnose(address: str, fallback: LogdError) -> LogdError:
+async def diagnose(address: str, fallback: LogdError, tls: Certificates | None = None) -> LogdError:
     """Find out in words why `address` cannot be used; `fallback` if nothing better is found."""
     try:
         await _try_to_connect(address, _DIAGNOSIS_SECONDS)
@@ -132,6 +146,8 @@ async def diagnose(address: str, fallback: LogdError) -> LogdError:
             broker=address,
         )
     if "connection lost" in fallback.message and not _UNREACHED.search(fallback.message):
+        if problem := await tls_problem(address, tls, _DIAGNOSIS_SECONDS):
+            return TlsError(problem, broker=address)
         return NetworkError(
             "something listens there but does not speak gRPC",
             hint="that is not a logd port, or the node has no room for another connection",
@@ -143,8 +159,15 @@ async def diagnose(address: str, fallback: LogdError) -> LogdError:
 class GrpcStream:
     """See `Stream`."""
 
-    def __init__(self, call: Any, address: str, method: str) -> None:
+    def __init__(
+        self,
+        call: Any,
+        address: str,
+        method: str,
+        has_new_password: Callable[[grpc.aio.AioRpcError], Awaitable[bool]],
+    ) -> None:
         self._call = call
+        self._has_new_password = has_new_password
         self._address = address
         self._method = method
 
@@ -152,7 +175,7 @@ class GrpcStream:
         try:
             await self._call.write(message)
         except grpc.aio.AioRpcError as error:
-            raise _translate(error, self._address, self._method) from None
+            raise await self._ended_by(error) from None
         except asyncio.InvalidStateError:
             raise NetworkError(f"{self._method} has ended", broker=self._address) from None
 
@@ -160,13 +183,18 @@ class GrpcStream:
         try:
             message = await self._call.read()
         except grpc.aio.AioRpcError as error:
-            raise _translate(error, self._address, self._method) from None
+            raise await self._ended_by(error) from None
         except asyncio.InvalidStateError:
             raise NetworkError(f"{self._method} has ended", broker=self._address) from None
         if message is grpc.aio.EOF:
             return None
         assert isinstance(message, Message)
         return message
+
+    async def _ended_by(self, error: grpc.aio.AioRpcError) -> LogdError:
+        if await self._has_new_password(error):
+            return NetworkError("the password has changed", broker=self._address)
+        return _translate(error, self._address, self._method)
 
     def cancel(self) -> None:
         self._call.cancel()
@@ -181,37 +209,80 @@ class GrpcChannel:
         *,
         responses: Mapping[str, type[Message]] = RESPONSES,
         options: Options = (),
+        security: Security = PLAINTEXT,
     ) -> None:
         """`options`: of gRPC, beside or in place of those of every channel."""
         self.address = address
         self._responses = responses
-        merged = list({**dict(CHANNEL_OPTIONS), **dict(options)}.items())
+        self._options = list({**dict(CHANNEL_OPTIONS), **dict(options)}.items())
+        self._security = PLAINTEXT if is_socket_file(address) else security
         self._channel = ResolvingChannel(
-            lambda: grpc.aio.insecure_channel(address, options=merged), moves=can_move(address)
+            self._open, moves=can_move(address), credentials=self._security.tls
         )
 
+    def _certificates(self) -> Certificates | None:
+        return None if self._security.tls is None else self._security.tls()
+
+    def _open(self) -> grpc.aio.Channel:
+        tls = self._certificates()
+        if tls is None:
+            return grpc.aio.insecure_channel(self.address, options=self._options)
+        credentials = grpc.ssl_channel_credentials(tls.ca, tls.key, tls.cert)
+        return grpc.aio.secure_channel(self.address, credentials, options=self._options)
+
+    def _metadata(self) -> Metadata | None:
+        if self._security.login is None:
+            return None
+        self._security.check(self.address)
+        return self._security.login.metadata
+
+    async def _has_new_password(self, error: grpc.aio.AioRpcError, sent: Metadata | None) -> bool:
+        """Whether the login `sent` was refused, and the password function has another one."""
+        login = self._security.login
+        if login is None or error.code() is not grpc.StatusCode.UNAUTHENTICATED:
+            return False
+        await login.renew()
+        return login.metadata != sent
+
     async def unary(self, method: str, request: Message, *, timeout_ms: float) -> Message:
-        parse = self._responses[method].FromString
+        login = self._security.login
+        if login is not None and not login.metadata:
+            await login.renew()
+        sent = self._metadata()
         try:
-            response = await self._channel.call(
-                lambda channel: channel.unary_unary(method, _serialize, parse)(
-                    request, timeout=timeout_ms / 1000
-                )
-            )
+            try:
+                response = await self._call(method, request, timeout_ms, sent)
+            except grpc.aio.AioRpcError as error:
+                if not await self._has_new_password(error, sent):
+                    raise
+                response = await self._call(method, request, timeout_ms, self._metadata())
         except grpc.aio.AioRpcError as error:
             translated = _translate(error, self.address, method)
             if method == HELLO and isinstance(translated, NetworkError | TimeoutError):
-                translated = await diagnose(self.address, translated)
+                translated = await diagnose(self.address, translated, self._certificates())
             raise translated from None
         assert isinstance(response, Message)
         return response
 
+    def _call(
+        self, method: str, request: Message, timeout_ms: float, metadata: Metadata | None
+    ) -> Any:
+        parse = self._responses[method].FromString
+        return self._channel.call(
+            lambda channel: channel.unary_unary(method, _serialize, parse)(
+                request, timeout=timeout_ms / 1000, metadata=metadata
+            )
+        )
+
     def stream(self, method: str) -> GrpcStream:
         parse = self._responses[method].FromString
+        sent = self._metadata()
         call = self._channel.call(
-            lambda channel: channel.stream_stream(method, _serialize, parse)()
+            lambda channel: channel.stream_stream(method, _serialize, parse)(metadata=sent)
         )
-        return GrpcStream(call, self.address, method)
+        return GrpcStream(
+            call, self.address, method, lambda error: self._has_new_password(error, sent)
+        )
 
     async def close(self) -> None:
         await self._channel.close()
@@ -228,11 +299,16 @@ class GrpcTransport:
     _first_generation: ClassVar[int | None] = None
 
     def __init__(
-        self, *, responses: Mapping[str, type[Message]] = RESPONSES, options: Options = ()
+        self,
+        *,
+        responses: Mapping[str, type[Message]] = RESPONSES,
+        options: Options = (),
+        security: Security = PLAINTEXT,
     ) -> None:
         """`responses`: what each method that is called answers with."""
         self._responses = responses
         self._options = options
+        self._security = security
         if _threads.are_green():
             vars(sys.modules["grpc._cython.cygrpc"])["threading"] = _threads.ThreadingOfGrpc()
         generation = _fork.current.number
@@ -247,7 +323,9 @@ class GrpcTransport:
             )
 
     def connect(self, address: str) -> GrpcChannel:
-        return GrpcChannel(address, responses=self._responses, options=self._options)
+        return GrpcChannel(
+            address, responses=self._responses, options=self._options, security=self._security
+        )
 
     async def is_refused(self, address: str, *, timeout_ms: float) -> bool:
         try:

@@ -1,0 +1,103 @@
+"""What a connection is secured with: certificates and a login."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import ipaddress
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from logd_wire.errors import ConfigError
+
+Metadata = tuple[tuple[str, str], ...]
+
+PASSWORD_BYTES_MAX: Final = 1024
+
+
+class Certificates(NamedTuple):
+    """PEM: the trusted authorities (None: gRPC's own list), and the caller's chain and key."""
+
+    ca: bytes | None
+    cert: bytes | None = None
+    key: bytes | None = None
+    #: The files of `cert` and `key`, for the diagnosis: `ssl` loads them only by path.
+    paths: tuple[str, str] | None = None
+
+    def __repr__(self) -> str:
+        return "Certificates(…)"
+
+
+class Login:
+    """A user's name and password, as the `authorization` header of each call."""
+
+    def __init__(self, user: str, password: str | Callable[[], str]) -> None:
+        self._user = user
+        self._ask = password if callable(password) else None
+        self.metadata: Metadata = () if callable(password) else self._header(password)
+
+    def _header(self, password: object) -> Metadata:
+        pair = self._user.encode() + b":" + password_bytes(password, "sasl_plain_password")
+        return (("authorization", "Basic " + base64.b64encode(pair).decode()),)
+
+    async def renew(self) -> None:
+        """Ask the password function, if there is one. It may block, so it runs in a thread."""
+        if self._ask is None:
+            return
+        try:
+            asked = asyncio.get_running_loop().run_in_executor(None, self._ask)
+        except RuntimeError:
+            # The process ends and starts no threads. The last password delivers the rest.
+            return
+        try:
+            password = await asked
+        except Exception as error:
+            raise ConfigError(
+                f"the function in sasl_plain_password raised {type(error).__name__}"
+            ) from error
+        self.metadata = self._header(password)
+
+
+class Security(NamedTuple):
+    """`tls` returns the current certificates, and is asked before each new connection."""
+
+    tls: Callable[[], Certificates] | None = None
+    login: Login | None = None
+
+    def check(self, address: str) -> None:
+        """Raise ConfigError if the password would cross a network in the clear."""
+        if self.login is not None and self.tls is None and not _is_on_this_machine(address):
+            raise ConfigError(
+                f"a password is not sent to {address} without TLS",
+                hint="set ssl_cafile or security_protocol=SASL_SSL",
+            )
+
+
+PLAINTEXT: Final = Security()
+
+
+def password_bytes(password: object, name: str) -> bytes:
+    """`password` in UTF-8. Raises ConfigError, which names `name` and never the value."""
+    if not isinstance(password, str):
+        raise ConfigError(f"{name} is of type {type(password).__name__}, not text")
+    if not password:
+        raise ConfigError(f"{name} is empty")
+    encoded = password.encode(errors="replace")
+    if encoded.decode() != password or b"\0" in encoded:
+        raise ConfigError(f"{name} is not UTF-8 text without NUL characters")
+    if len(encoded) > PASSWORD_BYTES_MAX:
+        raise ConfigError(f"{name} is longer than {PASSWORD_BYTES_MAX} bytes")
+    return encoded
+
+
+def is_socket_file(address: str) -> bool:
+    """Whether `address` is `unix:` and an absolute path."""
+    return address.startswith("unix:/")
+
+
+def _is_on_this_machine(address: str) -> bool:
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host.lower() == "localhost" or is_socket_file(address)
