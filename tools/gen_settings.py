@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from logd.model.node_settings import ALIASES, NODE_SETTINGS, environment_name
-from logd.model.settings import Setting
+from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
 
 TARGET = Path(__file__).resolve().parent.parent / "docs" / "settings.md"
@@ -60,6 +60,8 @@ def _table(settings: Iterable[tuple[str, Setting]]) -> str:
     rows = ["\n| Name | Type | Default | Dynamic | Meaning |\n| --- | --- | --- | --- | --- |\n"]
     for name, setting in settings:
         kind = " or ".join(f"`{c}`" if c else "empty" for c in setting.choices)
+        if kind and setting.kind is Kind.NAMES:
+            kind = "list of " + kind.replace(" or ", ", ")
         default = f"`{setting.default}`" if setting.default else "empty"
         dynamic = "yes" if setting.dynamic else "no"
         meaning = setting.doc.replace("|", "\\|")

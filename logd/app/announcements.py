@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import logging
 
+from logd.model.addresses import host_of, is_loopback
 from logd.model.node_config import NodeConfig
-from logd.node.sockets import host_of, is_loopback
 
 _logger = logging.getLogger("logd.node")
 

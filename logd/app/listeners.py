@@ -17,12 +17,13 @@ from logd.http.server import HttpServer
 from logd.http.watch import NodeWatch
 from logd.kafka.edge import KafkaEdge
 from logd.kafka.server import KafkaServer
+from logd.model.addresses import is_loopback
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.open_files import FileShares, share_open_files
 from logd.node.admission import CallLimits
 from logd.node.node import Node
-from logd.node.sockets import Reserved, choosing, is_loopback
+from logd.node.sockets import Reserved, choosing
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.methods import SERVICES, build_methods
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods

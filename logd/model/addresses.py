@@ -10,6 +10,7 @@ from logd_wire.errors import InvalidConfigError
 from logd.model.ids import NODE_ID_MAX, NodeId
 
 _HOST: Final = re.compile(r"[A-Za-z0-9_.-]{1,253}|\[[0-9A-Fa-f:.%a-z]{2,64}\]", re.ASCII)
+_LOOPBACK: Final = re.compile(r"localhost|::1|127(\.[0-9]{1,3}){1,3}")
 _PORT: Final = re.compile(r"[0-9]{1,5}", re.ASCII)
 _NODE_ID: Final = re.compile(r"[0-9]{1,10}", re.ASCII)
 PEERS_MAX: Final = 100
@@ -41,6 +42,15 @@ def parse_address(text: str) -> str:
             f"{text[:64]!r} is not an address", hint="write host:port, IPv6 as [::1]:7171"
         )
     return stripped
+
+
+def host_of(address: str) -> str:
+    return address.rpartition(":")[0].strip("[]")
+
+
+def is_loopback(address: str) -> bool:
+    """Whether only this machine can reach `host:port`."""
+    return _LOOPBACK.fullmatch(host_of(address).lower()) is not None
 
 
 def parse_peers(text: str) -> PeerAddresses:

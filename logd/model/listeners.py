@@ -18,8 +18,7 @@ LISTENER_SETTINGS: Final = (
         "listeners.grpc",
         Kind.ADDRESS,
         "127.0.0.1:7171",
-        "Address for clients. It has no encryption and no authentication: keep it on the "
-        "loopback interface unless the network is trusted.",
+        "Address for clients. Beyond loopback, secure it with TLS and logins.",
     ),
     Setting(
         "listeners.advertised",
@@ -32,8 +31,7 @@ LISTENER_SETTINGS: Final = (
         Kind.ADDRESS,
         "",
         "Second address for clients that cannot use `listeners.advertised`, such as those "
-        "outside a container network; empty: none. It has no encryption and no "
-        "authentication.",
+        "outside a container network; empty: none.",
     ),
     Setting(
         "listeners.outside_advertised",
@@ -46,7 +44,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.kafka",
         Kind.ADDRESS,
         "",
-        "Address for Kafka clients, without encryption or authentication; empty: none. The "
+        "Address for Kafka clients; empty: none. Beyond loopback it needs TLS or "
+        "`security.insecure`. The "
         f"default of `logd serve --dev` is `{DEV_KAFKA_ADDRESS}`, or a free port if that is taken.",
     ),
     Setting(
@@ -73,8 +72,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.peer",
         Kind.ADDRESS,
         "",
-        "Address for the other nodes; empty: a single node. It has no encryption and no "
-        "authentication, so only the cluster's nodes may reach it.",
+        "Address for the other nodes; empty: a single node. Without TLS, whoever reaches it "
+        "controls the cluster.",
     ),
     Setting(
         "listeners.peer_advertised",
@@ -89,6 +88,13 @@ LISTENER_SETTINGS: Final = (
         "127.0.0.1:7180",
         "Address for health and metrics over HTTP, for trusted networks; empty: none. If it "
         "is not set and the default port is taken, the node uses a free port and logs it.",
+    ),
+    Setting(
+        "listeners.local",
+        Kind.TEXT,
+        "DATA_DIR/local.sock",
+        "Unix socket for `--local`, whose callers are super users; empty: none. `DATA_DIR` stands "
+        "for `node.data_dir`. A path over 107 bytes gives none, with a warning.",
     ),
 )
 
@@ -111,6 +117,8 @@ class ListenersSection:
     peer: str
     peer_advertised: str
     admin: str
+    #: The path of a Unix socket.
+    local: str
     #: Nobody chose the address, so the listener takes a free port if its own is taken.
     admin_is_default: bool
     kafka_is_default: bool

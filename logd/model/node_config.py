@@ -25,6 +25,7 @@ from logd.model.node_settings import (
     TOPIC_DEFAULTS_PREFIX,
     environment_name,
 )
+from logd.model.security_settings import SecuritySection, TlsSection, tls_section
 from logd.model.settings import Kind, did_you_mean, format_value
 from logd.model.topic_config import (
     TOPIC_SETTINGS,
@@ -142,6 +143,8 @@ class NodeConfig:
 
     node: NodeSection
     listeners: ListenersSection
+    tls: TlsSection
+    security: SecuritySection
     cluster: ClusterSection
     raft: RaftSection
     replication: ReplicationSection
@@ -226,7 +229,7 @@ def _flatten(tree: Mapping[str, Any], prefix: str) -> Iterator[tuple[str, str]]:
 
 def _takes_a_list(name: str) -> bool:
     setting = SETTINGS_BY_NAME.get(ALIASES.get(name, name))
-    return setting is not None and setting.kind is Kind.PEERS
+    return setting is not None and setting.kind in (Kind.PEERS, Kind.NAMES)
 
 
 def _from_environment(environ: Mapping[str, str]) -> dict[str, _Given]:
@@ -288,9 +291,14 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
     chosen = {name for name, at in given.items() if at.source != "default"}
     listeners["admin_is_default"] = "listeners.admin" not in chosen
     listeners["kafka_is_default"] = not chosen & {"listeners.kafka", "listeners.kafka_advertised"}
+    if listeners["local"].startswith("DATA_DIR/"):
+        listeners["local"] = listeners["local"].replace("DATA_DIR", sections["node"]["data_dir"], 1)
+    listening = ListenersSection(**listeners)
     return NodeConfig(
         node=NodeSection(**sections["node"]),
-        listeners=ListenersSection(**listeners),
+        listeners=listening,
+        tls=tls_section(sections["tls"], listening, cluster.peers),
+        security=SecuritySection(**sections["security"]),
         cluster=cluster,
         raft=RaftSection(**sections["raft"]),
         replication=ReplicationSection(**sections["replication"]),

@@ -9,6 +9,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB, PARTITIONS_PER_TOPIC_MAX
 
 from logd.model.ids import NODE_ID_MAX
 from logd.model.listeners import LISTENER_SETTINGS
+from logd.model.security_settings import SECURITY_SETTINGS
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
 
@@ -62,7 +63,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=_HOUR_MS,
         ),
     ),
-    *((setting.name, setting) for setting in LISTENER_SETTINGS),
+    *((setting.name, setting) for setting in (*LISTENER_SETTINGS, *SECURITY_SETTINGS)),
     (
         "cluster.id",
         Setting(

@@ -48,6 +48,8 @@ class Kind(Enum):
     ADDRESS = "address"
     #: `id@host:port`, with commas between several; empty for none.
     PEERS = "nodes"
+    #: Names with commas between them, out of the setting's `choices` if it has any.
+    NAMES = "names"
     #: A UUID, or empty for none.
     ID = "id"
     #: A share, from 0 to 1.
@@ -85,7 +87,7 @@ class FlushPolicy:
         return str(self.mode.value)
 
 
-Value = bool | int | float | str | bytes | FlushPolicy | PeerAddresses
+Value = bool | int | float | str | bytes | FlushPolicy | PeerAddresses | tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +186,11 @@ def _parse_choice(text: str, choices: tuple[str, ...]) -> str:
     return stripped
 
 
+def _parse_names(text: str, choices: tuple[str, ...]) -> tuple[str, ...]:
+    names = filter(None, map(str.strip, text.split(",")))
+    return tuple(_parse_choice(name, choices) if choices else _parse_text(name) for name in names)
+
+
 def _parse_optional_id(text: str) -> bytes:
     return parse_id(text) if text.strip() else b""
 
@@ -221,6 +228,7 @@ _PARSERS: Final[dict[Kind, Callable[[str, tuple[str, ...]], Value]]] = {
     Kind.RATIO: _no_choices(_parse_ratio),
     Kind.TEXT: _no_choices(_parse_text),
     Kind.CHOICE: _parse_choice,
+    Kind.NAMES: _parse_names,
     Kind.ADDRESS: _no_choices(parse_address),
     Kind.PEERS: _no_choices(parse_peers),
     Kind.ID: _no_choices(_parse_optional_id),

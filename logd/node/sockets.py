@@ -15,6 +15,7 @@ from typing import Final
 
 from logd_wire.errors import ConfigError
 
+from logd.model.addresses import host_of
 from logd.model.node_config import NodeConfig
 
 _BACKLOG: Final = 1_024
@@ -123,11 +124,3 @@ def choosing(setting: str) -> str:
 
 def _with_port(address: str, port: int) -> str:
     return f"{address.rpartition(':')[0]}:{port}"
-
-
-def host_of(address: str) -> str:
-    return address.rpartition(":")[0].strip("[]")
-
-
-def is_loopback(address: str) -> bool:
-    return host_of(address).startswith(("127.", "localhost", "::1"))
