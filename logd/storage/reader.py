@@ -34,6 +34,7 @@ from logd.storage.walk import Found, Walker
 _HEAD = struct.Struct(">qiibIhi")
 _PREFIX = 12
 _CRC_FROM = 21
+_LARGE_READ_BYTES = 128 * 1024
 #: Append times closer together than this are one to a replica that copies them.
 _TIME_STEP_MS = 1_000
 
@@ -182,7 +183,10 @@ class LogView:
         interval = self._context.index_interval
         position, available = want.position, handle.segment.size - want.position
         ahead = min(max(want.bytes_max, BATCH_HEADER_BYTES), 2 * BATCH_BYTES_MAX)
-        data = handle.file.pread(min(ahead + interval, available), position)
+        length = ahead + interval
+        if _LARGE_READ_BYTES <= ahead < available and want.expected == want.offset:
+            length = self._up_to_border(handle, position, ahead) or length
+        data = handle.file.pread(min(length, available), position)
         at, expected = _skip_to(data, want.expected, want.offset)
         if at < 0:
             # The batch asked for begins behind what was read: large batches, small `bytes_max`.
@@ -198,6 +202,17 @@ class LogView:
         if end == at:
             raise _Unreadable
         return ReadResult(data if end - at == len(data) else data[at:end], next_offset)
+
+    def _up_to_border(self, handle: Handle, position: int, bytes_max: int) -> int:
+        """The size of the batches that fit, or of the first one; 0 if the index does not tell.
+
+        Large batches all have an index entry. Their exact size saves reading too much, and a copy.
+        """
+        positions = index_of(self._context, handle).positions
+        behind = bisect_right(positions, position + bytes_max)
+        whole = max(positions[behind - 1] - position, 0) if behind else 0
+        size = _batch_size(handle.file.pread(BATCH_HEADER_BYTES, position + whole), 0)
+        return (whole or size) if whole + size > bytes_max else 0
 
     def _take(self, data: bytes, at: int, expected: int, want: _Want) -> tuple[int, int]:
         """Return where the verified batches from `at` on end, and the offset behind them."""
