@@ -23,6 +23,7 @@ TESTS = (
     "tests/unit/wire/test_shortcut.py",
     "tests/unit/wire/test_closed_builder.py",
     "tests/unit/wire/test_compiled.py",
+    "tests/unit/wire/test_compiled_writing.py",
     "tests/unit/wire/test_filter.py",
     "tests/unit/wire/test_intake.py",
     "tests/unit/wire/test_intake_records.py",

@@ -21,6 +21,7 @@ TESTS = (
     "tests/unit/wire/test_outlet.py",
     "tests/unit/wire/test_span.py",
     "tests/unit/wire/test_compiled.py",
+    "tests/unit/wire/test_compiled_writing.py",
     "tests/unit/wire/test_compiled_memory.py",
 )
 FLOOD = "from tests.unit.wire.test_compiled_memory import flood; print(flood({inputs}, {seed}))"
