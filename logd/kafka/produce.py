@@ -14,7 +14,7 @@ from logd.kafka.edge import Api, Call, Pending, Session
 from logd.kafka.errors import Code, code_of, message_of, no_transactions
 from logd.kafka.leaders import name_leader
 from logd.node import limits
-from logd.node.checks import check_count
+from logd.node.checks import ACKS, check_count
 from logd.node.writer import Batch, Result
 
 #: Kafka does not count its own write against `timeout_ms`, so a sync always gets this long.
@@ -37,7 +37,7 @@ class _Response:
         self.future: Pending = loop.create_future()
         self.fields: Fields = {"responses": []}
         self._call = call
-        self._is_wanted = request["acks"] != 0
+        self._acks = request["acks"]
         self._missing = count
         timeout_ms = max(request["timeout_ms"], _TIMEOUT_MS_MIN) if count else 0
         self._timer = loop.call_later(timeout_ms / 1000, self._finish)
@@ -49,7 +49,7 @@ class _Response:
             answer["error_code"] = 0
             answer["base_offset"] = result.base_offset
             answer["log_start_offset"] = result.log_start_offset
-        elif self._is_wanted:
+        elif self._acks:
             answer["error_code"] = self._code(result)
             answer["error_message"] = message_of(result)
             name_leader(self._call.edge, result, answer, self.fields)
@@ -63,14 +63,14 @@ class _Response:
             self._finish()
 
     def _code(self, error: LogdError) -> Code:
-        code = code_of(error)
+        code = code_of(error) if self._acks in ACKS else Code.INVALID_REQUIRED_ACKS
         if code is Code.INVALID_RECORD and self._call.version < _FIRST_VERSION_WITH_INVALID_RECORD:
             return Code.INVALID_REQUEST
         return code
 
     def _finish(self) -> None:
         self._timer.cancel()
-        self.future.set_result(self.fields if self._is_wanted else None)
+        self.future.set_result(self.fields if self._acks else None)
 
 
 class _Producing:

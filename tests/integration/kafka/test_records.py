@@ -55,6 +55,12 @@ async def test_each_partition_has_its_own_outcome(kafka):
     )
 
 
+async def test_unknown_acks_are_refused(kafka):
+    client = await kafka.connect()
+    response = await client.call("Produce", 9, **producing("t", batch(b"a"), acks=2))
+    assert produced(response) == [(Code.INVALID_REQUIRED_ACKS, -1)]
+
+
 async def test_transactions_are_refused_in_words(kafka):
     client = await kafka.connect()
     response = await client.call("Produce", 9, transactional_id="x", **producing("t", batch(b"a")))
