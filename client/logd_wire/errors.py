@@ -10,7 +10,7 @@
     │   ├── NotCoordinatorError, CoordinatorLoadingError, GroupNotFoundError
     │   ├── RebalanceError ─ InstanceIdError
     │   ├── InvalidRequestError ─ GroupNotEmptyError, InvalidGroupError
-    │   └── OutcomeUnknownError, AuthError
+    │   └── OutcomeUnknownError, AuthError ─ AuthenticationError
     └── of the client alone (code < 0)
         ├── ConfigError, BootstrapError, NetworkError, TimeoutError, BufferFullError
         └── ForkError, ClosedError, SerializationError, NoOffsetError
@@ -84,6 +84,7 @@ class ErrorCode(IntEnum):
     REBALANCE_IN_PROGRESS = 54
     INCONSISTENT_GROUP_PROTOCOL = 55
     INVALID_SESSION_TIMEOUT = 56
+    UNAUTHENTICATED = 57
 
     CONFIG = -1
     BOOTSTRAP = -2
@@ -319,6 +320,12 @@ class AuthError(LogdError):
     code = ErrorCode.AUTHORIZATION_FAILED
 
 
+class AuthenticationError(AuthError):
+    """The login is missing or wrong, or its user was removed."""
+
+    code = ErrorCode.UNAUTHENTICATED
+
+
 class ConfigError(LogdError):
     code = ErrorCode.CONFIG
 
@@ -419,6 +426,7 @@ _CLASSES: dict[ErrorCode, type[LogdError]] = {
             GroupNotEmptyError,
             InvalidGroupError,
             AuthError,
+            AuthenticationError,
             ConfigError,
             BootstrapError,
             NetworkError,

@@ -6,19 +6,21 @@ a reply. Only `replay` applies records to an image; `snapshot` turns an image ba
 topics      `topics`, `placement`
 partitions  `partitions`, `elections`, `reassignment`, `damage`, `ends`
 nodes       `nodes`, `voters`, `sessions`, `levels`
+security    `access`, `permissions`
 retries     `requests`
 """
 
 from __future__ import annotations
 
+from logd.metadata.access import ChangeAcls, RemoveUser, SetMode, SetUser
 from logd.metadata.changes import TopicChanges, topic_changes
 from logd.metadata.commands import (
     ANY_DIRECTORY,
     PRODUCER_IDS_PER_BLOCK,
+    AccessChanges,
     AddVoter,
     AllocateProducerIds,
     AlterTopic,
-    AnyCommand,
     BalanceLeaders,
     ChangePartition,
     ClusterLevel,
@@ -48,8 +50,8 @@ from logd.metadata.commands import (
     UpdateVoter,
     VoterSet,
 )
-from logd.metadata.image import ClusterImage, NodeImage, TopicImage
-from logd.metadata.machine import MetadataMachine
+from logd.metadata.image import AccessImage, ClusterImage, NodeImage, TopicImage
+from logd.metadata.machine import AnyCommand, MetadataMachine
 from logd.metadata.producer_ids import ProducerIdPool
 from logd.metadata.records import (
     KAFKA_ADDRESS_VERSION,
@@ -77,11 +79,14 @@ __all__ = [
     "KAFKA_ADDRESS_VERSION",
     "METADATA_VERSION",
     "PRODUCER_IDS_PER_BLOCK",
+    "AccessChanges",
+    "AccessImage",
     "AddVoter",
     "AllocateProducerIds",
     "AlterTopic",
     "AnyCommand",
     "BalanceLeaders",
+    "ChangeAcls",
     "ChangePartition",
     "ClusterImage",
     "ClusterLevel",
@@ -113,12 +118,15 @@ __all__ = [
     "ReassignPartition",
     "RegisterNode",
     "RemoveNode",
+    "RemoveUser",
     "ReplaceNode",
     "Reply",
     "ReportDamage",
     "ReportEnds",
     "ReportVersion",
     "SessionTiming",
+    "SetMode",
+    "SetUser",
     "TopicChanges",
     "TopicImage",
     "TransferLeader",

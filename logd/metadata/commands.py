@@ -17,6 +17,7 @@ from logd_wire.deferred import dataclass
 
 from logd.metadata.image import NodeImage, TopicImage
 from logd.metadata.records import MetadataRecord, PartitionImage, VoterImage
+from logd.model.access import NO_SECRET, Secret, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
 
 #: Ids in one block: a node asks the metadata log once for so many producers.
@@ -63,6 +64,13 @@ class ClusterLevel:
     level: int
 
 
+@dataclass(frozen=True, slots=True)
+class AccessChanges:
+    """`count` users, rules or modes changed; 0 for a request that was carried out before."""
+
+    count: int
+
+
 Reply = (
     ClusterId
     | NodeImage
@@ -73,6 +81,7 @@ Reply = (
     | NodeRemoval
     | PartitionChanges
     | ClusterLevel
+    | AccessChanges
 )
 Reply_co = TypeVar("Reply_co", bound=Reply, covariant=True)
 
@@ -96,6 +105,9 @@ class FormCluster(Command[ClusterId]):
     """Begin the metadata log. The same id again changes nothing."""
 
     cluster_id: ClusterId
+    #: The first users. With any, the cluster begins in mode `enforced`, with this secret.
+    users: tuple[User, ...] = ()
+    secret: Secret = field(default=NO_SECRET, repr=False)
 
     repeatable = True
 
@@ -418,31 +430,6 @@ class ElectLeaders(Command[PartitionChanges]):
 class BalanceLeaders(Command[PartitionChanges]):
     """Give some partitions back to their preferred leaders that are in sync."""
 
-
-#: Every command. The machine's dispatch and the peer codec cover exactly these.
-AnyCommand = (
-    FormCluster
-    | RegisterNode
-    | CreateTopic
-    | DeleteTopic
-    | AlterTopic
-    | AllocateProducerIds
-    | ChangePartition
-    | TransferLeader
-    | ReassignPartition
-    | ReportDamage
-    | ReportEnds
-    | AddVoter
-    | UpdateVoter
-    | RemoveNode
-    | ReplaceNode
-    | FenceNode
-    | UnfenceNode
-    | ElectLeaders
-    | BalanceLeaders
-    | RaiseLevel
-    | ReportVersion
-)
 
 R_co = TypeVar("R_co", covariant=True)
 

@@ -8,7 +8,7 @@ from itertools import zip_longest
 from types import MappingProxyType
 from typing import Final
 
-from logd_wire.errors import ErrorCode, UnknownTopicError
+from logd_wire.errors import ErrorCode, InvalidRequestError, UnknownTopicError
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.metadata.records import (
@@ -21,6 +21,7 @@ from logd.metadata.records import (
     TopicDeleted,
     VoterImage,
 )
+from logd.model.access import NO_SECRET, Mode, Rule, Secret, User
 from logd.model.ids import (
     ClusterId,
     DirectoryId,
@@ -91,6 +92,33 @@ class TopicImage:
 
 
 @dataclass(frozen=True, slots=True)
+class AccessImage:
+    """Users, rules and mode. Replay keeps the same object until one of them changes."""
+
+    mode: Mode = Mode.OPEN
+    #: Empty until the mode is first set.
+    secret: Secret = field(default=NO_SECRET, repr=False)
+    #: By name.
+    users: Mapping[str, User] = field(default_factory=lambda: MappingProxyType({}))
+    #: An ordered set, oldest first.
+    rules: Mapping[Rule, None] = field(default_factory=lambda: MappingProxyType({}))
+
+    @property
+    def administrators(self) -> list[str]:
+        """The sorted names of the super users who can log in."""
+        return sorted(u.name for u in self.users.values() if u.super_user and u.can_log_in)
+
+    def user(self, name: str) -> User:
+        """Return a user; raises InvalidRequestError."""
+        if name not in self.users:
+            raise InvalidRequestError(
+                f"user {name[:NAME_CHARACTERS_MAX]!a} does not exist",
+                hint="`logd user list` shows the users",
+            )
+        return self.users[name]
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterImage:
     """The cluster at one point of the metadata log. The mappings cannot be written to."""
 
@@ -111,6 +139,7 @@ class ClusterImage:
     requests: Mapping[bytes, RequestDone] = field(default_factory=lambda: MappingProxyType({}))
     #: The highest version that records may have; every node has to read it.
     level: int = BASE_VERSION
+    access: AccessImage = field(default_factory=AccessImage)
 
     @property
     def last_node_epoch(self) -> int:

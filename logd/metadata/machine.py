@@ -6,7 +6,7 @@ loss of leadership `reset` drops what was not committed.
 
 The decisions themselves are functions of image, settings and command, by subject: `topics`,
 `nodes`, `voters`, `partitions`, `reassignment`,
-`damage`, `ends`, `levels`.
+`damage`, `ends`, `levels`, `access`.
 """
 
 from __future__ import annotations
@@ -15,11 +15,19 @@ from typing import Final, TypeVar, assert_never, cast
 
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
+from logd.metadata.access import (
+    AccessCommand,
+    ChangeAcls,
+    RemoveUser,
+    SetMode,
+    SetUser,
+    change_access,
+    founding_records,
+)
 from logd.metadata.commands import (
     AddVoter,
     AllocateProducerIds,
     AlterTopic,
-    AnyCommand,
     BalanceLeaders,
     ChangePartition,
     Command,
@@ -66,6 +74,32 @@ from logd.model.units import INT64_MAX
 
 R = TypeVar("R", bound=Reply)
 
+#: Every command. The machine's dispatch and the peer codec cover exactly these.
+AnyCommand = (
+    FormCluster
+    | RegisterNode
+    | CreateTopic
+    | DeleteTopic
+    | AlterTopic
+    | AllocateProducerIds
+    | ChangePartition
+    | TransferLeader
+    | ReassignPartition
+    | ReportDamage
+    | ReportEnds
+    | AddVoter
+    | UpdateVoter
+    | RemoveNode
+    | ReplaceNode
+    | FenceNode
+    | UnfenceNode
+    | ElectLeaders
+    | BalanceLeaders
+    | RaiseLevel
+    | ReportVersion
+    | AccessCommand
+)
+
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
 _EMPTY: Final = ClusterImage()
 
@@ -104,7 +138,7 @@ class MetadataMachine:
         outcome: Outcome[Reply]
         match command:
             case FormCluster():
-                outcome = _form(image, command)
+                return _form(image, command)
             case RegisterNode():
                 outcome = register(image, settings, command)
             case CreateTopic():
@@ -145,6 +179,8 @@ class MetadataMachine:
                 outcome = raise_level(image, command)
             case ReportVersion():
                 outcome = report_version(image, command)
+            case SetUser() | RemoveUser() | ChangeAcls() | SetMode():
+                outcome = change_access(image, command)
             case _:
                 assert_never(command)
         return within_level(image, outcome)
@@ -154,7 +190,8 @@ def _form(image: ClusterImage, command: FormCluster) -> Outcome[ClusterId]:
     check_id(command.cluster_id, "cluster id")
     formed = image.cluster_id
     if formed is None:
-        return Outcome((ClusterFormed(command.cluster_id),), command.cluster_id)
+        secured = within_level(image, Outcome(founding_records(command), None)).records
+        return Outcome((ClusterFormed(command.cluster_id), *secured), command.cluster_id)
     if formed != command.cluster_id:
         raise LogdError(
             f"this is cluster {format_id(formed)}, not {format_id(command.cluster_id)}",

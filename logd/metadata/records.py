@@ -12,16 +12,20 @@ type declares the next version, which becomes `METADATA_VERSION`. A type that ga
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import ClassVar, Final
 
 from logd_wire.deferred import dataclass
 
+from logd.model.access import Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 8
+METADATA_VERSION: Final = 9
+#: Adds users, rules and the mode.
+ACCESS_VERSION: Final = 9
 #: A process that reads this version keeps `kafka_address`; an older one ignores it.
 KAFKA_ADDRESS_VERSION: Final = 8
 
@@ -272,7 +276,7 @@ class RequestDone:
 
     #: Drawn by the client, 16 bytes.
     request_id: bytes
-    #: What it was about.
+    #: What it was about; all zero: no topic.
     topic_id: TopicId
 
 
@@ -297,6 +301,45 @@ class PartitionChanged:
     state: PartitionImage
 
 
+@dataclass(frozen=True, slots=True)
+class UserSet:
+    """A user was added or replaced."""
+
+    version: ClassVar[int] = ACCESS_VERSION
+
+    user: User
+
+
+@dataclass(frozen=True, slots=True)
+class UserRemoved:
+    """A user ended, and with it the rules that allow it anything."""
+
+    version: ClassVar[int] = ACCESS_VERSION
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class AclsChanged:
+    """Access rules were added and removed."""
+
+    version: ClassVar[int] = ACCESS_VERSION
+
+    added: tuple[Rule, ...]
+    removed: tuple[Rule, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class AccessModeSet:
+    """The security mode was set. The salts of unknown users are derived from `secret`."""
+
+    version: ClassVar[int] = ACCESS_VERSION
+
+    mode: Mode
+    secret: Secret = field(repr=False)
+
+
+AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet
 MetadataRecord = (
     ClusterFormed
     | NodeRegistered
@@ -312,4 +355,5 @@ MetadataRecord = (
     | VotersChanged
     | RequestDone
     | LevelRaised
+    | AccessRecord
 )

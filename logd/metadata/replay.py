@@ -16,6 +16,9 @@ from logd_wire.errors import StorageFailedError
 
 from logd.metadata.image import DELETIONS_KEPT, REQUESTS_KEPT, ClusterImage, TopicImage
 from logd.metadata.records import (
+    AccessModeSet,
+    AccessRecord,
+    AclsChanged,
     ClusterFormed,
     LevelRaised,
     MetadataRecord,
@@ -31,8 +34,11 @@ from logd.metadata.records import (
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
+    UserRemoved,
+    UserSet,
     VotersChanged,
 )
+from logd.model.access import Permission
 from logd.model.ids import NodeId, TopicId, format_id
 from logd.model.units import INT64_MAX
 
@@ -104,6 +110,9 @@ class _Draft:
         self._deleted = _Table(image.deleted)
         self._requests = _Table(image.requests)
         self._level = image.level
+        self._access = image.access
+        self._users = _Table(image.access.users)
+        self._rules = _Table(image.access.rules)
         #: Partitions of topics in which some have changed, until something asks for the topic: one
         #: entry may change thousands of one topic.
         self._changed: dict[TopicId, list[PartitionImage]] = {}
@@ -122,6 +131,7 @@ class _Draft:
             self._deleted.now,
             self._requests.now,
             self._level,
+            self._access,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -159,7 +169,31 @@ class _Draft:
             case LevelRaised():
                 self._raise_level(record)
             case _:
+                self._change_access(record)
+
+    def _change_access(self, record: AccessRecord) -> None:
+        match record:
+            case UserSet():
+                self._users.own[record.user.name] = record.user
+            case UserRemoved():
+                self._remove_user(record.name)
+            case AclsChanged():
+                for rule in record.removed:
+                    self._rules.own.pop(rule, None)
+                self._rules.own.update(dict.fromkeys(record.added))
+            case AccessModeSet():
+                self._access = replace(self._access, mode=record.mode, secret=record.secret)
+            case _:
                 assert_never(record)
+        self._access = replace(self._access, users=self._users.now, rules=self._rules.now)
+
+    def _remove_user(self, name: str) -> None:
+        if name not in self._users.now:
+            raise InconsistentLogError(f"there is no user {name}")
+        principal = self._users.own.pop(name).principal
+        for rule in tuple(self._rules.now):
+            if rule.principal == principal and rule.permission is Permission.ALLOW:
+                del self._rules.own[rule]
 
     def _register(self, record: NodeRegistered) -> None:
         if record.directory_id in self._removed.now:

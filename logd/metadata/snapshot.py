@@ -9,17 +9,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from logd.metadata.image import ClusterImage, TopicImage
+from logd.metadata.image import AccessImage, ClusterImage, TopicImage
 from logd.metadata.records import (
     BASE_VERSION,
+    AccessModeSet,
+    AclsChanged,
     ClusterFormed,
     LevelRaised,
     MetadataRecord,
     PartitionsAdded,
     ProducerIdsAllocated,
     TopicCreated,
+    UserSet,
     VotersChanged,
 )
+from logd.model.access import RULES_PER_CHANGE_MAX, Mode
 from logd.model.ids import NO_NODE
 
 #: A partition takes about 40 bytes and, at worst, 10 for each replica: 1 MiB is far away.
@@ -47,8 +51,18 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
         yield ProducerIdsAllocated(NO_NODE, image.next_producer_id - 1, 1)
     yield from image.deleted.values()
     yield from image.requests.values()
+    yield from _of_access(image.access)
     for topic in image.topics.values():
         yield from _of_topic(topic)
+
+
+def _of_access(access: AccessImage) -> Iterator[MetadataRecord]:
+    if access.secret or access.mode is not Mode.OPEN:
+        yield AccessModeSet(access.mode, access.secret)
+    yield from map(UserSet, access.users.values())
+    rules = tuple(access.rules)
+    for start in range(0, len(rules), RULES_PER_CHANGE_MAX):
+        yield AclsChanged(rules[start : start + RULES_PER_CHANGE_MAX])
 
 
 def _of_topic(topic: TopicImage) -> Iterator[MetadataRecord]:

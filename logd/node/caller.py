@@ -5,13 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from logd.model.access import ANONYMOUS
+
 
 @dataclass(frozen=True, slots=True)
 class Caller:
     """The origin of a request. `peer` names one transport connection and may be logged."""
 
     peer: str
-    principal: str = "anonymous"
+    principal: str = ANONYMOUS
+    #: `User.user_id` of the user whose password was checked; empty for a certificate.
+    user_id: bytes = b""
 
 
 class Operation(StrEnum):

@@ -3,6 +3,8 @@
 A value is a dataclass or a named tuple, and its message has fields of the same names:
 
     bool, int, str, bytes, or a NewType of one     a scalar
+    a StrEnum                                      a string
+    bool | None                                    an optional bool
     another value                                  a nested message
     tuple[X, ...]                                  a repeated field
     Mapping[str, str]                              a map
@@ -15,6 +17,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from enum import StrEnum
 from functools import partial
 from inspect import signature
 from operator import attrgetter
@@ -39,6 +42,11 @@ def scalar(name: str, check: Check | None = None) -> Converter:
         lambda message, value: setattr(message, name, value),
         (lambda message: check(name, getattr(message, name))) if check else attrgetter(name),
     )
+
+
+def unchecked(_name: str, value: object) -> object:
+    """Exempts a NewType from the check of its base type."""
+    return value
 
 
 def or_empty(check: Check) -> Check:
@@ -86,6 +94,11 @@ class Schema:
             return self.nested(name, kind)
         if get_origin(kind) is tuple and get_args(kind)[1:] == (...,):
             return self._repeated(name, get_args(kind)[0])
+        if kind == bool | None:
+            return Converter(
+                lambda message, value: None if value is None else setattr(message, name, value),
+                lambda message: getattr(message, name) if message.HasField(name) else None,
+            )
         if kind == Mapping[str, str]:
             return Converter(
                 lambda message, value: getattr(message, name).update(value),
@@ -116,6 +129,8 @@ class Schema:
         return Converter(extend, lambda message: tuple(field(message)[:]))
 
     def _check(self, name: str, kind: object) -> Check | None:
+        if isinstance(kind, type) and issubclass(kind, StrEnum):
+            return lambda _name, value: kind(value)
         base = getattr(kind, "__supertype__", kind)
         if base not in (bool, int, str, bytes):
             raise TypeError(f"field {name} of type {kind} needs a hand-written converter")

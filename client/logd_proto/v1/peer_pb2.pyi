@@ -1,3 +1,4 @@
+from logd_proto.v1 import access_pb2 as _access_pb2
 from logd_proto.v1 import common_pb2 as _common_pb2
 from logd_proto.v1 import record_pb2 as _record_pb2
 from google.protobuf.internal import containers as _containers
@@ -340,7 +341,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -362,6 +363,10 @@ class Command(_message.Message):
     REPORT_ENDS_FIELD_NUMBER: _ClassVar[int]
     RAISE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REPORT_VERSION_FIELD_NUMBER: _ClassVar[int]
+    SET_USER_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ACLS_FIELD_NUMBER: _ClassVar[int]
+    SET_MODE_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -383,10 +388,14 @@ class Command(_message.Message):
     report_ends: ReportEndsCommand
     raise_level: RaiseLevelCommand
     report_version: ReportVersionCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ...) -> None: ...
+    set_user: SetUserCommand
+    remove_user: RemoveUserCommand
+    change_acls: ChangeAclsCommand
+    set_mode: SetModeCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level")
+    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -396,6 +405,7 @@ class Reply(_message.Message):
     NODE_REMOVAL_FIELD_NUMBER: _ClassVar[int]
     PARTITION_CHANGES_FIELD_NUMBER: _ClassVar[int]
     LEVEL_FIELD_NUMBER: _ClassVar[int]
+    ACCESS_CHANGES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     node: _record_pb2.NodeRegistered
     topic: TopicReply
@@ -405,13 +415,18 @@ class Reply(_message.Message):
     node_removal: NodeRemovalReply
     partition_changes: PartitionChangesReply
     level: int
-    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ..., level: _Optional[int] = ...) -> None: ...
+    access_changes: AccessChangesReply
+    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ..., level: _Optional[int] = ..., access_changes: _Optional[_Union[AccessChangesReply, _Mapping]] = ...) -> None: ...
 
 class FormClusterCommand(_message.Message):
-    __slots__ = ("cluster_id",)
+    __slots__ = ("cluster_id", "users", "secret")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
-    def __init__(self, cluster_id: _Optional[bytes] = ...) -> None: ...
+    users: _containers.RepeatedCompositeFieldContainer[_record_pb2.UserState]
+    secret: bytes
+    def __init__(self, cluster_id: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[_record_pb2.UserState, _Mapping]]] = ..., secret: _Optional[bytes] = ...) -> None: ...
 
 class RegisterNodeCommand(_message.Message):
     __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "metadata_version", "kafka_address")
@@ -737,3 +752,79 @@ class BoundsAnswer(_message.Message):
     high_watermark: int
     append_time_ms: int
     def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., append_time_ms: _Optional[int] = ...) -> None: ...
+
+class SetUserCommand(_message.Message):
+    __slots__ = ("name", "credentials", "dropped", "super_user", "certificate", "exists", "old_until_ms", "force", "by_super", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    EXISTS_FIELD_NUMBER: _ClassVar[int]
+    OLD_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    BY_SUPER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    credentials: _containers.RepeatedCompositeFieldContainer[_access_pb2.ScramCredential]
+    dropped: _containers.RepeatedScalarFieldContainer[str]
+    super_user: bool
+    certificate: bool
+    exists: bool
+    old_until_ms: int
+    force: bool
+    by_super: bool
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., dropped: _Optional[_Iterable[str]] = ..., super_user: bool = ..., certificate: bool = ..., exists: bool = ..., old_until_ms: _Optional[int] = ..., force: bool = ..., by_super: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class RemoveUserCommand(_message.Message):
+    __slots__ = ("name", "force", "by_super", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    BY_SUPER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    force: bool
+    by_super: bool
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., force: bool = ..., by_super: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class ChangeAclsCommand(_message.Message):
+    __slots__ = ("added", "removed", "request_id")
+    ADDED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    added: _containers.RepeatedCompositeFieldContainer[_access_pb2.AclRule]
+    removed: _containers.RepeatedCompositeFieldContainer[_access_pb2.AclRule]
+    request_id: bytes
+    def __init__(self, added: _Optional[_Iterable[_Union[_access_pb2.AclRule, _Mapping]]] = ..., removed: _Optional[_Iterable[_Union[_access_pb2.AclRule, _Mapping]]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetModeCommand(_message.Message):
+    __slots__ = ("mode", "secret", "force", "request_id")
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    mode: str
+    secret: bytes
+    force: bool
+    request_id: bytes
+    def __init__(self, mode: _Optional[str] = ..., secret: _Optional[bytes] = ..., force: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class AccessChangesReply(_message.Message):
+    __slots__ = ("count",)
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    def __init__(self, count: _Optional[int] = ...) -> None: ...
+
+class AskDenialsRequest(_message.Message):
+    __slots__ = ("sender",)
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
+
+class AskDenialsResponse(_message.Message):
+    __slots__ = ("denials",)
+    DENIALS_FIELD_NUMBER: _ClassVar[int]
+    denials: _containers.RepeatedCompositeFieldContainer[_access_pb2.Denial]
+    def __init__(self, denials: _Optional[_Iterable[_Union[_access_pb2.Denial, _Mapping]]] = ...) -> None: ...

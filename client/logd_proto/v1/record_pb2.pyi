@@ -1,3 +1,4 @@
+from logd_proto.v1 import access_pb2 as _access_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -27,7 +28,7 @@ GROUP_LOG_KIND_OFFSET: GroupLogKind
 GROUP_LOG_KIND_CLASSIC: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +44,10 @@ class MetadataRecord(_message.Message):
     VOTERS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     REQUEST_DONE_FIELD_NUMBER: _ClassVar[int]
     LEVEL_RAISED_FIELD_NUMBER: _ClassVar[int]
+    USER_SET_FIELD_NUMBER: _ClassVar[int]
+    USER_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    ACLS_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    ACCESS_MODE_SET_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -58,7 +63,11 @@ class MetadataRecord(_message.Message):
     voters_changed: VotersChanged
     request_done: RequestDone
     level_raised: LevelRaised
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ...) -> None: ...
+    user_set: UserSet
+    user_removed: UserRemoved
+    acls_changed: AclsChanged
+    access_mode_set: AccessModeSet
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -258,6 +267,52 @@ class PartitionChanged(_message.Message):
     state: PartitionState
     def __init__(self, topic_id: _Optional[bytes] = ..., state: _Optional[_Union[PartitionState, _Mapping]] = ...) -> None: ...
 
+class UserState(_message.Message):
+    __slots__ = ("name", "user_id", "credentials", "super_user", "certificate", "old_credentials", "old_until_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    USER_ID_FIELD_NUMBER: _ClassVar[int]
+    CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    OLD_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
+    OLD_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    user_id: bytes
+    credentials: _containers.RepeatedCompositeFieldContainer[_access_pb2.ScramCredential]
+    super_user: bool
+    certificate: bool
+    old_credentials: _containers.RepeatedCompositeFieldContainer[_access_pb2.ScramCredential]
+    old_until_ms: int
+    def __init__(self, name: _Optional[str] = ..., user_id: _Optional[bytes] = ..., credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., super_user: bool = ..., certificate: bool = ..., old_credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., old_until_ms: _Optional[int] = ...) -> None: ...
+
+class UserSet(_message.Message):
+    __slots__ = ("user",)
+    USER_FIELD_NUMBER: _ClassVar[int]
+    user: UserState
+    def __init__(self, user: _Optional[_Union[UserState, _Mapping]] = ...) -> None: ...
+
+class UserRemoved(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class AclsChanged(_message.Message):
+    __slots__ = ("added", "removed")
+    ADDED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    added: _containers.RepeatedCompositeFieldContainer[_access_pb2.AclRule]
+    removed: _containers.RepeatedCompositeFieldContainer[_access_pb2.AclRule]
+    def __init__(self, added: _Optional[_Iterable[_Union[_access_pb2.AclRule, _Mapping]]] = ..., removed: _Optional[_Iterable[_Union[_access_pb2.AclRule, _Mapping]]] = ...) -> None: ...
+
+class AccessModeSet(_message.Message):
+    __slots__ = ("mode", "secret")
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    mode: str
+    secret: bytes
+    def __init__(self, mode: _Optional[str] = ..., secret: _Optional[bytes] = ...) -> None: ...
+
 class GroupLogKey(_message.Message):
     __slots__ = ("kind", "group_id", "member_id", "topic_id", "partition")
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -311,7 +366,7 @@ class GroupEpochSet(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., empty_since_ms: _Optional[int] = ...) -> None: ...
 
 class GroupMemberKept(_message.Message):
-    __slots__ = ("instance_id", "rack", "client_id", "client_host", "rebalance_timeout_ms", "session_timeout_ms", "topics", "pattern", "assignor")
+    __slots__ = ("instance_id", "rack", "client_id", "client_host", "rebalance_timeout_ms", "session_timeout_ms", "topics", "pattern", "assignor", "principal")
     INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     RACK_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -321,6 +376,7 @@ class GroupMemberKept(_message.Message):
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     PATTERN_FIELD_NUMBER: _ClassVar[int]
     ASSIGNOR_FIELD_NUMBER: _ClassVar[int]
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
     instance_id: str
     rack: str
     client_id: str
@@ -330,7 +386,8 @@ class GroupMemberKept(_message.Message):
     topics: _containers.RepeatedScalarFieldContainer[str]
     pattern: str
     assignor: str
-    def __init__(self, instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rebalance_timeout_ms: _Optional[int] = ..., session_timeout_ms: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ..., pattern: _Optional[str] = ..., assignor: _Optional[str] = ...) -> None: ...
+    principal: str
+    def __init__(self, instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rebalance_timeout_ms: _Optional[int] = ..., session_timeout_ms: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ..., pattern: _Optional[str] = ..., assignor: _Optional[str] = ..., principal: _Optional[str] = ...) -> None: ...
 
 class GroupTargetEpochSet(_message.Message):
     __slots__ = ("epoch",)

@@ -13,6 +13,7 @@ from typing import Final, get_args
 from logd_proto.v1 import peer_pb2 as pb
 
 from logd.metadata import (
+    AccessChanges,
     AllocateProducerIds,
     AlterTopic,
     AnyCommand,
@@ -31,10 +32,20 @@ from logd.metadata import (
     TopicImage,
     VoterSet,
 )
+from logd.model.access import Secret
 from logd.model.ids import ClusterId, NodeId, TopicPartitionId
 from logd.node.checks import INT32_MAX
 from logd.rpc.peers import values
-from logd.runtime.by_type import Check, Converter, OneOf, Schema, or_empty, scalar, snake_case_names
+from logd.runtime.by_type import (
+    Check,
+    Converter,
+    OneOf,
+    Schema,
+    or_empty,
+    scalar,
+    snake_case_names,
+    unchecked,
+)
 from logd.runtime.peers import UNKNOWN_COMMAND
 from logd.runtime.quorum.record_codec import OVERRIDES, last_known_leader
 
@@ -48,7 +59,7 @@ def _node(name: str, value: int) -> NodeId:
 
 
 _CHECKS: Final[Mapping[object, Check]] = MappingProxyType(
-    {int: values.number, bytes: values.id_bytes, str: _text, NodeId: _node}
+    {int: values.number, bytes: values.id_bytes, str: _text, NodeId: _node, Secret: unchecked}
 )
 _SCHEMA: Final = Schema(
     _CHECKS,
@@ -89,6 +100,7 @@ _REPLIES: Final = OneOf[Reply](
         VoterSet: "voters",
         NodeRemoval: "node_removal",
         PartitionChanges: "partition_changes",
+        AccessChanges: "access_changes",
     },
 )
 

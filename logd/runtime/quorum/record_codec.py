@@ -12,7 +12,7 @@ from typing import Final, get_args
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import record_pb2 as pb
-from logd_wire.errors import ErrorCode, LogdError
+from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
 from logd.metadata.records import (
     METADATA_VERSION,
@@ -23,8 +23,9 @@ from logd.metadata.records import (
     TopicCreated,
 )
 from logd.metadata.replay import InconsistentLogError
+from logd.model.access import Secret
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId
-from logd.runtime.by_type import Converter, OneOf, Schema, snake_case_names
+from logd.runtime.by_type import Converter, OneOf, Schema, snake_case_names, unchecked
 
 #: A topic's sorted configuration ⇄ the map `config`.
 OVERRIDES: Final = Converter(
@@ -54,7 +55,7 @@ def _id(_name: str, value: bytes) -> bytes:
 
 
 _SCHEMA: Final = Schema(
-    checks={bytes: _id},
+    checks={bytes: _id, Secret: unchecked},
     by_hand={
         (TopicCreated, "overrides"): OVERRIDES,
         (TopicConfigured, "overrides"): OVERRIDES,
@@ -92,7 +93,10 @@ def decode_metadata_record(data: bytes) -> MetadataRecord:
         raise _unsupported(f"has version {message.version}")
     if message.HasField("level_raised"):
         return LevelRaised(message.version)
-    record = _RECORDS.read(message)
+    try:
+        record = _RECORDS.read(message)
+    except InvalidRequestError as error:
+        raise InconsistentLogError(error.message) from None
     if record is None:
         raise _unsupported("is of a kind that did not exist yet")
     return record

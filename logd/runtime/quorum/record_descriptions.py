@@ -16,6 +16,8 @@ from logd_wire.words import counted
 from logd.consensus.log_types import NO_OP
 from logd.metadata import PartitionImage
 from logd.metadata.records import (
+    AccessModeSet,
+    AclsChanged,
     ClusterFormed,
     LevelRaised,
     NodeFenced,
@@ -29,6 +31,8 @@ from logd.metadata.records import (
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
+    UserRemoved,
+    UserSet,
     VotersChanged,
 )
 from logd.model.ids import format_id
@@ -65,7 +69,7 @@ def _kind(record: object) -> str:
 
 
 def _fields(record: Any) -> str:
-    shown = ((field.name, getattr(record, field.name)) for field in fields(record))
+    shown = ((field.name, getattr(record, field.name)) for field in fields(record) if field.repr)
     return " ".join(f"{name}={_value(value)}" for name, value in shown)
 
 
@@ -149,7 +153,8 @@ def _topic_deleted(record: TopicDeleted) -> str:
 
 def _request_done(record: RequestDone) -> str:
     request, topic = format_id(record.request_id), format_id(record.topic_id)
-    return f"request {request} about topic {topic} is carried out"
+    about = f" about topic {topic}" if any(record.topic_id) else ""
+    return f"request {request}{about} is carried out"
 
 
 def _producer_ids_allocated(record: ProducerIdsAllocated) -> str:
@@ -159,6 +164,25 @@ def _producer_ids_allocated(record: ProducerIdsAllocated) -> str:
 
 def _partition_changed(record: PartitionChanged) -> str:
     return f"topic {format_id(record.topic_id)} partition {_partition(record.state)}"
+
+
+def _user_set(record: UserSet) -> str:
+    user = record.user
+    logins = [*(each.mechanism for each in user.credentials), *["certificate"] * user.certificate]
+    return f"{'super ' * user.super_user}user {user.name}, logins: {', '.join(logins) or 'none'}"
+
+
+def _user_removed(record: UserRemoved) -> str:
+    return f"user {record.name} is removed"
+
+
+def _acls_changed(record: AclsChanged) -> str:
+    added = [f"added {rule}" for rule in record.added]
+    return "; ".join(added + [f"removed {rule}" for rule in record.removed])
+
+
+def _access_mode_set(record: AccessModeSet) -> str:
+    return f"the security mode is {record.mode}"
 
 
 def _partitions(partitions: tuple[PartitionImage, ...]) -> str:
@@ -205,4 +229,8 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     PartitionChanged: _partition_changed,
     RequestDone: _request_done,
     LevelRaised: _level_raised,
+    UserSet: _user_set,
+    UserRemoved: _user_removed,
+    AclsChanged: _acls_changed,
+    AccessModeSet: _access_mode_set,
 }

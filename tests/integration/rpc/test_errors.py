@@ -223,7 +223,7 @@ async def test_who_may_not_gets_nothing(edge: Serving, method: str) -> None:
     denied = await _denied(edge, method)
     assert denied == ErrorCode.AUTHORIZATION_FAILED
     assert edge.broker.image is before
-    assert edge.broker.authorized and edge.broker.authorized[0][0] == "anonymous"
+    assert edge.broker.authorized and edge.broker.authorized[0][0] == "User:ANONYMOUS"
 
 
 async def _denied(edge: Serving, method: str) -> int:

@@ -216,4 +216,4 @@ async def test_changes_need_another_right_than_looking(edge: Serving) -> None:
     edge.broker.register(2, "n2:7171")
     request = admin_pb2.AddNodeRequest(node_id=2)
     await call(edge.channel, ADMIN + "AddNode", request, admin_pb2.AddNodeResponse)
-    assert edge.broker.authorized == [("anonymous", "alter", "cluster")]
+    assert edge.broker.authorized == [("User:ANONYMOUS", "alter", "cluster")]

@@ -1,0 +1,259 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class ScramCredential(_message.Message):
+    __slots__ = ("mechanism", "salt", "iterations", "stored_key", "server_key")
+    MECHANISM_FIELD_NUMBER: _ClassVar[int]
+    SALT_FIELD_NUMBER: _ClassVar[int]
+    ITERATIONS_FIELD_NUMBER: _ClassVar[int]
+    STORED_KEY_FIELD_NUMBER: _ClassVar[int]
+    SERVER_KEY_FIELD_NUMBER: _ClassVar[int]
+    mechanism: str
+    salt: bytes
+    iterations: int
+    stored_key: bytes
+    server_key: bytes
+    def __init__(self, mechanism: _Optional[str] = ..., salt: _Optional[bytes] = ..., iterations: _Optional[int] = ..., stored_key: _Optional[bytes] = ..., server_key: _Optional[bytes] = ...) -> None: ...
+
+class AclRule(_message.Message):
+    __slots__ = ("principal", "operation", "resource", "name", "pattern", "permission")
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    RESOURCE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    PERMISSION_FIELD_NUMBER: _ClassVar[int]
+    principal: str
+    operation: str
+    resource: str
+    name: str
+    pattern: str
+    permission: str
+    def __init__(self, principal: _Optional[str] = ..., operation: _Optional[str] = ..., resource: _Optional[str] = ..., name: _Optional[str] = ..., pattern: _Optional[str] = ..., permission: _Optional[str] = ...) -> None: ...
+
+class UserDescription(_message.Message):
+    __slots__ = ("name", "super_user", "certificate", "mechanisms", "old_until_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    MECHANISMS_FIELD_NUMBER: _ClassVar[int]
+    OLD_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    super_user: bool
+    certificate: bool
+    mechanisms: _containers.RepeatedScalarFieldContainer[str]
+    old_until_ms: int
+    def __init__(self, name: _Optional[str] = ..., super_user: bool = ..., certificate: bool = ..., mechanisms: _Optional[_Iterable[str]] = ..., old_until_ms: _Optional[int] = ...) -> None: ...
+
+class WhoAmIRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class WhoAmIResponse(_message.Message):
+    __slots__ = ("principal", "super_user", "mode")
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    principal: str
+    super_user: bool
+    mode: str
+    def __init__(self, principal: _Optional[str] = ..., super_user: bool = ..., mode: _Optional[str] = ...) -> None: ...
+
+class ListUsersRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ListUsersResponse(_message.Message):
+    __slots__ = ("users",)
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    users: _containers.RepeatedCompositeFieldContainer[UserDescription]
+    def __init__(self, users: _Optional[_Iterable[_Union[UserDescription, _Mapping]]] = ...) -> None: ...
+
+class SetUserRequest(_message.Message):
+    __slots__ = ("name", "credentials", "super_user", "certificate", "exists", "keep_old_ms", "force", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    EXISTS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_OLD_MS_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    credentials: _containers.RepeatedCompositeFieldContainer[ScramCredential]
+    super_user: bool
+    certificate: bool
+    exists: bool
+    keep_old_ms: int
+    force: bool
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., credentials: _Optional[_Iterable[_Union[ScramCredential, _Mapping]]] = ..., super_user: bool = ..., certificate: bool = ..., exists: bool = ..., keep_old_ms: _Optional[int] = ..., force: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetUserResponse(_message.Message):
+    __slots__ = ("user",)
+    USER_FIELD_NUMBER: _ClassVar[int]
+    user: UserDescription
+    def __init__(self, user: _Optional[_Union[UserDescription, _Mapping]] = ...) -> None: ...
+
+class RemoveUserRequest(_message.Message):
+    __slots__ = ("name", "force", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    force: bool
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., force: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class RemoveUserResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListAclsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListAclsResponse(_message.Message):
+    __slots__ = ("rules",)
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    rules: _containers.RepeatedCompositeFieldContainer[AclRule]
+    def __init__(self, rules: _Optional[_Iterable[_Union[AclRule, _Mapping]]] = ...) -> None: ...
+
+class ChangeAclsRequest(_message.Message):
+    __slots__ = ("added", "removed", "request_id")
+    ADDED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    added: _containers.RepeatedCompositeFieldContainer[AclRule]
+    removed: _containers.RepeatedCompositeFieldContainer[AclRule]
+    request_id: bytes
+    def __init__(self, added: _Optional[_Iterable[_Union[AclRule, _Mapping]]] = ..., removed: _Optional[_Iterable[_Union[AclRule, _Mapping]]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class ChangeAclsResponse(_message.Message):
+    __slots__ = ("changed",)
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    changed: int
+    def __init__(self, changed: _Optional[int] = ...) -> None: ...
+
+class CheckAccessRequest(_message.Message):
+    __slots__ = ("principal", "operation", "resource", "name")
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    RESOURCE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    principal: str
+    operation: str
+    resource: str
+    name: str
+    def __init__(self, principal: _Optional[str] = ..., operation: _Optional[str] = ..., resource: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
+
+class CheckAccessResponse(_message.Message):
+    __slots__ = ("allowed", "super_user", "rule")
+    ALLOWED_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USER_FIELD_NUMBER: _ClassVar[int]
+    RULE_FIELD_NUMBER: _ClassVar[int]
+    allowed: bool
+    super_user: bool
+    rule: AclRule
+    def __init__(self, allowed: bool = ..., super_user: bool = ..., rule: _Optional[_Union[AclRule, _Mapping]] = ...) -> None: ...
+
+class SetModeRequest(_message.Message):
+    __slots__ = ("mode", "force", "request_id")
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    mode: str
+    force: bool
+    request_id: bytes
+    def __init__(self, mode: _Optional[str] = ..., force: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetModeResponse(_message.Message):
+    __slots__ = ("mode",)
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    mode: str
+    def __init__(self, mode: _Optional[str] = ...) -> None: ...
+
+class DescribeSecurityRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DescribeSecurityResponse(_message.Message):
+    __slots__ = ("mode", "node_id", "users", "super_users", "rules", "listeners")
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    SUPER_USERS_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    LISTENERS_FIELD_NUMBER: _ClassVar[int]
+    mode: str
+    node_id: int
+    users: int
+    super_users: _containers.RepeatedScalarFieldContainer[str]
+    rules: int
+    listeners: _containers.RepeatedCompositeFieldContainer[ListenerSecurity]
+    def __init__(self, mode: _Optional[str] = ..., node_id: _Optional[int] = ..., users: _Optional[int] = ..., super_users: _Optional[_Iterable[str]] = ..., rules: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[ListenerSecurity, _Mapping]]] = ...) -> None: ...
+
+class ListenerSecurity(_message.Message):
+    __slots__ = ("name", "address", "tls", "exposed", "client_certificates")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    TLS_FIELD_NUMBER: _ClassVar[int]
+    EXPOSED_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    address: str
+    tls: bool
+    exposed: bool
+    client_certificates: bool
+    def __init__(self, name: _Optional[str] = ..., address: _Optional[str] = ..., tls: bool = ..., exposed: bool = ..., client_certificates: bool = ...) -> None: ...
+
+class ListDenialsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListDenialsResponse(_message.Message):
+    __slots__ = ("nodes", "mode")
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    nodes: _containers.RepeatedCompositeFieldContainer[NodeDenials]
+    mode: str
+    def __init__(self, nodes: _Optional[_Iterable[_Union[NodeDenials, _Mapping]]] = ..., mode: _Optional[str] = ...) -> None: ...
+
+class NodeDenials(_message.Message):
+    __slots__ = ("node_id", "denials", "error")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    DENIALS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    denials: _containers.RepeatedCompositeFieldContainer[Denial]
+    error: str
+    def __init__(self, node_id: _Optional[int] = ..., denials: _Optional[_Iterable[_Union[Denial, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
+
+class Denial(_message.Message):
+    __slots__ = ("principal", "operation", "resource", "name", "address", "times", "first_ms", "last_ms", "recent")
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    OPERATION_FIELD_NUMBER: _ClassVar[int]
+    RESOURCE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    TIMES_FIELD_NUMBER: _ClassVar[int]
+    FIRST_MS_FIELD_NUMBER: _ClassVar[int]
+    LAST_MS_FIELD_NUMBER: _ClassVar[int]
+    RECENT_FIELD_NUMBER: _ClassVar[int]
+    principal: str
+    operation: str
+    resource: str
+    name: str
+    address: str
+    times: int
+    first_ms: int
+    last_ms: int
+    recent: bool
+    def __init__(self, principal: _Optional[str] = ..., operation: _Optional[str] = ..., resource: _Optional[str] = ..., name: _Optional[str] = ..., address: _Optional[str] = ..., times: _Optional[int] = ..., first_ms: _Optional[int] = ..., last_ms: _Optional[int] = ..., recent: bool = ...) -> None: ...

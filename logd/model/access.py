@@ -1,0 +1,229 @@
+"""Principals, users, access rules and the cluster's mode. Values are valid once they exist."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from enum import StrEnum
+from typing import Final, NamedTuple, NewType, NoReturn
+
+from logd_wire.deferred import dataclass
+from logd_wire.errors import InvalidRequestError
+from logd_wire.limits import NAME_CHARACTERS_MAX
+
+USER_PREFIX: Final = "User:"
+#: `Node:1` calls through the socket file of node 1, and is a super user.
+NODE_PREFIX: Final = "Node:"
+#: A caller without a login. No rule applies to it.
+ANONYMOUS: Final = "User:ANONYMOUS"
+#: In a rule: every caller who has logged in.
+ANY_USER: Final = "User:*"
+ANY_NAME: Final = "*"
+#: Kafka's name of the only resource of type CLUSTER.
+CLUSTER_NAME: Final = "kafka-cluster"
+
+USERS_MAX: Final = 10_000
+RULES_MAX: Final = 10_000
+#: Keeps one change below the size limit of a log entry.
+RULES_PER_CHANGE_MAX: Final = 400
+ITERATIONS_MIN: Final = 4_096
+ITERATIONS_MAX: Final = 16_384
+_SALT_BYTES: Final = range(8, 257)
+
+#: Bytes that no `repr` shows.
+Secret = NewType("Secret", bytes)
+NO_SECRET: Final = Secret(b"")
+
+
+class _Named(StrEnum):
+    """An unknown name raises InvalidRequestError."""
+
+    @classmethod
+    def _missing_(cls, value: object) -> NoReturn:
+        raise InvalidRequestError(
+            f"{str(value)[:64]!a} is no {cls.__name__}", hint=f"use one of {', '.join(cls)}"
+        )
+
+
+class Mode(_Named):
+    """Whether logins and rights are ignored, checked and counted, or required."""
+
+    OPEN = "open"
+    REPORT = "report"
+    ENFORCED = "enforced"
+
+
+class Operation(_Named):
+    """Kafka's operations, in the order of its codes, which begin with 2."""
+
+    ALL = "ALL"
+    READ = "READ"
+    WRITE = "WRITE"
+    CREATE = "CREATE"
+    DELETE = "DELETE"
+    ALTER = "ALTER"
+    DESCRIBE = "DESCRIBE"
+    CLUSTER_ACTION = "CLUSTER_ACTION"
+    DESCRIBE_CONFIGS = "DESCRIBE_CONFIGS"
+    ALTER_CONFIGS = "ALTER_CONFIGS"
+    IDEMPOTENT_WRITE = "IDEMPOTENT_WRITE"
+
+
+class Resource(_Named):
+    TOPIC = "TOPIC"
+    GROUP = "GROUP"
+    CLUSTER = "CLUSTER"
+    TRANSACTIONAL_ID = "TRANSACTIONAL_ID"
+
+
+class Pattern(_Named):
+    LITERAL = "LITERAL"
+    PREFIXED = "PREFIXED"
+
+
+class Permission(_Named):
+    ALLOW = "ALLOW"
+    DENY = "DENY"
+
+
+class Mechanism(_Named):
+    SHA_256 = "SCRAM-SHA-256"
+    SHA_512 = "SCRAM-SHA-512"
+
+    @property
+    def hash_name(self) -> str:
+        """As `hashlib` has it."""
+        return "sha256" if self is Mechanism.SHA_256 else "sha512"
+
+    @property
+    def key_bytes(self) -> int:
+        return 32 if self is Mechanism.SHA_256 else 64
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """One of Kafka's ACLs, for any host. The LITERAL name `*` stands for all names."""
+
+    principal: str
+    operation: Operation
+    resource: Resource
+    name: str
+    pattern: Pattern = Pattern.LITERAL
+    permission: Permission = Permission.ALLOW
+
+    def __post_init__(self) -> None:
+        if not self.principal.startswith(USER_PREFIX):
+            raise InvalidRequestError(
+                f"{self.principal[:64]!a} is no principal", hint=f"use User:NAME or {ANY_USER}"
+            )
+        if self.principal != ANY_USER:
+            check_user_name(self.principal.removeprefix(USER_PREFIX))
+        check_printable("a resource", self.name)
+        if self.resource is Resource.CLUSTER and self.name != CLUSTER_NAME:
+            raise InvalidRequestError(
+                f"the cluster is not named {self.name!a}", hint=f"rules call it {CLUSTER_NAME}"
+            )
+
+    def __str__(self) -> str:
+        target = resource_text(self.resource, self.name + "*" * (self.pattern is Pattern.PREFIXED))
+        return f"{self.permission} {self.principal} {self.operation} {target}"
+
+
+@dataclass(frozen=True, slots=True)
+class Credential:
+    """A SCRAM verifier (RFC 5802)."""
+
+    mechanism: Mechanism
+    salt: Secret = field(repr=False)
+    iterations: int
+    stored_key: Secret = field(repr=False)
+    server_key: Secret = field(repr=False)
+
+    def __post_init__(self) -> None:
+        size = self.mechanism.key_bytes
+        if not ITERATIONS_MIN <= self.iterations <= ITERATIONS_MAX:
+            raise InvalidRequestError(
+                f"a credential cannot have {self.iterations} iterations",
+                hint=f"use {ITERATIONS_MIN} to {ITERATIONS_MAX}",
+            )
+        keys = {len(self.stored_key), len(self.server_key)}
+        if len(self.salt) not in _SALT_BYTES or keys != {size}:
+            raise InvalidRequestError(
+                f"a credential for {self.mechanism} is malformed",
+                hint=f"its salt has {_SALT_BYTES[0]} to {_SALT_BYTES[-1]} bytes, its keys {size}",
+            )
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    name: str
+    #: 16 bytes that tell this user from an earlier one of the same name.
+    user_id: bytes
+    #: At most one per mechanism; none: the user has no password.
+    credentials: tuple[Credential, ...] = ()
+    super_user: bool = False
+    #: Whether a client certificate with this name logs in as this user.
+    certificate: bool = False
+    #: Of the previous password, which Basic and PLAIN accept until `old_until_ms` (wall clock).
+    old_credentials: tuple[Credential, ...] = ()
+    old_until_ms: int = 0
+
+    def __post_init__(self) -> None:
+        check_user_name(self.name)
+        if len({each.mechanism for each in self.credentials}) < len(self.credentials):
+            raise InvalidRequestError(f"user {self.name} gets two credentials of one mechanism")
+        if self.credentials and ":" in self.name:
+            raise InvalidRequestError(
+                f"user {self.name} cannot have a password",
+                hint="choose a name without a colon, which ends the name in HTTP Basic",
+            )
+
+    @property
+    def principal(self) -> str:
+        return USER_PREFIX + self.name
+
+    @property
+    def can_log_in(self) -> bool:
+        return bool(self.credentials) or self.certificate
+
+    def credential(self, mechanism: Mechanism) -> Credential | None:
+        return next((each for each in self.credentials if each.mechanism is mechanism), None)
+
+
+class Denial(NamedTuple):
+    """Equal refusals on one node, or calls that mode `report` let through."""
+
+    principal: str
+    #: An `Operation`, `LOGIN`, or `SUPER` for what only a super user may do.
+    operation: str
+    #: A `Resource`; empty for a login.
+    resource: str
+    #: Of the resource; for a login, what was wrong with it.
+    name: str
+    #: Of the last caller.
+    address: str
+    times: int
+    first_ms: int
+    last_ms: int
+    #: Whether it is recent enough to stand in the way of mode `enforced`.
+    recent: bool
+
+
+def resource_text(resource: Resource, name: str) -> str:
+    """For messages: `topic orders`, `the cluster`."""
+    return "the cluster" if resource is Resource.CLUSTER else f"{resource.lower()} {name}"
+
+
+def check_user_name(name: str) -> None:
+    """Raise InvalidRequestError unless a user may have this name."""
+    check_printable("a user", name)
+    if USER_PREFIX + name in {ANONYMOUS, ANY_USER}:
+        raise InvalidRequestError(f"the user name {name} is reserved", hint="choose another")
+
+
+def check_printable(what: str, name: str) -> None:
+    """Raise InvalidRequestError for a name that is blank, too long or unprintable."""
+    if not name.strip() or len(name) > NAME_CHARACTERS_MAX or not name.isprintable():
+        raise InvalidRequestError(
+            f"{name[:64]!a} cannot name {what}",
+            hint=f"use 1 to {NAME_CHARACTERS_MAX} characters that can be printed",
+        )
