@@ -25,6 +25,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 x-environment: &environment
+  LOGD__SECURITY__INSECURE: "true"
   LOGD__CLUSTER__PEERS: 1@node1:7172,2@node2:7172,3@node3:7172
   LOGD__LISTENERS__PEER: 0.0.0.0:7172
   LOGD__LISTENERS__OUTSIDE: 0.0.0.0:17171

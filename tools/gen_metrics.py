@@ -24,7 +24,7 @@ each with a `name` for programs and a `message` for people. Send clients elsewhe
 | `/metrics` | The metrics below, in Prometheus's format, or OpenMetrics if `Accept` asks for it. |
 
 The port also answers during start and stop, so a long recovery does not look like a dead process.
-It is read-only, without encryption or authentication: keep it on the loopback interface unless the
+It is read-only. Keep it on the loopback interface, or [secure it](security.md), unless the
 network is trusted. Health replies contain no topic, path or client data. Metrics name topics and
 groups.
 
@@ -79,6 +79,8 @@ prometheus-client adds `process_*` and `python_gc_*`.
 `min_over_time(max(logd_cluster_under_replicated_partitions)[5m:15s]) > 0` |
 | the disk fills up | `logd_disk_free_bytes <= 4 * logd_disk_free_min_bytes` |
 | data are damaged | `logd_damaged_partitions > 0` |
+| a certificate expires within two weeks | `logd_tls_certificate_expires_seconds < 14 * 86400` |
+| renewed certificates are refused | `increase(logd_tls_reload_failures_total[5m]) > 3` |
 | syncs are slow | `histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1` |
 
 A dead node exports nothing, so the first alert also looks at Prometheus's own `up` (replace `logd`

@@ -3,6 +3,7 @@
 process        a process that runs one node: signals, event loop, garbage collector
 assembly       the node on real files, threads and sockets
 listeners      its servers, and the limits that they share
+tls            their certificates, and when those are reread
 announcements  what the log says about their addresses
 """
 

@@ -6,6 +6,7 @@ import logging
 
 from logd.model.addresses import host_of, is_loopback
 from logd.model.node_config import NodeConfig
+from logd.model.security_settings import exposed_listeners, how_to_secure
 
 _logger = logging.getLogger("logd.node")
 
@@ -30,8 +31,10 @@ def announce_to_clients(config: NodeConfig, *, taken: str) -> None:
     ):
         if listen:
             _announce(listen, f"{who} from outside", dict(advertised)[config.node.id])
-            if not is_loopback(listen):
-                warn_of_exposure(listen, is_grpc=listen == at.outside)
+    for name in ("grpc", "outside"):
+        warn_of_exposure(config, name, getattr(at, name))
+    if secured := [name for name in config.tls.listeners if getattr(at, name, "")]:
+        _logger.info("listeners with TLS: %s", ", ".join(secured))
 
 
 def _announce(listen: str, who: str, advertised: str) -> None:
@@ -41,7 +44,6 @@ def _announce(listen: str, who: str, advertised: str) -> None:
 def _warn(listen: str, advertised: str, setting: str, *, is_grpc: bool) -> None:
     if is_loopback(listen):
         return
-    warn_of_exposure(listen, is_grpc=is_grpc)
     if is_loopback(advertised) or (not is_grpc and host_of(advertised) in {"0.0.0.0", "::"}):
         _logger.warning(
             "clients on other machines are told to connect to %s and cannot: set listeners.%s",
@@ -55,7 +57,7 @@ def announce_to_peers(config: NodeConfig) -> None:
     _logger.info("listening on %s for other nodes, which are told %s", listen, advertised)
     if is_loopback(listen):
         return
-    warn_of_exposure(listen)
+    warn_of_exposure(config, "peer", listen)
     if is_loopback(advertised) or host_of(advertised) in {"0.0.0.0", "::"}:
         _logger.warning(
             "nodes on other machines are told to connect to %s and cannot: set"
@@ -64,11 +66,16 @@ def announce_to_peers(config: NodeConfig) -> None:
         )
 
 
-def warn_of_exposure(listen: str, *, is_grpc: bool = True) -> None:
-    if is_grpc and host_of(listen) in {"0.0.0.0", "::"}:
+def warn_of_exposure(config: NodeConfig, name: str, listen: str) -> None:
+    """Warn if others can reach `listeners.NAME` in plaintext, unless that is intended."""
+    if config.security.insecure or name not in exposed_listeners(config.listeners, config.tls):
+        return
+    if name != "admin" and host_of(listen) in {"0.0.0.0", "::"}:
         # gRPC binds a dual-stack socket for either wildcard.
         listen += " (every IPv4 and IPv6 address of this machine)"
     _logger.warning(
-        "listening on %s without encryption or authentication: leave it on a trusted network",
+        "listening on %s without encryption or authentication: %s; see docs/security.md."
+        " On a trusted network, security.insecure silences this",
         listen,
+        how_to_secure(name, config.tls),
     )

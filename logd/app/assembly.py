@@ -6,19 +6,19 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from logd_client._transport.grpc import GrpcTransport
 from logd_wire.errors import ConfigError
 
 from logd import __version__
 from logd.app.listeners import admin_listener, client_listeners, file_shares, peer_listener
+from logd.app.tls import NodeTls
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.node import Node
 from logd.node.sockets import Reserved, reserved_ports
 from logd.rpc.memory import share_heaps
-from logd.rpc.peers.codec import PEER_RESPONSES
-from logd.rpc.peers.transport import PEER_CHANNEL_OPTIONS, RpcPeerTransport
+from logd.rpc.peers.network import PeerNetwork
+from logd.rpc.peers.transport import RpcPeerTransport
 from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
 from logd.runtime.ports import Ports
 from logd.storage import RealFiles
@@ -39,32 +39,41 @@ async def running_node(
 
 
 @asynccontextmanager
-async def running_on(reserved: Reserved, entries: Sequence[NodeConfigEntry]) -> AsyncIterator[Node]:
+async def running_on(
+    reserved: Reserved, entries: Sequence[NodeConfigEntry], *, owns_signals: bool = False
+) -> AsyncIterator[Node]:
     """`running_node` for a caller that has reserved the ports."""
     share_heaps()
     config = reserved.config
     syncs = SyncTimes()
-    ports = _ports(config, syncs)
-    watch = NodeWatch(config, ports, syncs, version=__version__)
+    tls = NodeTls(config.tls)
+    network = PeerNetwork(tls.store) if config.listeners.peer else None
+    ports = _ports(config, syncs, network)
+    watch = NodeWatch(config, ports, syncs, version=__version__, certificates=tls.store)
     try:
-        # It comes first and goes last: a start or a stop that takes long can be looked at.
-        async with admin_listener(config, watch) as config:
+        # The admin port comes first and goes last, so a slow start or stop can be looked at.
+        async with (
+            tls.renewing(on_sighup=owns_signals),
+            admin_listener(config, watch, tls) as config,
+        ):
             node = Node(config, entries, ports, version=__version__)
             watch.starts(node)
             # The others are needed to start, and to end what is under way.
-            async with peer_listener(config, node):
+            async with peer_listener(config, node, tls):
                 await node.start()
                 try:
-                    async with client_listeners(node, watch, reserved):
+                    async with client_listeners(node, watch, reserved, tls):
                         yield node
                 finally:
                     await node.stop()
     finally:
+        if network is not None:
+            await network.close()
         for disk in (ports.disk, ports.metadata_disk):
             await disk.close()
 
 
-def _ports(config: NodeConfig, syncs: SyncTimes) -> Ports:
+def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) -> Ports:
     root = Path(config.node.data_dir)
     try:
         files = RealFiles(root, synced=syncs.record)
@@ -74,10 +83,6 @@ def _ports(config: NodeConfig, syncs: SyncTimes) -> Ports:
             hint="--data-dir or node.data_dir names another one",
         ) from error
     clock, rng = SystemClock(), SystemRng()
-    transport = None
-    if config.listeners.peer:
-        network = GrpcTransport(responses=PEER_RESPONSES, options=PEER_CHANNEL_OPTIONS)
-        transport = RpcPeerTransport(network, clock, rng)
     return Ports(
         files=files,
         disk=ThreadDisk("disk"),
@@ -85,7 +90,7 @@ def _ports(config: NodeConfig, syncs: SyncTimes) -> Ports:
         clock=clock,
         rng=rng,
         spawn=TaskSpawn,
-        transport=transport,
+        transport=None if network is None else RpcPeerTransport(network, clock, rng),
         cleaning=ChildCleaning(root.resolve(), config.cleaner.io_bytes_per_second),
         open_segments_max=file_shares(config).segments,
     )

@@ -12,12 +12,12 @@ from dataclasses import replace
 from logd_wire.errors import ConfigError
 
 from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
+from logd.app.tls import NodeTls
 from logd.http.endpoints import Endpoints
 from logd.http.server import HttpServer
 from logd.http.watch import NodeWatch
 from logd.kafka.edge import KafkaEdge
 from logd.kafka.server import KafkaServer
-from logd.model.addresses import is_loopback
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.open_files import FileShares, share_open_files
@@ -26,6 +26,7 @@ from logd.node.node import Node
 from logd.node.sockets import Reserved, choosing
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.methods import SERVICES, build_methods
+from logd.rpc.peers.gate import NodesOnly
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
 from logd.runtime.quorum.voters import voters_of
@@ -51,9 +52,11 @@ def file_shares(config: NodeConfig) -> FileShares:
 
 
 @asynccontextmanager
-async def client_listeners(node: Node, watch: NodeWatch, reserved: Reserved) -> AsyncIterator[None]:
+async def client_listeners(
+    node: Node, watch: NodeWatch, reserved: Reserved, tls: NodeTls
+) -> AsyncIterator[None]:
     """Serve clients of a node that has started, inside the block."""
-    at, servers = node.config.listeners, _ClientServers(node)
+    at, servers = node.config.listeners, _ClientServers(node, tls)
     kafka_outside = dict(at.kafka_outside_advertised)
     try:
         await servers.add_grpc("grpc", {}, {})
@@ -74,7 +77,8 @@ async def client_listeners(node: Node, watch: NodeWatch, reserved: Reserved) -> 
 class _ClientServers:
     """The servers for clients. They share `limits.connections`, and stop at the same time."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, tls: NodeTls) -> None:
+        self._tls = tls
         self._node = node
         self._limits = node.config.limits
         self._offload = ThreadOffload()
@@ -96,7 +100,7 @@ class _ClientServers:
         )
         server = RpcServer(build_methods(edge), services=SERVICES, limits=limits, requests=requests)
         self.grpc.append(server)
-        await _listen(server, setting, getattr(node.config.listeners, setting))
+        await _listen(server, setting, getattr(node.config.listeners, setting), self._tls)
 
     def add_kafka(self, setting: str, addresses: _Addresses, reserved: Reserved) -> None:
         node, sockets_max = self._node, self._sockets_max(setting)
@@ -106,7 +110,9 @@ class _ClientServers:
             return used < self._limits.connections and server.connections < sockets_max
 
         edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
-        server = KafkaServer(edge, self._limits, has_room=has_room, name=setting)
+        server = KafkaServer(
+            edge, self._limits, has_room=has_room, name=setting, tls=self._tls.contexts(setting)
+        )
         self.kafka.append(server)
         server.serve(reserved.listening(setting))
 
@@ -134,26 +140,29 @@ class _ClientServers:
         return share
 
 
-async def _listen(server: RpcServer, setting: str, address: str) -> None:
+async def _listen(server: RpcServer, setting: str, address: str, tls: NodeTls) -> None:
     """Start the server. The ConfigError of an address that cannot be had says what chooses it."""
     try:
-        await server.start(address)
+        await server.start(address, tls.credentials(setting))
     except ConfigError as error:
         error.hint += f"; {choosing(setting)}"
         raise
 
 
 @asynccontextmanager
-async def peer_listener(config: NodeConfig, node: Node) -> AsyncIterator[None]:
+async def peer_listener(config: NodeConfig, node: Node, tls: NodeTls) -> AsyncIterator[None]:
     """Answer other nodes inside the block, where that is configured."""
     address = config.listeners.peer
     if not address:
         yield
         return
     methods = build_peer_methods(node.peers, voters_of)
-    server = RpcServer(methods, services=PEER_SERVICES, limits=PEER_LIMITS)
+    gate = NodesOnly(config.tls.peer_names) if "peer" in config.tls.listeners else None
+    server = RpcServer(
+        methods, services=PEER_SERVICES, limits=PEER_LIMITS, reflects=False, gate=gate
+    )
     try:
-        await _listen(server, "peer", address)
+        await _listen(server, "peer", address, tls)
         announce_to_peers(config)
         yield
     finally:
@@ -161,20 +170,22 @@ async def peer_listener(config: NodeConfig, node: Node) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def admin_listener(config: NodeConfig, watch: NodeWatch) -> AsyncIterator[NodeConfig]:
+async def admin_listener(
+    config: NodeConfig, watch: NodeWatch, tls: NodeTls
+) -> AsyncIterator[NodeConfig]:
     """Answer on the admin port inside the block, which gets the configuration with its real
     address. Raises ConfigError when the address was asked for and cannot be had."""
     listeners = config.listeners
     if not listeners.admin:
         yield config
         return
-    server = HttpServer(Endpoints(watch))
+    server = HttpServer(Endpoints(watch), tls=tls.contexts("admin"))
     address = await server.start(listeners.wanted("admin"), or_any_port=listeners.admin_is_default)
     taken = listeners.admin_is_default and address != listeners.admin
     why = f" ({listeners.admin} is taken; listeners.admin chooses another)" if taken else ""
-    _logger.info("health and metrics at http://%s%s", address, why)
-    if not is_loopback(address):
-        warn_of_exposure(address, is_grpc=False)
+    scheme = "https" if "admin" in config.tls.listeners else "http"
+    _logger.info("health and metrics at %s://%s%s", scheme, address, why)
+    warn_of_exposure(config, "admin", address)
     try:
         yield replace(config, listeners=replace(listeners, admin=address))
     finally:

@@ -61,7 +61,7 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, asked_to_stop.set)
     async with AsyncExitStack() as stack:
-        starting = stack.enter_async_context(running_on(reserved, entries))
+        starting = stack.enter_async_context(running_on(reserved, entries, owns_signals=True))
         node = await _unless_asked_to_stop(starting, asked_to_stop)
         if node is None:
             _logger.info("stopped before the node served")

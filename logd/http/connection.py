@@ -13,9 +13,11 @@ import asyncio
 import logging
 import socket
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from email.utils import formatdate
 from http import HTTPStatus
+from ssl import SSLContext
 from typing import Final
 
 import h11
@@ -67,11 +69,20 @@ class HttpConnection:
         #: Whether a request is being answered.
         self.busy = False
 
-    async def run(self) -> None:
+    async def run(self, tls: SSLContext | None = None) -> None:
         """Serve to the end of the connection; raises nothing."""
-        self._reader, self._writer = await asyncio.open_connection(
-            sock=self._accepted, limit=self._limits.head_bytes_max
-        )
+        loop = asyncio.get_running_loop()
+        self._reader = asyncio.StreamReader(self._limits.head_bytes_max)
+        try:
+            transport, protocol = await loop.connect_accepted_socket(
+                lambda: asyncio.StreamReaderProtocol(self._reader),
+                self._accepted,
+                ssl=tls,
+                ssl_handshake_timeout=self._limits.head_s if tls else None,
+            )
+        except OSError:
+            return
+        self._writer = asyncio.StreamWriter(transport, protocol, self._reader, loop)
         self._open = True
         try:
             await self._serve()
@@ -84,7 +95,11 @@ class HttpConnection:
     def stop(self) -> None:
         """End now, or behind the answer that is under way."""
         self._stopping = True
-        if self._open and not self.busy:
+        if not self._open:
+            # This ends a TLS handshake, which has no transport to abort yet.
+            with suppress(OSError):
+                self._accepted.shutdown(socket.SHUT_RDWR)
+        elif not self.busy:
             self._writer.transport.abort()
 
     async def _serve(self) -> None:

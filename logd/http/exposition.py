@@ -178,6 +178,10 @@ def _add_node(families: _Families, snapshot: Snapshot) -> None:
     families.add("logd_node_info", 1, str(snapshot.node_id), snapshot.cluster_id)
     families.add("logd_node_up", snapshot.ready)
     families.add("logd_uptime_seconds", snapshot.uptime_ns / _NS)
+    families.add("logd_plaintext_listeners", snapshot.plaintext_listeners)
+    families.add("logd_tls_reload_failures_total", snapshot.tls_reload_failures)
+    if snapshot.certificate_expires_s is not None:
+        families.add("logd_tls_certificate_expires_seconds", snapshot.certificate_expires_s)
     if snapshot.start_duration_ns is not None:
         families.add("logd_start_duration_seconds", snapshot.start_duration_ns / _NS)
     if snapshot.free_bytes is not None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Callable
+from ssl import SSLContext
 
 from logd.http.connection import Handler, HttpConnection, HttpLimits
 from logd.node.accepting import Acceptor
@@ -18,7 +20,15 @@ class HttpServer:
     answered: whoever holds connections open, or sends slowly, keeps nobody else out.
     """
 
-    def __init__(self, handler: Handler, limits: HttpLimits | None = None) -> None:
+    def __init__(
+        self,
+        handler: Handler,
+        limits: HttpLimits | None = None,
+        *,
+        tls: Callable[[], SSLContext] | None = None,
+    ) -> None:
+        """`tls` returns the context for a new connection."""
+        self._tls = tls
         self._handler = handler
         self._limits = limits or HttpLimits()
         self._acceptor = Acceptor("admin", self._serve)
@@ -54,7 +64,9 @@ class HttpServer:
             accepted.close()
             return
         connection = HttpConnection(accepted, self._handler, self._limits)
-        task = asyncio.get_running_loop().create_task(connection.run())
+        task = asyncio.get_running_loop().create_task(
+            connection.run(self._tls() if self._tls else None)
+        )
         self._connections[connection] = task
         task.add_done_callback(lambda _: self._connections.pop(connection, None))
 

@@ -46,6 +46,9 @@ class Snapshot:
     free_bytes: int | None
     free_bytes_min: int
     syncs: list[tuple[str, Histogram]]
+    plaintext_listeners: int = 0
+    certificate_expires_s: float | None = None
+    tls_reload_failures: int = 0
     start_duration_ns: int | None = None
     cluster_id: str = ""
     connections: int = 0

@@ -12,11 +12,13 @@ from logd.http.snapshot import ApiNumbers, Snapshot, TrafficNumbers
 from logd.http.sync_times import SyncTimes
 from logd.model.ids import format_id
 from logd.model.node_config import NodeConfig
+from logd.model.security_settings import exposed_listeners
 from logd.node.gauges import Gauges
 from logd.node.node import Node
 from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
 from logd.observe.software import SoftwareLabels
 from logd.runtime.ports import Ports
+from logd.tls.store import CertificateStore
 
 #: A disk that has not told its free space within this time does not answer.
 _DISK_ANSWER_S: Final = 2.0
@@ -41,7 +43,16 @@ class KafkaCounts(CallCounts, Protocol):
 class NodeWatch:
     """Told by the composition root how far the node is; asked by the endpoints."""
 
-    def __init__(self, config: NodeConfig, ports: Ports, syncs: SyncTimes, *, version: str) -> None:
+    def __init__(
+        self,
+        config: NodeConfig,
+        ports: Ports,
+        syncs: SyncTimes,
+        *,
+        version: str,
+        certificates: CertificateStore | None = None,
+    ) -> None:
+        self._certificates = certificates
         self._config = config
         self._ports = ports
         self._syncs = syncs
@@ -80,6 +91,7 @@ class NodeWatch:
         """How things stand now."""
         free_bytes = await self._free_bytes()
         gauges = self._gauges()
+        tls = self._certificates
         base = Snapshot(
             version=self._version,
             node_id=self._config.node.id,
@@ -88,6 +100,9 @@ class NodeWatch:
             free_bytes=free_bytes,
             free_bytes_min=self._config.log.free_bytes_min,
             syncs=self._syncs.all(),
+            plaintext_listeners=len(exposed_listeners(self._config.listeners, self._config.tls)),
+            certificate_expires_s=tls.expires_in_s if tls else None,
+            tls_reload_failures=tls.reload_failures if tls else 0,
         )
         if self._node is None:
             return base

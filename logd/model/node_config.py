@@ -25,7 +25,7 @@ from logd.model.node_settings import (
     TOPIC_DEFAULTS_PREFIX,
     environment_name,
 )
-from logd.model.security_settings import SecuritySection, TlsSection, tls_section
+from logd.model.security_settings import SecuritySection, TlsSection, check_exposure, tls_section
 from logd.model.settings import Kind, did_you_mean, format_value
 from logd.model.topic_config import (
     TOPIC_SETTINGS,
@@ -371,6 +371,7 @@ def _check_relations(config: NodeConfig) -> None:
     except InvalidConfigError as error:
         raise InvalidConfigError(f"topic_defaults: {error.message}", hint=error.hint) from None
     check_listeners(config.listeners, config.node.id, config.cluster.peers)
+    check_exposure(config.listeners, config.tls, config.security)
     _check_timing(config)
     _check_groups(config)
 

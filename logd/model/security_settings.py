@@ -14,6 +14,8 @@ from logd.model.listeners import ListenersSection
 from logd.model.settings import Kind, Setting
 
 _LISTENERS: Final = ("grpc", "outside", "peer", "admin", "kafka", "kafka_outside", "amqp")
+#: Configurations of releases without TLS have these, and must keep working.
+_MAY_BE_EXPOSED: Final = ("grpc", "outside", "peer", "admin")
 _PEER_NAME: Final = r"(?i)[a-z0-9_*.-]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*"
 
 SECURITY_SETTINGS: Final = (
@@ -172,13 +174,24 @@ def _chosen(setting: str, names: tuple[str, ...], every: tuple[str, ...]) -> tup
     return tuple(each for each in _LISTENERS if each in names or ("all" in names and each in every))
 
 
+def exposed_listeners(at: ListenersSection, tls: TlsSection) -> list[str]:
+    """The listeners that other machines can reach in plaintext."""
+    plain = {name: getattr(at, name, "") for name in _LISTENERS if name not in tls.listeners}
+    return [name for name, address in plain.items() if address and not is_loopback(address)]
+
+
+def how_to_secure(listener: str, tls: TlsSection) -> str:
+    if tls.cert:
+        return f"add {listener} to tls.listeners"
+    return "set tls.cert, tls.key and tls.ca, which `logd tls init` makes"
+
+
 def check_exposure(at: ListenersSection, tls: TlsSection, security: SecuritySection) -> None:
-    """Raise InvalidConfigError for a Kafka listener that others can reach in plaintext."""
-    for name, address in (("kafka", at.kafka), ("kafka_outside", at.kafka_outside)):
-        if address and not (is_loopback(address) or name in tls.listeners or security.insecure):
-            secure = f"add {name} to tls.listeners" if tls.cert else "set tls.cert and tls.key"
+    """Raise InvalidConfigError for an exposed listener that may not start so."""
+    for name in exposed_listeners(at, tls):
+        if name not in _MAY_BE_EXPOSED and not security.insecure:
             raise InvalidConfigError(
-                f"listeners.{name} is {address}, beyond loopback, and has no TLS",
-                hint=f"{secure}, or on a trusted network set security.insecure = true"
-                " (LOGD__SECURITY__INSECURE=true)",
+                f"listeners.{name} is {getattr(at, name)}, beyond loopback, and has no TLS",
+                hint=f"{how_to_secure(name, tls)}; or, on a trusted network, set security.insecure:"
+                " LOGD__SECURITY__INSECURE=true",
             )

@@ -52,6 +52,15 @@ _NODE: Final = (
     ),
     _gauge("logd_uptime_seconds", "Time since the process started."),
     _gauge("logd_start_duration_seconds", "Time from the last start until the node served."),
+    _gauge("logd_plaintext_listeners", "Listeners beyond loopback that are not in tls.listeners."),
+    _gauge(
+        "logd_tls_certificate_expires_seconds",
+        "Time until the certificate in use expires; absent without TLS.",
+    ),
+    _counter(
+        "logd_tls_reload_failures_total",
+        "Times that the TLS files were reread and could not be used.",
+    ),
     _gauge("logd_disk_free_bytes", "Free space on the disk of the data directory."),
     _gauge(
         "logd_disk_free_min_bytes",

@@ -39,11 +39,8 @@ class Probes:
             (*services, HEALTH_SERVICE, REFLECTION_SERVICE)
         )
 
-    def handlers(self) -> dict[str, Handler]:
-        """The handlers of both services by full name."""
-        reflect: Any = grpc.stream_stream_rpc_method_handler(
-            self._reflect, response_serializer=_serialize
-        )
+    def health(self) -> dict[str, Handler]:
+        """The handlers of the health service by full name."""
         return {
             f"/{HEALTH_SERVICE}/Check": grpc.unary_unary_rpc_method_handler(
                 self._guarded("Check", self._health.Check), response_serializer=_serialize
@@ -51,6 +48,14 @@ class Probes:
             f"/{HEALTH_SERVICE}/Watch": grpc.unary_stream_rpc_method_handler(
                 self._guarded("Watch", self._health.Watch), response_serializer=_serialize
             ),
+        }
+
+    def reflection(self) -> dict[str, Handler]:
+        """The handlers of reflection by full name."""
+        reflect: Any = grpc.stream_stream_rpc_method_handler(
+            self._reflect, response_serializer=_serialize
+        )
+        return {
             f"/{REFLECTION_SERVICE}/ServerReflectionInfo": reflect,
             f"/{_REFLECTION_V1}/ServerReflectionInfo": reflect,
         }

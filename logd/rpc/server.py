@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
+import grpc
 from google.protobuf.internal import api_implementation
 from logd_wire.errors import ConfigError
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
@@ -17,7 +18,7 @@ from logd.rpc.api import Methods
 from logd.rpc.binding import bind
 from logd.rpc.memory import Memory
 from logd.rpc.probes import Probes
-from logd.rpc.transport import Transport
+from logd.rpc.transport import Handler, Transport
 
 logger = logging.getLogger(__name__)
 
@@ -91,28 +92,29 @@ class RpcServer:
         services: Sequence[str],
         limits: CallLimits | None = None,
         requests: RequestMeters | None = None,
+        reflects: bool = True,
+        gate: Callable[[Handler], Handler] | None = None,
     ) -> None:
         """`services`: full names of the services in `methods`, for health and reflection;
-        `requests`: where calls are counted."""
+        `requests`: where calls are counted; `gate` wraps every handler."""
         _require_fast_protobuf()
         self.calls = Calls(limits or CallLimits())
         self._probes = Probes(services, self.calls)
+        handlers = bind(methods, self.calls, Memory(), requests or RequestMeters())
+        handlers |= self._probes.health() | (self._probes.reflection() if reflects else {})
         self._transport = Transport(
-            {
-                **bind(methods, self.calls, Memory(), requests or RequestMeters()),
-                **self._probes.handlers(),
-            },
+            {name: gate(each) if gate else each for name, each in handlers.items()},
             options=transport_options(self.calls.limits),
             rpcs_max=self.calls.limits.calls_max + _REFUSALS_MAX,
         )
 
-    async def start(self, address: str) -> int:
+    async def start(self, address: str, tls: grpc.ServerCredentials | None = None) -> int:
         """Listen on `address` ("host:port", port 0: any) and return the port.
 
         Raises ConfigError when the address cannot be had.
         """
         try:
-            port = self._transport.listen(address)
+            port = self._transport.listen(address, tls)
         except OSError:
             raise ConfigError(
                 f"cannot listen on {address}",

@@ -83,10 +83,11 @@ class Transport:
                 handlers=(_Handlers(handlers),), options=options, maximum_concurrent_rpcs=rpcs_max
             )
 
-    def listen(self, address: str) -> int:
+    def listen(self, address: str, tls: grpc.ServerCredentials | None = None) -> int:
         """Bind `address` and return the port; raises OSError when it cannot be had."""
+        server, at = self._server, address.encode() if GUARDED else address
         try:
-            port: int = self._server.add_insecure_port(address.encode() if GUARDED else address)
+            port: int = server.add_secure_port(at, tls) if tls else server.add_insecure_port(at)
         except RuntimeError:
             port = 0
         if port == 0:

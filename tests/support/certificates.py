@@ -7,6 +7,7 @@ await RawClient.connect(address, ssl=authority.context(authority.user("ann")))
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -77,3 +78,15 @@ class Authority:
         """The same for a gRPC channel."""
         paths = (self.ca, own.key, own.cert) if own else (self.ca,)
         return grpc.ssl_channel_credentials(*(Path(path).read_bytes() for path in paths))
+
+
+async def served(address, context):
+    """The certificate that a new connection is shown, in DER."""
+    host, _, port = address.rpartition(":")
+    context.set_alpn_protocols(["h2", "http/1.1"])
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_connection(asyncio.Protocol, host, int(port), ssl=context)
+    try:
+        return transport.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    finally:
+        transport.abort()

@@ -59,9 +59,12 @@ class Login:
 
 
 class Security(NamedTuple):
-    """`tls` returns the current certificates, and is asked before each new connection."""
+    """`tls` returns the current certificates, and is asked before each new connection.
 
-    tls: Callable[[], Certificates] | None = None
+    Only nodes, which have no login, let it return None for plaintext.
+    """
+
+    tls: Callable[[], Certificates | None] | None = None
     login: Login | None = None
 
     def check(self, address: str) -> None:

@@ -38,6 +38,11 @@ FAULTS: list[tuple[str, dict[str, str]]] = [
     ),
     ("data are damaged", {"logd_damaged_partitions": "0x10 1x10"}),
     (
+        "a certificate expires within two weeks",
+        {"logd_tls_certificate_expires_seconds": "1210230-60x20"},
+    ),
+    ("renewed certificates are refused", {"logd_tls_reload_failures_total": "0x7 1x2 7+6x10"}),
+    (
         "syncs are slow",
         {
             _SYNCS + '{le="0.1"}': "0+9x10 90x10",

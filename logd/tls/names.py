@@ -1,0 +1,27 @@
+"""Whether a certificate's names are those of a node."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
+
+
+def is_node(hosts: Iterable[str], peer_names: Sequence[str]) -> bool:
+    """Whether one of a certificate's DNS names or IP addresses matches one of `peer_names`.
+
+    A `*` in the certificate is taken literally: a company's `*.example.com` is not a node.
+    """
+    patterns = [_labels(name) for name in peer_names]
+    return any(
+        len(host) == len(pattern) and all(map(fnmatchcase, host, pattern))
+        for host in map(_labels, hosts)
+        for pattern in patterns
+    )
+
+
+def _labels(host: str) -> list[str]:
+    try:
+        return str(ipaddress.ip_address(host)).split(".")
+    except ValueError:
+        return host.lower().removesuffix(".").split(".")
