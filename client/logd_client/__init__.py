@@ -18,6 +18,7 @@
 from __future__ import annotations
 
 from logd_wire.errors import (
+    AuthenticationError,
     AuthError,
     BootstrapError,
     BufferFullError,
@@ -61,6 +62,7 @@ from logd_wire.errors import (
 from logd_client import on_error
 from logd_client._delivery import BulkDelivery, Delivery
 from logd_client._group_calls import Batch
+from logd_client._securing import SecurityOptions
 from logd_client.admin import Admin
 from logd_client.consumer import Consumer
 from logd_client.group_values import (
@@ -107,6 +109,7 @@ from logd_client.version import __version__
 __all__ = [
     "Admin",
     "AuthError",
+    "AuthenticationError",
     "Batch",
     "BootstrapError",
     "BufferFullError",
@@ -170,6 +173,7 @@ __all__ = [
     "RecordMetadata",
     "RecordTooLargeError",
     "ReplicaProgress",
+    "SecurityOptions",
     "SerializationError",
     "Serializer",
     "ShuttingDownError",

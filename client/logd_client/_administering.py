@@ -16,12 +16,14 @@ def new_life(
     bootstrap_servers: str | Sequence[str] | None,
     client_id: str | None,
     request_timeout_ms: float,
+    security: Mapping[str, object],
 ) -> Life[AdminEngine]:
     """An admin client that connects when first used."""
     config = cluster_config(bootstrap_servers, client_id, request_timeout_ms)
+    transport = environment.secured_transport(security, config.bootstrap_servers)
 
     def make(_: CallSoon) -> AdminEngine:
-        return AdminEngine(environment.transport(), environment.clock, environment.rng(), config)
+        return AdminEngine(transport(), environment.clock, environment.rng(), config)
 
     return environment.life("admin client", make)
 

@@ -6,11 +6,12 @@ import difflib
 import math
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final, Literal, TypedDict
+from typing import Any, Final, Literal
 
 from logd_wire import BatchBuilder, Compression
 from logd_wire.errors import ConfigError
 from logd_wire.limits import BATCH_BYTES_MAX, CLIENT_ID_CHARACTERS_MAX, NAME_CHARACTERS_MAX
+from logd_wire.security_names import DOTTED, KEYWORDS
 
 from logd_client._core.accumulator import BatchingConfig
 from logd_client._core.fetch_state import FetchConfig
@@ -19,6 +20,8 @@ from logd_client._engine.cluster import ClusterConfig
 from logd_client._engine.consumer import ConsumerConfig
 from logd_client._engine.group_config import GroupConfig
 from logd_client._engine.producer import ProducerConfig
+from logd_client._securing import NOT_OFFERED, SecurityOptions
+from logd_client._transport.security import is_socket_file
 from logd_client.values import Partitioner
 
 DEFAULT_PORT: Final = 7171
@@ -30,7 +33,7 @@ OnCorrupt = Literal["stop", "skip"]
 AssignmentStrategy = Literal["uniform", "range"]
 
 
-class ProducerOptions(TypedDict, total=False):
+class ProducerOptions(SecurityOptions, total=False):
     """Keyword arguments of `Producer` besides addresses and serializers."""
 
     client_id: str | None
@@ -47,7 +50,7 @@ class ProducerOptions(TypedDict, total=False):
     partitioner: Partitioner | None
 
 
-class ConsumerOptions(TypedDict, total=False):
+class ConsumerOptions(SecurityOptions, total=False):
     """Keyword arguments of `Consumer` besides addresses and deserializers."""
 
     client_id: str | None
@@ -90,6 +93,13 @@ def addresses_of(bootstrap_servers: str | Sequence[str] | None) -> tuple[str, ..
 
 
 def _address_of(text: str, source: str) -> str:
+    if is_socket_file(text):
+        return text
+    if "@" in text:
+        raise ConfigError(
+            f"an address in {source} holds a login",
+            hint="write host:port, and set sasl_plain_username and sasl_plain_password",
+        )
     scheme, is_url, rest = text.partition("://")
     # gRPC resolves these two schemes itself.
     if is_url and scheme not in ("dns", "unix"):
@@ -296,6 +306,7 @@ _COMMON: Final[dict[str, Callable[[str], object]]] = {
     "client_id": str,
     "request_timeout_ms": float,
     "metadata_max_age_ms": float,
+    **dict.fromkeys(DOTTED, str),
 }
 
 
@@ -346,6 +357,7 @@ _ADMIN: Final[dict[str, Callable[[str], object]]] = {
 TABLES: Final = {"Producer": _PRODUCER, "Consumer": _CONSUMER, "Admin": _ADMIN}
 #: Other spellings that configurations for Kafka clients have.
 _ALIASES: Final = {
+    **KEYWORDS,
     "compression_codec": "compression_type",
     "fetch_wait_max_ms": "fetch_max_wait_ms",
 }
@@ -358,9 +370,7 @@ _NOT_OFFERED: Final = {
     "how long it may keep a partition that has to go",
     "retries": "delivery.timeout.ms says how long a record is tried",
     "retry_backoff": "the client chooses; delivery.timeout.ms says how long a record is tried",
-    "sasl_": "nobody is authenticated yet",
-    "security_protocol": "nothing is encrypted and nobody is authenticated yet",
-    "ssl_": "nothing is encrypted yet",
+    **NOT_OFFERED,
     "transaction": "there are no transactions yet",
 }
 

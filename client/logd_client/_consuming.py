@@ -43,6 +43,7 @@ class ReadingFront:
         topics: tuple[str, ...],
         bootstrap_servers: str | Sequence[str] | None,
         *,
+        security: Mapping[str, Any],
         client_id: str | None,
         request_timeout_ms: float,
         metadata_max_age_ms: float,
@@ -59,6 +60,7 @@ class ReadingFront:
         group = group_config(**grouping)
         _check_topics(topics)
         config = consumer_config(cluster, topics, group=group, **fetching)
+        transport = environment.secured_transport(security, cluster.bootstrap_servers)
         self.config = config
         self.max_poll_records = integer("max_poll_records", max_poll_records, 1)
         self.iteration_seconds: float | None = None
@@ -70,7 +72,7 @@ class ReadingFront:
 
         def make(call_soon: CallSoon) -> ConsumerEngine:
             return ConsumerEngine(
-                environment.transport(),
+                transport(),
                 environment.clock,
                 environment.rng(),
                 config,

@@ -39,6 +39,7 @@ class Front:
         environment: Environment,
         bootstrap_servers: str | Sequence[str] | None,
         *,
+        security: Mapping[str, Any],
         client_id: str | None,
         request_timeout_ms: float,
         metadata_max_age_ms: float,
@@ -51,6 +52,7 @@ class Front:
             bootstrap_servers, client_id, request_timeout_ms, metadata_max_age_ms
         )
         config = producer_config(cluster, **batching)
+        transport = environment.secured_transport(security, cluster.bootstrap_servers)
         self.config = config
         self._wall_ms = environment.clock.wall_ms
         self.partitioner = partitioner
@@ -64,7 +66,7 @@ class Front:
 
         def make(call_soon: CallSoon) -> ProducerEngine:
             engine = ProducerEngine(
-                environment.transport(),
+                transport(),
                 environment.clock,
                 environment.rng(),
                 config,

@@ -6,14 +6,16 @@ import asyncio
 import atexit
 import contextlib
 import logging
+import os
 import random
 import threading
 import time
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import field
+from functools import partial
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from logd_wire.deferred import dataclass
@@ -24,8 +26,10 @@ from logd_client import _fork, _threads
 from logd_client._engine.ports import Clock, Rng
 from logd_client._io_thread import IoThread, io_thread, wait_for
 from logd_client._process_end import before_exit_of_child, before_termination_of_worker
+from logd_client._securing import security_of
 from logd_client._transport.api import Transport
 from logd_client._transport.grpc import GrpcTransport
+from logd_client._transport.security import PLAINTEXT
 
 T = TypeVar("T")
 
@@ -245,7 +249,7 @@ class Environment:
     """What a client is made of. A subclass of a client may set another one, for example to run
     against a cluster in memory."""
 
-    transport: Callable[[], Transport] = GrpcTransport
+    transport: Callable[..., Transport] = GrpcTransport
     clock: Clock = field(default_factory=SystemClock)
     #: Randomness for jitter and sticky partitions; nothing secret.
     rng: Callable[[], Rng] = random.Random
@@ -256,6 +260,19 @@ class Environment:
     monotonic_s: Callable[[], float] = time.monotonic
     turn_clock_ms: Callable[[], float] = uptime_ms
     offload: Callable[..., Awaitable[object]] = asyncio.to_thread
+    #: Where security options come from that the caller leaves out.
+    variables: Mapping[str, str] = field(default_factory=lambda: os.environ)
+
+    def secured_transport(
+        self, options: Mapping[str, Any], addresses: Iterable[str]
+    ) -> Callable[[], Transport]:
+        """What makes the transport of a client with these security options. Raises ConfigError."""
+        security = security_of(options, self.variables)
+        for address in addresses:
+            security.check(address)
+        return (
+            self.transport if security == PLAINTEXT else partial(self.transport, security=security)
+        )
 
 
 #: Clients from their first use until they are closed.

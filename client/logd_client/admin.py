@@ -5,12 +5,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, Self, Unpack
 
 from logd_client._administering import directory_bytes, new_life, partition_count, trim_points
 from logd_client._config import options_from
 from logd_client._engine.group_admin import Place
 from logd_client._runtime import Environment
+from logd_client._securing import SecurityOptions
 from logd_client.group_values import GroupDescription, GroupInfo, GroupLag, OffsetChange
 from logd_client.values import (
     ClusterInfo,
@@ -37,8 +38,11 @@ class Admin:
         *,
         client_id: str | None = None,
         request_timeout_ms: float = 30_000,
+        **security: Unpack[SecurityOptions],
     ) -> None:
-        self._life = new_life(self._environment, bootstrap_servers, client_id, request_timeout_ms)
+        self._life = new_life(
+            self._environment, bootstrap_servers, client_id, request_timeout_ms, security
+        )
 
     @classmethod
     def from_config(cls, conf: Mapping[str, Any]) -> Self:

@@ -32,6 +32,7 @@ from logd_client._group_calls import GroupCalls
 from logd_client._grouping import GroupFront
 from logd_client._io_thread import wait_event
 from logd_client._runtime import Environment
+from logd_client._securing import SecurityOptions
 from logd_client.values import (
     Deserializer,
     Offset,
@@ -135,11 +136,13 @@ class Consumer(GroupCalls[K_co, V_co]):
         metadata_max_age_ms: float = 5_000,
         key_deserializer: Deserializer[Any] | None = None,
         value_deserializer: Deserializer[Any] | None = None,
+        **security: Unpack[SecurityOptions],
     ) -> None:
         self._front = ReadingFront(
             self._environment,
             topics,
             bootstrap_servers,
+            security=security,
             client_id=client_id,
             grouping={
                 "group_id": group_id,

@@ -17,6 +17,7 @@ from logd_client._engine.producer import ProducerEngine
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._producing import Front
 from logd_client._runtime import Environment
+from logd_client._securing import SecurityOptions
 from logd_client.values import (
     HeadersLike,
     Partitioner,
@@ -105,10 +106,12 @@ class Producer(Generic[K_contra, V_contra]):
         key_serializer: Serializer[Any] | None = None,
         value_serializer: Serializer[Any] | None = None,
         partitioner: Partitioner | None = None,
+        **security: Unpack[SecurityOptions],
     ) -> None:
         self._front = Front(
             self._environment,
             bootstrap_servers,
+            security=security,
             client_id=client_id,
             acks=acks,
             enable_idempotence=enable_idempotence,

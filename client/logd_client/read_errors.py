@@ -41,6 +41,16 @@ class SerializationError(ReadError, errors.SerializationError):
     """A deserializer failed; `record` is the record as it came."""
 
 
+class AuthError(ReadError, errors.AuthError):
+    """The user may not read the partition. Once it may, `seek` makes reading go on."""
+
+
+class AuthenticationError(AuthError, errors.AuthenticationError):
+    """The login is not valid any more."""
+
+
+REFUSED_READS = {each.code: each for each in (AuthError, AuthenticationError)}
+
 # For code that needs both an error and its base.
 ReadDataLossError = DataLossError
 ReadCorruptBatchError = CorruptBatchError

@@ -270,8 +270,8 @@ def _measure(
     bare: bool,
     data_dir: str | None,
 ) -> None:
-    from logd.cli.benchmark import everyday, processes, runs
-    from logd.cli.connect import start_time_limit
+    from logd.cli.benchmark import clients, everyday, processes, runs
+    from logd.cli.connect import security_options, start_time_limit
     from logd.cli.output import Progress
     from logd.cli.settings import client_settings
 
@@ -290,6 +290,7 @@ def _measure(
     }[workload.kind]
     with processes.unwinding_on_signals(), contextlib.ExitStack() as stack:
         stack.callback(progress.clear)
+        stack.enter_context(clients.secured_by({} if own else security_options(invocation)))
         if own:
             address = stack.enter_context(processes.own_node(data_dir))
         else:

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import ConfigError, LogdError, UnknownTopicError
+from logd_wire.security_names import DOTTED
 
 from logd.cli.exits import TimeLimitPassed
 from logd.cli.options import Invocation
@@ -58,7 +59,7 @@ def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> di
         invocation.say(f"connecting to {settings.bootstrap} ({settings.bootstrap_source})")
     if invocation.verbose >= 2:
         _log_to_stderr()
-    options = client_options(client, settings)
+    options = client_options(client, settings) | security_options(invocation)
     options |= {
         name: value
         for name, value in chosen.items()
@@ -67,6 +68,18 @@ def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> di
     options["bootstrap_servers"] = settings.bootstrap
     if "client_id" in inspect.signature(client).parameters:
         options.setdefault("client_id", _CLIENT_ID)
+    return options
+
+
+def security_options(invocation: Invocation) -> dict[str, Any]:
+    """The certificates and the login of this run. The password `-` is asked for, once."""
+    found = client_settings(invocation).properties
+    options = {name: str(found[name][0]) for name in DOTTED if found.get(name, ("",))[0] != ""}
+    if options.get("sasl_plain_password") == "-":
+        from logd.cli.passwords import ask_password
+
+        invocation.password = invocation.password or ask_password("Password")
+        options["sasl_plain_password"] = invocation.password
     return options
 
 
@@ -114,14 +127,16 @@ def check_client_setting(key: str, value: str) -> None:
 def _known_options() -> set[str]:
     import logd_client
 
-    refused = {"self", "topics", "partitioner", "bootstrap_servers"}
-    names: set[str] = set()
+    refused = {"self", "topics", "partitioner", "bootstrap_servers", "security"}
+    names = set(DOTTED)
     for client in (logd_client.Producer, logd_client.Consumer, logd_client.Admin):
         names |= inspect.signature(client).parameters.keys()
     return {name for name in names - refused if not name.endswith("serializer")}
 
 
 def _unknown_option(name: str, source: str, known: Iterable[str]) -> ConfigError:
+    from logd_client._securing import NOT_OFFERED
+
     close = difflib.get_close_matches(name, known, n=1)
     dotted = name.replace("_", ".")
     hint = (
@@ -129,6 +144,7 @@ def _unknown_option(name: str, source: str, known: Iterable[str]) -> ConfigError
         if close
         else "there are " + ", ".join(sorted(item.replace("_", ".") for item in known))
     )
+    hint = next((why for start, why in NOT_OFFERED.items() if name.startswith(start)), hint)
     return ConfigError(f"{dotted} ({source}) is not a setting of the client", hint=hint)
 
 

@@ -11,12 +11,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import BootstrapError, NetworkError
-from logd_wire.words import counted
+from logd_wire.words import counted, printable
 
 from logd.cli.cluster_view import FENCED, NOT_REGISTERED, state_of
-from logd.cli.connect import open_admin, start_time_limit
+from logd.cli.connect import open_admin, security_options, start_time_limit
 from logd.cli.exits import ExitCode, UsageProblem
-from logd.cli.logs import printable
 from logd.cli.no_quorum import no_quorum, which_answer
 from logd.cli.options import Invocation
 from logd.cli.output import emit, hand_over
@@ -66,7 +65,10 @@ def ask_cluster(invocation: Invocation) -> Health:
     with open_admin(invocation, request_timeout_ms=_ASK_MS) as admin:
         cluster = admin.describe_cluster()
         topics = admin.list_topics(include_internal=True)
-    answering = which_answer(node for node in cluster.nodes if node.id != cluster.node_id)
+    answering = which_answer(
+        (node for node in cluster.nodes if node.id != cluster.node_id),
+        **security_options(invocation),
+    )
     problems = [
         *_of_nodes(cluster, answering),
         *_of_partitions(topics, states_of(cluster.members)),

@@ -15,6 +15,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Final
 
+from logd_wire.words import printable
+
 from logd.cli.options import Invocation
 from logd.cli.times import format_time
 
@@ -107,15 +109,6 @@ class ConsoleFormatter(logging.Formatter):
         head = f"{moment}.{record.msecs:03.0f} {record.levelname:<7} "
         lines = [f"{head}{_cut(_message(record))}{fields}", *_trace(self, record)]
         return "\n".join(map(printable, lines))
-
-
-def printable(line: str) -> str:
-    """`line` with everything that a terminal would obey, or could not show, as an escape."""
-    if line.isprintable():
-        return line
-    return "".join(
-        char if char.isprintable() else char.encode("unicode_escape").decode() for char in line
-    )
 
 
 def log_to_stderr(invocation: Invocation, **common: Any) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import LogdError
 
+from logd.cli.connect import security_options
 from logd.cli.options import Invocation
 
 if TYPE_CHECKING:
@@ -18,19 +19,19 @@ _ASK_MS = 2_000
 _ASKED_AT_ONCE = 8
 
 
-def which_answer(nodes: Iterable[NodeInfo]) -> set[int]:
+def which_answer(nodes: Iterable[NodeInfo], **security: Any) -> set[int]:
     """Ids of those that answer at their address; all are asked at once."""
     asked = list(nodes)
     with ThreadPoolExecutor(_ASKED_AT_ONCE) as pool:
-        found = list(pool.map(_answers, asked))
+        found = list(pool.map(lambda node: _answers(node, security), asked))
     return {node.id for node, well in zip(asked, found, strict=True) if well}
 
 
-def _answers(node: NodeInfo) -> bool:
+def _answers(node: NodeInfo, security: dict[str, Any]) -> bool:
     from logd_client import Admin
 
     try:
-        with Admin(node.address, request_timeout_ms=_ASK_MS) as admin:
+        with Admin(node.address, request_timeout_ms=_ASK_MS, **security) as admin:
             admin.describe_cluster()
     except LogdError:
         return False
@@ -71,6 +72,6 @@ def tell_no_quorum(invocation: Invocation, cluster: ClusterInfo) -> None:
     """Say on stderr that what is shown may be old, when nobody can decide anything."""
     if cluster.controller_id is None and not invocation.quiet:
         others = [node for node in cluster.nodes if node.id != cluster.node_id]
-        words = no_quorum(cluster, which_answer(others))
+        words = no_quorum(cluster, which_answer(others, **security_options(invocation)))
         if words:
             invocation.say(f"logd: {words}")

@@ -38,14 +38,16 @@ class Invocation:
 
     bootstrap: str | None = None
     profile: str | None = None
-    properties: dict[str, str] = field(default_factory=dict)
+    properties: dict[str, str] = field(default_factory=dict, repr=False)
     format: Format | None = None
     quiet: bool = False
     verbose: int = 0
     no_color: bool = False
     timeout_seconds: float | None = None
     yes: bool = False
-    environ: Mapping[str, str] = field(default_factory=lambda: os.environ)
+    environ: Mapping[str, str] = field(default_factory=lambda: os.environ, repr=False)
+    #: What was typed for `sasl.password=-`.
+    password: str = field(default="", repr=False)
     _said: set[str] = field(default_factory=set)
 
     def colored(self, stream: Any = None) -> bool:

@@ -11,6 +11,7 @@ from typing import Annotated
 
 import typer
 from logd_wire.errors import ConfigError
+from logd_wire.security_names import FILES
 
 from logd.cli.options import Command, Invocation, group, invocation_of
 from logd.cli.output import emit
@@ -23,7 +24,7 @@ from logd.cli.profile_file import (
     profile_names,
     save_profiles,
 )
-from logd.cli.settings import client_settings, setting_name
+from logd.cli.settings import client_settings, option_name, setting_name, shown
 
 app = group(
     "Named sets of connection settings, in ~/.config/logd/config.toml.",
@@ -53,7 +54,11 @@ def list_profiles(ctx: typer.Context) -> None:
     invocation = invocation_of(ctx)
     _path, profiles = _load(invocation)
     document = [
-        {"name": name, "current": name == profiles.current, "settings": settings}
+        {
+            "name": name,
+            "current": name == profiles.current,
+            "settings": {key: shown(key, value) for key, value in settings.items()},
+        }
         for name, settings in sorted(profiles.profiles.items())
     ]
     rows = [
@@ -136,10 +141,11 @@ def show(ctx: typer.Context, name: OptionalName = None) -> None:
         settings = client_settings(invocation)
         entries = [("bootstrap", settings.bootstrap, settings.bootstrap_source)]
         entries += [
-            (key.replace("_", "."), value, source)
+            (setting_name(key), value, source)
             for key, (value, source) in sorted(settings.properties.items())
             if not source.startswith("env") or key not in ("profile", "config")
         ]
+    entries = [(key, shown(key, value), source) for key, value, source in entries]
     emit(
         invocation,
         document={key: {"value": value, "source": source} for key, value, source in entries},
@@ -150,12 +156,14 @@ def show(ctx: typer.Context, name: OptionalName = None) -> None:
 
 SET_HELP = """Set values of a profile; it is made when it does not exist. KEY= removes a key.
 
-The file is written anew: comments in it are lost.
+The file is written anew: comments in it are lost. Only its owner can read it.
+sasl.password=- asks for the password, or reads it from a pipe.
 
 \b
 Examples:
   logd profile set prod bootstrap=node1:7171,node2:7171
   logd profile set prod linger.ms=20 compression.type=zstd
+  logd profile set prod ssl.ca.location=certs/ca.crt sasl.username=ann sasl.password=-
 """
 
 
@@ -180,9 +188,17 @@ def set_values(
         for spelling in [each for each in settings if setting_name(each) == wanted]:
             del settings[spelling]
         if value:
-            settings[wanted] = value
+            settings[wanted] = _to_store(option_name(key), value)
     save_profiles(path, profiles)
     invocation.say(f"profile {name} saved in {path}")
+
+
+def _to_store(option: str, value: str) -> str:
+    from logd.cli.passwords import ask_password
+
+    if option in FILES:
+        return os.path.abspath(os.path.expanduser(value))
+    return ask_password("Password") if (option, value) == ("sasl_plain_password", "-") else value
 
 
 EDIT_HELP = """Open the file in $VISUAL or $EDITOR.

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
+from logd_wire.security_names import DOTTED, KEYWORDS, VARIABLES
 
 from logd.cli.options import Invocation
 from logd.cli.profile_file import Scalar, config_path, load_profiles
@@ -37,8 +38,15 @@ def client_settings(invocation: Invocation) -> ClientSettings:
     for key, value in settings.items():
         properties[option_name(key)] = (value, source)
     for variable, text in environ.items():
-        if variable.startswith("LOGD_") and not variable.startswith("LOGD__"):
+        if (
+            variable.startswith("LOGD_")
+            and not variable.startswith("LOGD__")
+            and variable not in VARIABLES
+        ):
             properties[variable[5:].lower()] = (text, f"env {variable}")
+    for variable, keyword in VARIABLES.items():
+        if environ.get(variable):
+            properties[keyword] = (environ[variable], f"env {variable}")
     for key, text in invocation.properties.items():
         properties[option_name(key)] = (text, "flag -X")
     bootstrap, bootstrap_source = _bootstrap(invocation, properties)
@@ -108,10 +116,16 @@ def _other_local_nodes(environ: Mapping[str, str]) -> list[str]:
 
 def setting_name(key: str) -> str:
     """The one spelling that a setting has in profiles: `linger_ms` is `linger.ms`."""
-    name = option_name(key).replace("_", ".")
+    name = DOTTED.get(option_name(key)) or option_name(key).replace("_", ".")
     return "bootstrap" if name == "bootstrap.servers" else name
 
 
 def option_name(key: str) -> str:
     """A setting's name as the client's keyword: `linger.ms` is `linger_ms`."""
-    return key.strip().lower().replace(".", "_").replace("-", "_")
+    name = key.strip().lower().replace(".", "_").replace("-", "_")
+    return KEYWORDS.get(name, name)
+
+
+def shown(key: str, value: Scalar) -> Scalar:
+    """`value`, or a placeholder if the setting's name suggests a secret."""
+    return "…" if any(word in key.lower() for word in ("passw", "secret", "jaas")) else value

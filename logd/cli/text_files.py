@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import os
 import re
+from typing import BinaryIO
 
 _FILE_BYTES_MAX = 64 * 2**20
 
@@ -40,7 +41,12 @@ def mistaken_for_text(head: bytes) -> str | None:
 def read_text(path: str | os.PathLike[str]) -> str:
     """The file's text with LF line ends and no byte-order marks. Raises OSError or NotText."""
     with open(path, "rb") as file:
-        data = file.read(_FILE_BYTES_MAX + 1)
+        return text_of(file)
+
+
+def text_of(file: BinaryIO) -> str:
+    """Like `read_text`, for the rest of an open file."""
+    data = file.read(_FILE_BYTES_MAX + 1)
     if len(data) > _FILE_BYTES_MAX:
         raise NotText(f"it is larger than {_FILE_BYTES_MAX // 2**20} MiB; check the file name")
     if what := mistaken_for_text(data):

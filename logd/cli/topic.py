@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from logd_wire.errors import LogdError, TopicExistsError, UnknownTopicError
+from logd_wire.errors import AuthError, LogdError, TopicExistsError, UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.complete import topic_names, topic_setting_names, topic_settings
@@ -196,7 +196,11 @@ def describe(
                 found.append(admin.describe_topic(name, copies=cleanup or everything))
             except UnknownTopicError as error:
                 raise suggest_topic(error, name, invocation) from None
-        members = admin.describe_cluster().members
+        try:
+            members = admin.describe_cluster().members
+        except AuthError:
+            # They only explain why a replica is behind.
+            members = ()
     topic_view.emit_description(
         invocation,
         found,

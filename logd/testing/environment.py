@@ -39,7 +39,8 @@ class LifeOnLoop(Life[E]):
 def environment_of(transport: SimTransport, clock: SimClock, rng: SimRng) -> Environment:
     """The environment of one client on the running loop."""
     return Environment(
-        transport=lambda: transport,
+        transport=lambda **_security: transport,
+        variables={},
         clock=clock,
         rng=lambda: rng,
         life=LifeOnLoop,

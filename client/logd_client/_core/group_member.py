@@ -23,7 +23,6 @@ from typing import Final, NamedTuple
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import (
-    AuthError,
     ErrorCode,
     InstanceIdError,
     InvalidRequestError,
@@ -34,6 +33,7 @@ from logd_wire.errors import (
 
 from logd_client._core.backoff import Backoff
 from logd_client._core.ports import Rng
+from logd_client._core.refusals import is_refusal
 from logd_client.values import TopicPartition
 
 #: Epochs that a heartbeat says instead of the member's own.
@@ -404,6 +404,8 @@ def _is_final(error: LogdError) -> bool:
     """Whether trying again is in vain."""
     if isinstance(error, NetworkError):
         return not error.retriable
-    return isinstance(error, InvalidRequestError | AuthError | InstanceIdError) or (
-        error.code is ErrorCode.UNSUPPORTED_VERSION
+    return (
+        is_refusal(error)
+        or isinstance(error, InvalidRequestError | InstanceIdError)
+        or (error.code is ErrorCode.UNSUPPORTED_VERSION)
     )

@@ -36,6 +36,7 @@ from logd_client._core.dividing import divide
 from logd_client._core.losses import expired, refused_after_silence
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import Rng
+from logd_client._core.refusals import is_refusal
 
 #: Batches in flight to one node above which an idle partition lingers like a busy one.
 EAGER_BATCHES_MAX: Final = 8
@@ -456,15 +457,33 @@ class Sender:
                 self._look[queue] = None
 
     def note_cause(self, topic: str, error: LogdError) -> None:
-        """Why records of `topic` cannot be sent now, should their deadline pass."""
+        """Why records of `topic` cannot be sent now. A refusal fails those that are held up."""
         queues = self._accumulator.topics[topic].queues if topic in self._accumulator.topics else ()
         for queue in queues:
             _note(queue, error)
+            if is_refusal(error) and queue in self._blocked:
+                self._refuse(queue, error)
 
     def note_no_identity(self, error: LogdError) -> None:
         """Why there is no producer id yet."""
         for queue in self._waiting_identity:
             _note(queue, error)
+            if is_refusal(error):
+                self._refuse(queue, error)
+        if is_refusal(error):
+            self.wants_identity = False
+            self._waiting_identity.clear()
+
+    def _refuse(self, queue: PartitionQueue, error: LogdError) -> None:
+        """Fail every batch that waits in `queue`."""
+        with self._accumulator.lock:
+            if queue.open is not None:
+                self._accumulator.close(queue)
+            waiting = [batch for batch in queue.closed if not batch.done]
+        for batch in waiting:
+            cause = refused_after_silence(batch, error) if batch.maybe_appended else error
+            self._fail(queue, batch, cause)
+        self._look[queue] = None
 
 
 def _note(queue: PartitionQueue, error: LogdError) -> None:

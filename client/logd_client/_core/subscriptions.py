@@ -18,8 +18,10 @@ from logd_client._core.fetch_state import FetchState
 from logd_client._core.metadata import Leader
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.ports import Rng
+from logd_client._core.refusals import is_refusal
 from logd_client._core.sender import STALE_METADATA
 from logd_client.read_errors import (
+    REFUSED_READS,
     ReadDataLossError,
     ReadError,
     ReadNoOffsetError,
@@ -330,7 +332,7 @@ class Subscriptions:
         state = self._state
         with state.lock:
             for tp, reader in state.readers.items():
-                if reader.error is not None or reader.assigned_id:
+                if reader.error is not None or (reader.assigned_id and not is_refusal(error)):
                     continue
                 if tp.topic == topic and tp.partition >= partitions:
                     state.blocked.pop(reader, None)
@@ -360,7 +362,7 @@ def _at(
     cls: type[ReadError], reader: PartitionReader, cause: LogdError, *, hint: str = ""
 ) -> ReadError:
     return located(
-        cls,
+        REFUSED_READS.get(cause.code, cls),
         f"{reader.tp.topic}[{reader.tp.partition}] at offset {reader.fetch_offset}: "
         f"{cause.message}",
         topic=reader.tp.topic,

@@ -35,6 +35,7 @@ from logd_client._engine.ports import Clock, Rng
 from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import GET_METADATA, HELLO
+from logd_client._transport.security import is_socket_file
 from logd_client.values import NodeInfo
 from logd_client.version import CLIENT_SOFTWARE, PROTOCOL_VERSION
 
@@ -269,6 +270,9 @@ class Cluster:
         hinted = self._candidates.preferred
         known = self.metadata.addresses()
         bootstrap = self.config.bootstrap_servers
+        if all(map(is_socket_file, bootstrap)):
+            # The socket file is the login: at any other address this client is nobody.
+            return list(bootstrap)
         return self._candidates.order(known, [*bootstrap, *([hinted] if hinted else [])])
 
     async def wait_turn(self) -> None:

@@ -26,6 +26,7 @@ from logd_client._core.group_member import Subscription
 from logd_client._core.group_reading import GroupReading
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.ports import FreeLock, Lock
+from logd_client._core.refusals import is_refusal
 from logd_client._core.subscriptions import Plan, Subscriptions, no_offset
 from logd_client._engine.assignment_watch import AssignmentWatch
 from logd_client._engine.cluster import Cluster, ClusterConfig
@@ -210,6 +211,8 @@ class ConsumerEngine:
             return
         address = link.connection.address
         logger.info("fetch stream to %s ended: %s", address, error, extra={"broker": address})
+        if is_refusal(error):
+            self.subscriptions.fail(error)
         lost = LogdError(error.message, hint=error.hint, broker=address, code=error.code)
         # Whatever ended the stream: a new one may do better.
         lost.retriable = True

@@ -15,6 +15,7 @@ from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicE
 
 from logd_client._core.group_member import Held
 from logd_client._core.group_reading import GroupReading
+from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.coordinator import Coordinator, by_topic
 from logd_client._engine.ports import Clock
@@ -242,6 +243,8 @@ class GroupOffsets:
     def _id_of(self, tp: TopicPartition, read: bytes | None) -> bytes:
         """`read`: of the topic that was read under this name; None: any."""
         state = self._cluster.metadata.topic(tp.topic)
+        if state is not None and state.error is not None and is_refusal(state.error):
+            raise state.error
         if state is None or state.error is not None:
             raise UnknownTopicError(
                 f"topic {tp.topic!r} does not exist", hint="see `logd topic list`"

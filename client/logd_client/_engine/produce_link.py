@@ -13,6 +13,7 @@ from logd_wire.errors import LogdError, NetworkError, OutcomeUnknownError
 from logd_wire.joined import JoinedMessage
 
 from logd_client._core.batch import ProducerBatch
+from logd_client._core.refusals import is_refusal
 from logd_client._core.sender import Ack, Send
 from logd_client._engine.cluster import Connection
 from logd_client._engine.conversation import Conversation
@@ -232,7 +233,7 @@ class ProduceLink:
         for batch in in_flight:
             self._on_result(batch, self._lost(error), True)
         for send in queued:
-            self._on_result(send.batch, as_unknown(error), False)
+            self._on_result(send.batch, error if is_refusal(error) else as_unknown(error), False)
         self._on_turn()
 
     def _lost(self, error: LogdError) -> LogdError:

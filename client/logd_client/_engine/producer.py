@@ -25,6 +25,7 @@ from logd_client._core.backoff import Backoff
 from logd_client._core.batch import ProducerBatch, TopicQueues
 from logd_client._core.losses import LossLog
 from logd_client._core.ports import FreeLock, OwnedLock
+from logd_client._core.refusals import is_refusal
 from logd_client._core.sender import Ack, Send, Sender
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.ports import Clock, Rng
@@ -265,6 +266,9 @@ class ProducerEngine:
                 attempt += 1
                 logger.info("no producer id yet: %s", error)
                 self.sender.note_no_identity(error)
+                if is_refusal(error):
+                    self._pump_soon()
+                    return
                 await self.clock.sleep_ms(self._backoff.delay_ms(attempt, self._rng))
                 continue
             self.sender.on_identity(answer.producer_id, answer.producer_epoch)

@@ -8,6 +8,7 @@ import re
 import socket
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from importlib import import_module
 from typing import Any, ClassVar, Final
 from urllib.parse import unquote
 
@@ -35,7 +36,6 @@ from logd_client._transport.security import (
     Security,
     is_socket_file,
 )
-from logd_client._transport.tls_diagnosis import tls_problem
 
 Options = Sequence[tuple[str, Any]]
 
@@ -123,6 +123,18 @@ async def _try_to_connect(address: str, timeout_s: float) -> None:
         raise error
 
 
+async def _tls_problem(address: str, tls: Certificates | None) -> str | None:
+    # Only a connection that fails pays for importing `ssl`.
+    find: Callable[..., str | None] = import_module(
+        "logd_client._transport.tls_diagnosis"
+    ).tls_problem
+    try:
+        return await asyncio.to_thread(find, address, tls)
+    except RuntimeError:
+        # The process ends, and starts no threads.
+        return None
+
+
 async def diagnose(address: str, fallback: LogdError, tls: Certificates | None = None) -> LogdError:
     """Find out in words why `address` cannot be used; `fallback` if nothing better is found."""
     try:
@@ -146,7 +158,7 @@ async def diagnose(address: str, fallback: LogdError, tls: Certificates | None =
             broker=address,
         )
     if "connection lost" in fallback.message and not _UNREACHED.search(fallback.message):
-        if problem := await tls_problem(address, tls, _DIAGNOSIS_SECONDS):
+        if problem := await _tls_problem(address, tls):
             return TlsError(problem, broker=address)
         return NetworkError(
             "something listens there but does not speak gRPC",

@@ -1,21 +1,21 @@
 """Why TLS fails. gRPC often says only "Socket closed", so `ssl` repeats the handshake.
 
-These connections carry the HTTP/2 preface at most, and never a password.
+These connections block. They carry the HTTP/2 preface at most, and never a password.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
+import socket
 import ssl
 import time
-from collections.abc import AsyncIterator
 from typing import Any, Final
 
 from logd_wire.words import printable
 
 from logd_client._transport.security import Certificates
 
+_TIMEOUT_S: Final = 1.0
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 # OpenSSL's verify codes, and its flag X509_V_FLAG_NO_CHECK_TIME.
 _NOT_YET_VALID: Final = 9
@@ -27,18 +27,17 @@ _ANY_TIME: Final = 0x200000
 _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
 
 
-async def tls_problem(address: str, mine: Certificates | None, timeout_s: float) -> str | None:
+def tls_problem(address: str, mine: Certificates | None) -> str | None:
     """What is wrong and what to do; None: nothing about TLS. `mine` None: a plaintext client."""
-    with contextlib.suppress(OSError, ValueError, RuntimeError):
-        async with asyncio.timeout(timeout_s):
-            if mine is not None:
-                return await _problem_with(address, mine)
-            async with _connected(address, _context(verify=False)):
-                return f"{address} speaks TLS: set security_protocol=SSL or ssl_cafile"
+    with contextlib.suppress(OSError, ValueError):
+        if mine is not None:
+            return _problem_with(address, mine)
+        with _connected(address, _context(verify=False)):
+            return f"{address} speaks TLS: set security_protocol=SSL or ssl_cafile"
     return None
 
 
-async def _problem_with(address: str, mine: Certificates) -> str | None:
+def _problem_with(address: str, mine: Certificates) -> str | None:
     context = _context(verify=True)
     if mine.ca is None:
         context.load_default_certs()
@@ -47,16 +46,16 @@ async def _problem_with(address: str, mine: Certificates) -> str | None:
     if mine.paths is not None:
         context.load_cert_chain(*mine.paths, password="")
     try:
-        async with _connected(address, context) as (reader, writer):
-            if writer.get_extra_info("ssl_object").selected_alpn_protocol() != "h2":
+        with _connected(address, context) as tls:
+            if tls.selected_alpn_protocol() != "h2":
                 return None
             # In TLS 1.3 a server refuses a client's certificate after the handshake.
-            with contextlib.suppress(OSError):
-                writer.write(_PREFACE)
-                if await reader.read(1):
+            with contextlib.suppress(ConnectionError, ssl.SSLError):
+                tls.sendall(_PREFACE)
+                if tls.recv(1):
                     return None
     except ssl.SSLCertVerificationError as error:
-        fault = _fault(error, await _certificate_of(address), _host(address))
+        fault = _fault(error, _certificate_of(address), _host(address))
         return f"the certificate of {address} {printable(fault)}"
     except ssl.SSLError as error:
         if error.reason in _NOT_TLS:
@@ -90,18 +89,17 @@ def _fault(error: ssl.SSLCertVerificationError, fields: dict[str, Any], host: st
     return f"is refused: {error.verify_message}"
 
 
-async def _certificate_of(address: str) -> dict[str, Any]:
+def _certificate_of(address: str) -> dict[str, Any]:
     """The fields of the served certificate. `ssl` decodes only one that it has verified, so a
     second handshake trusts what the first one saw."""
-    async with _connected(address, _context(verify=False)) as (_, writer):
-        served = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    with _connected(address, _context(verify=False)) as tls:
+        served = tls.getpeercert(binary_form=True)
     context = _context(verify=True)
     context.check_hostname = False
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN | _ANY_TIME
     context.load_verify_locations(cadata=served)
-    with contextlib.suppress(ssl.SSLError):
-        async with _connected(address, context) as (_, writer):
-            return dict(writer.get_extra_info("peercert"))
+    with contextlib.suppress(ssl.SSLError), _connected(address, context) as tls:
+        return dict(tls.getpeercert() or {})
     return {}
 
 
@@ -128,15 +126,7 @@ def _context(*, verify: bool) -> ssl.SSLContext:
     return context
 
 
-@contextlib.asynccontextmanager
-async def _connected(
-    address: str, context: ssl.SSLContext
-) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
+def _connected(address: str, context: ssl.SSLContext) -> ssl.SSLSocket:
     port = int(address.rpartition(":")[2])
-    reader, writer = await asyncio.open_connection(_host(address), port, ssl=context)
-    try:
-        yield reader, writer
-    finally:
-        writer.transport.abort()
-        with contextlib.suppress(OSError):
-            await writer.wait_closed()
+    with socket.create_connection((_host(address), port), _TIMEOUT_S) as connection:
+        return context.wrap_socket(connection, server_hostname=_host(address))

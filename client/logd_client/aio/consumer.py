@@ -34,6 +34,7 @@ from logd_client._core.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._grouping import GroupFront
 from logd_client._runtime import Environment
+from logd_client._securing import SecurityOptions
 from logd_client.aio._group_calls import GroupCalls
 from logd_client.values import (
     Deserializer,
@@ -137,12 +138,14 @@ class Consumer(GroupCalls[K_co, V_co]):
         metadata_max_age_ms: float = 5_000,
         key_deserializer: Deserializer[Any] | None = None,
         value_deserializer: Deserializer[Any] | None = None,
+        **security: Unpack[SecurityOptions],
     ) -> None:
         super().__init__()
         self._front = ReadingFront(
             self._environment,
             topics,
             bootstrap_servers,
+            security=security,
             client_id=client_id,
             grouping={
                 "group_id": group_id,

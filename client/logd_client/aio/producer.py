@@ -19,6 +19,7 @@ from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery
 from logd_client._engine.producer import ProducerEngine
 from logd_client._producing import Front
 from logd_client._runtime import Environment
+from logd_client._securing import SecurityOptions
 from logd_client.aio._turns import TakesTurns
 from logd_client.values import (
     HeadersLike,
@@ -106,11 +107,13 @@ class Producer(TakesTurns, Generic[K_contra, V_contra]):
         key_serializer: Serializer[Any] | None = None,
         value_serializer: Serializer[Any] | None = None,
         partitioner: Partitioner | None = None,
+        **security: Unpack[SecurityOptions],
     ) -> None:
         super().__init__()
         self._front = Front(
             self._environment,
             bootstrap_servers,
+            security=security,
             client_id=client_id,
             acks=acks,
             enable_idempotence=enable_idempotence,

@@ -2,17 +2,32 @@
 
 from __future__ import annotations
 
+import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from logd_client import Admin, Producer
 from logd_wire.errors import LogdError, TimeoutError
+from logd_wire.security_names import VARIABLES
 
 from logd.cli.benchmark.workload import Workload
 
 _CLEAN_UP_MS = 3_000
+
+
+@contextmanager
+def secured_by(options: Mapping[str, str]) -> Iterator[None]:
+    """Inside, every client of this process and its children has exactly these security options."""
+    before = {name: os.environ.pop(name) for name in VARIABLES if name in os.environ}
+    os.environ.update({f"LOGD_{name.upper()}": value for name, value in options.items()})
+    try:
+        yield
+    finally:
+        for name in VARIABLES:
+            os.environ.pop(name, None)
+        os.environ.update(before)
 
 
 @contextmanager

@@ -212,7 +212,9 @@ def _in_service(node: LocalNode, ids: set[int]) -> str | None:
     if not _answers(node):
         return f"{node.address} does not answer"
     try:
-        with Admin(node.address, request_timeout_ms=_ASK_MS) as admin:
+        with Admin(
+            node.address, request_timeout_ms=_ASK_MS, security_protocol="PLAINTEXT"
+        ) as admin:
             found = admin.describe_cluster()
     except LogdError as error:
         return str(error)

@@ -11,6 +11,7 @@ from logd_client import (
     ConfigError,
     Consumer,
     Producer,
+    SecurityOptions,
     UnsupportedCompressionError,
     aio,
 )
@@ -160,7 +161,7 @@ def test_a_dotted_configuration_works_unchanged() -> None:
         ("Admin", "acks", "not an option of Admin"),
         ("Consumer", "heartbeat.interval.ms", "session.timeout.ms is the time that counts"),
         ("Producer", "transactional.id", "there are no transactions yet"),
-        ("Producer", "sasl.mechanism", "nobody is authenticated yet"),
+        ("Producer", "sasl.jaas.config", "a login takes sasl_plain_username"),
     ],
 )
 def test_an_unknown_key_is_refused_with_the_nearest_one(client: str, key: str, text: str) -> None:
@@ -176,8 +177,8 @@ def test_a_value_that_is_not_understood_is_refused(key: str, value: str) -> None
 
 def test_every_option_of_a_constructor_has_a_dotted_name() -> None:
     for client in (Producer, Consumer, Admin):
-        parameters = set(inspect.signature(client).parameters) - {"topics"}
-        assert parameters == set(TABLES[client.__name__])
+        parameters = set(inspect.signature(client).parameters) - {"topics", "security"}
+        assert parameters | set(SecurityOptions.__annotations__) == set(TABLES[client.__name__])
 
 
 def test_a_topic_has_at_least_one_partition() -> None:

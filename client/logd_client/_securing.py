@@ -1,0 +1,114 @@
+"""The security options that every client takes, checked when the client is made."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from importlib import import_module
+from typing import Any, Final, TypedDict
+
+from logd_wire.errors import ConfigError
+from logd_wire.security_names import DOTTED, FILES, VARIABLES
+
+from logd_client._transport.security import Login, Security
+
+
+class SecurityOptions(TypedDict, total=False):
+    """An option that is left out comes from its variable, such as LOGD_SSL_CAFILE."""
+
+    #: PLAINTEXT, SSL, SASL_SSL or SASL_PLAINTEXT; by default it follows from the other options.
+    #: PLAINTEXT also ignores the variables.
+    security_protocol: str | None
+    #: The authorities to trust, in PEM; by default the system's.
+    ssl_cafile: str | os.PathLike[str] | None
+    #: The client's certificate, followed by its chain.
+    ssl_certfile: str | os.PathLike[str] | None
+    #: Its unencrypted key; by default in `ssl_certfile`.
+    ssl_keyfile: str | os.PathLike[str] | None
+    #: Only PLAIN.
+    sasl_mechanism: str | None
+    sasl_plain_username: str | None
+    #: A function is called at the first use, and again whenever its password is refused.
+    sasl_plain_password: str | Callable[[], str] | None
+
+
+_PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT")
+_ALWAYS_VERIFIED: Final = "a node's certificate and name are always verified"
+_NO_ENCRYPTED_KEY: Final = "gRPC reads no encrypted key: decrypt it with `openssl pkey`"
+#: Options of Kafka's clients that cannot work, by the beginning of their name, and the reason.
+NOT_OFFERED: Final = {
+    "ssl_context": "gRPC cannot use an SSLContext: give ssl_cafile, ssl_certfile and ssl_keyfile",
+    "ssl_check_hostname": _ALWAYS_VERIFIED,
+    "ssl_endpoint_identification": _ALWAYS_VERIFIED,
+    "enable_ssl_certificate_verification": _ALWAYS_VERIFIED,
+    "ssl_password": _NO_ENCRYPTED_KEY,
+    "ssl_key_password": _NO_ENCRYPTED_KEY,
+    "ssl_": "TLS takes PEM files: ssl_cafile, ssl_certfile and ssl_keyfile",
+    "sasl_": "a login takes sasl_plain_username and sasl_plain_password",
+}
+
+
+def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Security:
+    """Raises ConfigError, and TypeError for a keyword that has nothing to do with security."""
+    for name in given:
+        _check_name(name)
+    options = {name: value for name, value in given.items() if value is not None}
+    if str(options.get("security_protocol")).upper() != "PLAINTEXT":
+        inherited = {name: environ[each] for each, name in VARIABLES.items() if environ.get(each)}
+        options = inherited | options
+    files = {name: _path(name, options[name]) for name in FILES if name in options}
+    protocol = str(options.get("security_protocol", "SSL" if files else "PLAINTEXT")).upper()
+    if protocol not in _PROTOCOLS:
+        raise ConfigError(
+            f"security_protocol is {protocol!r}", hint="choose " + ", ".join(_PROTOCOLS)
+        )
+    login = _login(options, required=protocol.startswith("SASL"))
+    if protocol.endswith("SSL"):
+        # Only clients with TLS pay for importing `ssl`.
+        return Security(import_module("logd_client._transport.tls_files").TlsFiles(**files), login)
+    if files:
+        raise ConfigError(
+            f"{next(iter(files))} is set, but security_protocol is {protocol}",
+            hint="choose SSL or SASL_SSL, or leave ssl_* out",
+        )
+    return Security(None, login)
+
+
+def _check_name(name: str) -> None:
+    if name in DOTTED:
+        return
+    for beginning, reason in NOT_OFFERED.items():
+        if name.startswith(beginning):
+            raise ConfigError(f"{name} is not an option of logd's clients", hint=reason)
+    raise TypeError(f"__init__() got an unexpected keyword argument {name!r}")
+
+
+def _path(name: str, value: object) -> str:
+    path = os.fspath(value) if isinstance(value, os.PathLike) else value
+    if not isinstance(path, str) or not path or "-----BEGIN" in path or "\0" in path:
+        raise ConfigError(f"{name} is not the path of a file")
+    return os.path.abspath(os.path.expanduser(path))
+
+
+def _login(options: Mapping[str, Any], *, required: bool) -> Login | None:
+    mechanism = options.get("sasl_mechanism", "PLAIN")
+    if str(mechanism).upper() != "PLAIN":
+        raise ConfigError(
+            f"sasl_mechanism is {mechanism!r}, but over gRPC the password goes inside TLS",
+            hint="choose PLAIN or leave it out; the same user and password work",
+        )
+    user, password = options.get("sasl_plain_username"), options.get("sasl_plain_password")
+    if user is None and password is None and not required:
+        return None
+    if user is None or password is None:
+        what = "username" if user is None else "password"
+        raise ConfigError(
+            f"a login needs sasl_plain_{what}",
+            hint=f"set it, or sasl.{what}, or LOGD_SASL_{what.upper()}",
+        )
+    if not isinstance(user, str) or not user or ":" in user or not user.isprintable():
+        raise ConfigError(
+            "sasl_plain_username is not a user name",
+            hint="use printable text without a colon: ann, not User:ann",
+        )
+    return Login(user, password)
