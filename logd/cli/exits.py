@@ -65,6 +65,10 @@ class NotFound(Exception):
     """What was asked for is not there; exit code 4."""
 
 
+class ExistsAlready(Exception):
+    """What would be made is there; exit code 4."""
+
+
 class UsageProblem(Exception):
     """Something about the arguments that only shows after they were parsed; exit code 2."""
 
@@ -82,7 +86,7 @@ def exit_code_for(error: BaseException) -> ExitCode:
         return ExitCode.INTERRUPTED
     if isinstance(error, UsageProblem | UnicodeEncodeError):
         return ExitCode.USAGE
-    if isinstance(error, NotFound):
+    if isinstance(error, NotFound | ExistsAlready):
         return ExitCode.NOT_FOUND_OR_EXISTS
     return ExitCode.FAILED
 
@@ -91,7 +95,7 @@ def one_line(error: BaseException) -> str:
     """What, where and what to do, in one line whatever the message contains."""
     if isinstance(error, BootstrapError) and "bootstrap_servers" in error.hint:
         text = f"{error.message} ({_NOBODY_THERE})"
-    elif isinstance(error, LogdError | UsageProblem | NotFound | TimeLimitPassed):
+    elif isinstance(error, LogdError | UsageProblem | NotFound | ExistsAlready | TimeLimitPassed):
         text = str(error)
     elif isinstance(error, UnicodeEncodeError):
         # Names travel as UTF-8; only keys, values and patterns may be any bytes.

@@ -29,6 +29,7 @@ _PLACES: Final = {
     "log": "logd.cli.log:app",
     "node": "logd.cli.node:app",
     "raft": "logd.cli.raft:app",
+    "tls": "logd.cli.tls:app",
 }
 
 

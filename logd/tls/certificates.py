@@ -22,7 +22,7 @@ from logd.tls import pem
 from logd.tls.names import is_node
 
 #: OpenSSL's X509_V_FLAG_NO_CHECK_TIME.
-_ANY_TIME: Final = 0x200000
+ANY_TIME: Final = 0x200000
 _FLIGHTS_MAX: Final = 4
 
 
@@ -92,7 +92,7 @@ class NodeCertificates:
 
     def _decoded(self) -> Mapping[str, Any]:
         client = _context(ssl.PROTOCOL_TLS_CLIENT)
-        client.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN | _ANY_TIME
+        client.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN | ANY_TIME
         _trust(client, self.files.cert, f"tls.cert: {self._settings.cert}")
         try:
             return _handshake(client, self.context)

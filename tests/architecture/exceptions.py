@@ -31,6 +31,7 @@ OPENS_FILES: dict[str, str] = {
     "logd/testing/served.py": "the settings and the log of its child, in its own temporary folder",
     "logd/runtime/adapters.py": "the kernel shows the boot's id as a file",
     "logd/tls/certificates.py": "`ssl` loads a key only from a file, here one in memory",
+    "logd/tls/folder.py": "it writes the files of `logd tls`",
     "logd/tls/pem.py": "certificates and keys are outside the data directory",
     "logd/storage/real_files.py": "the adapter that everything else uses",
 }
