@@ -1,14 +1,21 @@
-"""What a starting node logs about its addresses."""
+"""What a node logs about its addresses."""
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from typing import Final
 
+from logd.model.access import Mode
 from logd.model.addresses import host_of, is_loopback
 from logd.model.node_config import NodeConfig
 from logd.model.security_settings import exposed_listeners, how_to_secure
+from logd.node.node import Node
 
 _logger = logging.getLogger("logd.node")
+
+_MODE_POLL_S: Final = 1.0
+_REMINDER_S: Final = 600.0
 
 
 def announce_to_clients(config: NodeConfig, *, taken: str) -> None:
@@ -79,3 +86,18 @@ def warn_of_exposure(config: NodeConfig, name: str, listen: str) -> None:
         listen,
         how_to_secure(name, config.tls),
     )
+
+
+async def warn_of_open_peer_port(node: Node) -> None:
+    """Run until cancelled where a plaintext peer port could bypass logins and rights."""
+    config = node.config
+    while config.listeners.peer and "peer" not in config.tls.listeners:
+        is_enforced = node.broker.image.access.mode is Mode.ENFORCED
+        if is_enforced:
+            _logger.error(
+                "NOT SECURE: logins are enforced, but whoever reaches the plaintext peer port %s"
+                " controls the cluster: %s; see docs/security.md",
+                config.listeners.peer,
+                how_to_secure("peer", config.tls),
+            )
+        await asyncio.sleep(_REMINDER_S if is_enforced else _MODE_POLL_S)

@@ -6,6 +6,7 @@ That also shows whether other nodes would accept it.
 
 from __future__ import annotations
 
+import base64
 import os
 import ssl
 import tempfile
@@ -23,6 +24,12 @@ from logd.tls.names import is_node
 
 #: OpenSSL's X509_V_FLAG_NO_CHECK_TIME.
 ANY_TIME: Final = 0x200000
+#: Keys that `ssl` serves and gRPC cannot, by their algorithm's DER and the public key's header.
+_UNUSABLE_KEYS: Final = {
+    "Ed25519": bytes.fromhex("06032b6570032100"),
+    "Ed448": bytes.fromhex("06032b6571033a00"),
+    "P-521": bytes.fromhex("06052b81040023038186"),
+}
 _FLIGHTS_MAX: Final = 4
 
 
@@ -60,6 +67,9 @@ class NodeCertificates:
         self.context = self._presenting(ssl.PROTOCOL_TLS_SERVER)
         self.mutual_context = self._presenting(ssl.PROTOCOL_TLS_SERVER)
         _trust(self.mutual_context, files.ca, f"tls.ca: {settings.ca}")
+        #: For connections to other nodes.
+        self.peer_context = self._presenting(ssl.PROTOCOL_TLS_CLIENT)
+        self._check_key_type()
         own = self._decoded()
         #: When the certificate expires, in Unix time.
         self.expires_s = _end_s(own)
@@ -68,6 +78,8 @@ class NodeCertificates:
         self._check_dates(ssl.cert_time_to_seconds(own["notBefore"]), now_s)
         if files.peer_ca:
             self._check_as_peer()
+        self.peer_context.check_hostname = True
+        self.peer_context.set_alpn_protocols(["h2"])
 
     def _presenting(self, protocol: int) -> ssl.SSLContext:
         context = _context(protocol)
@@ -120,9 +132,18 @@ class NodeCertificates:
                 hint="add an authority that is valid",
             )
 
+    def _check_key_type(self) -> None:
+        der = base64.b64decode(self.files.chain[0].split("-----")[2])
+        for kind, marker in _UNUSABLE_KEYS.items():
+            if marker in der:
+                raise ConfigError(
+                    f"tls.key: {self._settings.key} is of type {kind}, which gRPC cannot use",
+                    hint="use RSA, P-256 or P-384",
+                )
+
     def _check_as_peer(self) -> None:
         settings = self._settings
-        client, server = map(self._presenting, (ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER))
+        client, server = self.peer_context, self._presenting(ssl.PROTOCOL_TLS_SERVER)
         for context in (client, server):
             _trust(context, self.files.peer_ca, f"tls.peer_ca: {settings.peer_ca}")
         refused = f"tls.cert: other nodes would refuse {settings.cert}"

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives import serialization as forms
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from logd_wire.errors import ConfigError, InvalidConfigError
 
 from logd.model.node_config import load_node_config
@@ -124,3 +125,15 @@ def test_the_log_warns_of_an_open_key_and_once_a_day_of_expiry(tmp_path, caplog)
         "the certificate expires",
         "the certificate expired",
     ]
+
+
+def test_keys_that_grpc_cannot_use_are_refused(tmp_path, monkeypatch):
+    ca = Authority(tmp_path)
+    for kind, key in (
+        ("Ed25519", ed25519.Ed25519PrivateKey.generate()),
+        ("Ed448", ed448.Ed448PrivateKey.generate()),
+        ("P-521", ec.generate_private_key(ec.SECP521R1())),
+    ):
+        monkeypatch.setattr(ec, "generate_private_key", lambda _, key=key: key)
+        with pytest.raises(ConfigError, match=f"of type {kind}"):
+            store_of(ca.node())

@@ -10,11 +10,16 @@ from pathlib import Path
 import grpc
 import pytest
 from logd_client.aio import Producer
+from logd_proto.v1.peer_pb2 import IdentifyRequest
+from logd_wire.errors import NetworkError
 
 from logd.app import running_node
 from logd.model.node_config import load_node_config
+from logd.rpc.peers.codec import IDENTIFY
 from logd.rpc.peers.handlers import build_peer_methods
+from logd.rpc.peers.network import PeerNetwork
 from logd.tls.names import is_node
+from logd.tls.store import CertificateStore
 from tests.integration.rpc.test_peer_nodes import Cluster
 from tests.support.certificates import Authority, served
 from tests.support.loops import until
@@ -92,6 +97,28 @@ async def test_the_peer_port_has_no_reflection(tmp_path):
     ]
     async with peer_port(tmp_path, {}) as address:
         assert await statuses(address, None, methods) == {Status.UNIMPLEMENTED}
+
+
+@pytest.mark.parametrize("words", ["does not speak TLS", "certificate that this node refuses"])
+async def test_a_node_says_why_it_does_not_talk_to_another(tmp_path, caplog, words):
+    ca = Authority(tmp_path)
+    config, _ = load_node_config(flags=ca.node().settings() | {"listeners.peer": "localhost:1"})
+    network = PeerNetwork(CertificateStore(config.tls))
+    other = ca.foreign().node().settings() if "certificate" in words else {}
+    async with peer_port(tmp_path, other) as address:
+        channel = network.connect(address)
+        await until(lambda: words in caplog.text)
+        with pytest.raises(NetworkError):
+            await channel.unary(IDENTIFY, IdentifyRequest(), timeout_ms=20_000)
+        await channel.close()
+        await network.close()
+
+
+async def test_an_enforced_cluster_warns_of_a_plaintext_peer_port(tmp_path, caplog):
+    (tmp_path / "password").write_text("a long enough password")
+    settings = {"security.admin_password_file": str(tmp_path / "password")}
+    async with peer_port(tmp_path, settings | {"security.insecure": "true"}) as address:
+        await until(lambda: f"plaintext peer port {address} controls" in caplog.text)
 
 
 class Loaded(Cluster):

@@ -1,8 +1,9 @@
 """gRPC connections to other nodes, with this node's certificate where they speak TLS.
 
 A channel asks for its certificates whenever it needs a new connection, so it follows renewals.
-With `tls.peer_fallback` that question also starts a handshake that finds out what the peer speaks.
-Until the answer is in, calls use the last one, and fail as they do while a node is down.
+That question also starts a probe: a handshake by `ssl`, which unlike gRPC says why it fails. With
+`tls.peer_fallback` the probe decides between TLS and plaintext. Until its answer is in, calls use
+the last one, and fail as they do while a node is down.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -24,6 +26,8 @@ from logd.tls.store import CertificateStore
 _logger = logging.getLogger("logd.peer")
 
 _PROBE_S: Final = 2.0
+#: Between probes that only serve the log.
+_PAUSE_S: Final = 2.0
 
 
 class PeerNetwork(GrpcTransport):
@@ -33,6 +37,7 @@ class PeerNetwork(GrpcTransport):
         super().__init__(responses=PEER_RESPONSES, options=PEER_CHANNEL_OPTIONS)
         self._store = store
         self._speaks_tls: dict[str, bool] = {}
+        self._problems: dict[str, str] = {}
         self._probes: dict[str, asyncio.Task[None]] = {}
 
     def connect(self, address: str) -> GrpcChannel:
@@ -49,34 +54,40 @@ class PeerNetwork(GrpcTransport):
         await asyncio.gather(*self._probes.values(), return_exceptions=True)
 
     def _certificates(self, store: CertificateStore, address: str) -> Certificates | None:
-        if store.settings.peer_fallback:
-            if address not in self._probes or self._probes[address].done():
-                self._probes[address] = asyncio.create_task(self._probe(address))
-            if not self._speaks_tls.setdefault(address, "peer" in store.settings.listeners):
-                return None
+        if address not in self._probes or self._probes[address].done():
+            self._probes[address] = asyncio.create_task(self._probe(store, address))
+        if not self._speaks_tls.setdefault(address, "peer" in store.settings.listeners):
+            return None
         files = store.current.files
         return Certificates(files.peer_ca.encode(), files.cert.encode(), files.key.encode())
 
-    async def _probe(self, address: str) -> None:
-        found = await _speaks_tls(address)
-        if found is not None and found != self._speaks_tls[address]:
-            self._speaks_tls[address] = found
-            _logger.info("the node at %s speaks %s", address, "TLS" if found else "plaintext")
+    async def _probe(self, store: CertificateStore, address: str) -> None:
+        falls_back = store.settings.peer_fallback
+        with suppress(OSError):
+            speaks_tls, problem = await _handshake(address, store.current.peer_context)
+            if falls_back and speaks_tls != self._speaks_tls[address]:
+                self._speaks_tls[address] = speaks_tls
+                _logger.info(
+                    "connecting to %s %s TLS", address, "with" if speaks_tls else "without"
+                )
+            is_news = problem not in ("", self._problems.get(address))
+            self._problems[address] = problem
+            if is_news and self._speaks_tls[address]:
+                _logger.warning("the node at %s %s", address, problem)
+        if not falls_back:
+            await asyncio.sleep(_PAUSE_S)
 
 
-async def _speaks_tls(address: str) -> bool | None:
-    """None: no answer. Nothing is verified, so a bad certificate never leads to plaintext."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    context.set_alpn_protocols(["h2"])
+async def _handshake(address: str, context: ssl.SSLContext) -> tuple[bool, str]:
+    """Whether `address` speaks TLS, and what is wrong. Raises OSError if it does not answer."""
     try:
         async with asyncio.timeout(_PROBE_S):
             transport, _ = await asyncio.get_running_loop().create_connection(
                 asyncio.Protocol, host_of(address), int(address.rpartition(":")[2]), ssl=context
             )
-    except (ssl.SSLError, ConnectionResetError):
-        return False
-    except OSError:
-        return None
+    except ssl.SSLCertVerificationError as error:
+        return True, f"has a certificate that this node refuses: {error.verify_message}"
+    except ssl.SSLError:
+        return False, "does not speak TLS: give it certificates, or set tls.peer_fallback here"
     transport.abort()
-    return True
+    return True, ""
