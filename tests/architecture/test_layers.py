@@ -34,6 +34,7 @@ PACKAGES = [
     "logd/replication",
     "logd/groups",
     "logd/observe",
+    "logd/tls",
     "logd/model",
     "client/logd_client/_core",
     "client/logd_client/_engine",

@@ -14,13 +14,15 @@ from logd_proto.v1.peer_pb2 import IdentifyRequest
 from logd_wire.errors import NetworkError
 
 from logd.app import running_node
+from logd.metadata import SetMode
+from logd.model.access import Mode, Secret
 from logd.model.node_config import load_node_config
 from logd.rpc.peers.codec import IDENTIFY
 from logd.rpc.peers.handlers import build_peer_methods
 from logd.rpc.peers.network import PeerNetwork
 from logd.tls.names import is_node
 from logd.tls.store import CertificateStore
-from tests.integration.rpc.test_peer_nodes import Cluster
+from tests.integration.rpc.test_peer_nodes import Cluster, loaded
 from tests.support.certificates import Authority, served
 from tests.support.loops import until
 
@@ -115,10 +117,15 @@ async def test_a_node_says_why_it_does_not_talk_to_another(tmp_path, caplog, wor
 
 
 async def test_an_enforced_cluster_warns_of_a_plaintext_peer_port(tmp_path, caplog):
-    (tmp_path / "password").write_text("a long enough password")
-    settings = {"security.admin_password_file": str(tmp_path / "password")}
-    async with peer_port(tmp_path, settings | {"security.insecure": "true"}) as address:
-        await until(lambda: f"plaintext peer port {address} controls" in caplog.text)
+    config = loaded(
+        tmp_path, listeners__peer="127.0.0.1:0", listeners__admin="", security__insecure="true"
+    )
+    async with running_node(config) as node:
+        assert "NOT SECURE" not in caplog.text
+        await node.broker.submit(
+            SetMode(mode=Mode.ENFORCED, secret=Secret(bytes(32)), force=True, request_id=b"r" * 16)
+        )
+        await until(lambda: f"peer port {node.config.listeners.peer} controls" in caplog.text)
 
 
 class Loaded(Cluster):
