@@ -94,6 +94,7 @@ def joining_member(request: Heartbeat, settings: GroupSettings) -> MemberKept:
         topics=_names(request.topics or ()),
         pattern=request.pattern or "",
         assignor=request.assignor or UNIFORM,
+        principal=request.principal if request.pattern else "",
     )
     return _that_reads(member)
 
@@ -101,13 +102,15 @@ def joining_member(request: Heartbeat, settings: GroupSettings) -> MemberKept:
 def described_anew(member: MemberKept, request: Heartbeat) -> MemberKept:
     """The member after what it says of itself; the same object when nothing is new."""
     topics, pattern, assignor = request.topics, request.pattern, request.assignor
-    if topics is None and pattern is None and assignor is None:
+    principal = request.principal if (member.pattern if pattern is None else pattern) else ""
+    if topics is None and pattern is None and assignor is None and principal == member.principal:
         return member
     described = replace(
         member,
         topics=member.topics if topics is None else _names(topics),
         pattern=member.pattern if pattern is None else pattern,
         assignor=member.assignor if assignor is None else assignor,
+        principal=principal,
     )
     return member if described == member else _that_reads(described)
 

@@ -64,7 +64,7 @@ from logd.groups.requests import (
     HeartbeatReply,
 )
 from logd.groups.settings import GroupSettings
-from logd.groups.subscriptions import NewPattern, Subscriptions, Topics
+from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.watches import Watches
 from logd.model.ids import TopicPartitionId
 from logd.model.names import check_group_id
@@ -144,6 +144,13 @@ class Groups:
             self._look_at_debts(group, now_ms)
         self._expiry_ms = now_ms + self._settings.expiry_interval_ms
         self.classic.loaded(now_ms)
+
+    def restrict(self, may_read: MayRead) -> None:
+        """Limit what patterns find. The next `topics_changed` moves the partitions."""
+        if self._subscriptions.restrict(may_read):
+            for group_id, group in self._groups.items():
+                if any(member.pattern for member in group.kept.values()):
+                    self._affected.add(group_id)
 
     def topics_changed(self, topics: Topics, now_ms: int) -> Decision[None]:
         """The topics are these, of all the cluster. Nobody is answered before this was called once,

@@ -124,6 +124,8 @@ class MemberKept:
     #: Empty: none.
     pattern: str
     assignor: str
+    #: Whose rights limit the pattern; empty: the member has no pattern, or no login.
+    principal: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,6 +48,8 @@ class Heartbeat:
     owned: Partitions | None = None
     client_id: str = ""
     client_host: str = ""
+    #: Empty: it has not logged in.
+    principal: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,8 @@ class TopicView:
 
 #: By name.
 Topics = Mapping[str, TopicView]
+#: Whether a principal may read a topic; None: everybody may read all.
+MayRead = Callable[[str, str], bool] | None
 _NONE: Final[frozenset[str]] = frozenset()
 
 
@@ -48,6 +50,9 @@ class Subscriptions:
         self._topics: Topics = {}
         self._names: dict[TopicId, str] = {}
         self._matching: dict[str, frozenset[str]] = {}
+        self._may_read: MayRead = None
+        #: By pattern and principal.
+        self._readable: dict[tuple[str, str], frozenset[str]] = {}
         self._known = False
 
     @property
@@ -70,7 +75,14 @@ class Subscriptions:
         self._topics = dict(topics)
         self._names = {view.topic_id: name for name, view in topics.items()}
         self._matching.clear()
+        self._readable.clear()
         self._known = True
+
+    def restrict(self, may_read: MayRead) -> bool:
+        """Let patterns find only readable topics; returns whether the rights are new."""
+        before, self._may_read = self._may_read, may_read
+        self._readable.clear()
+        return before != may_read
 
     def name_of(self, topic_id: TopicId) -> str | None:
         """The topic's name; None: there is no such topic."""
@@ -89,7 +101,16 @@ class Subscriptions:
     def of(self, member: MemberKept) -> frozenset[str]:
         """Names of topics that the member reads; those that do not exist yet included."""
         names = frozenset(member.topics)
-        return names | self._matches(member.pattern) if member.pattern else names
+        return names | self._found(member.pattern, member.principal) if member.pattern else names
+
+    def _found(self, pattern: str, principal: str) -> frozenset[str]:
+        names, may_read = self._matches(pattern), self._may_read
+        if may_read is None:
+            return names
+        key = (pattern, principal)
+        if key not in self._readable:
+            self._readable[key] = frozenset(name for name in names if may_read(principal, name))
+        return self._readable[key]
 
     def _matches(self, pattern: str) -> frozenset[str]:
         found = self._matching.get(pattern)

@@ -60,6 +60,7 @@ _OF_PARTITION: Final[dict[str, Callable[[PartitionGauges], int]]] = {
 
 _OF_GAUGES: Final[dict[str, Callable[[Gauges], int]]] = {
     "logd_writer_queue": lambda gauges: gauges.writer_queue,
+    "logd_security_open": lambda gauges: int(not gauges.is_enforcing),
     "logd_topics": lambda gauges: gauges.topic_count,
     "logd_partitions": lambda gauges: gauges.partition_count,
     "logd_partitions_without_series": lambda gauges: (

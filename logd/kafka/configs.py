@@ -50,16 +50,17 @@ async def describe_configs(call: Call, request: Fields) -> Fields:
 def _entries(call: Call, resource_type: int, name: str) -> list[Entry]:
     topics, cluster = call.edge.services.topics, call.edge.services.cluster
     if resource_type == _TOPIC:
-        return topic_entries(topics.settings_of(topics.describe(call.caller, name)))
+        return topic_entries(topics.settings(call.caller, name))
     if resource_type != _BROKER:
         raise InvalidRequestError("only topics and brokers have settings in logd")
-    own_id = cluster.describe(call.caller).identity.node_id
+    settings = cluster.settings(call.caller)
+    own_id = cluster.hello(call.caller, "", "").node_id
     if not name:
         # The cluster's dynamic broker settings.
         return []
     if name != str(own_id):
         raise InvalidRequestError(f"this is node {own_id}, not {name[:20]!a}", hint="ask that node")
-    return broker_entries(cluster.settings(call.caller))
+    return broker_entries(settings)
 
 
 def effective_settings(edge: KafkaEdge, configs: Sequence[Fields]) -> dict[str, str]:
@@ -123,8 +124,8 @@ def _increment(call: Call, asked: Fields) -> _Changes:
 def _edited_list(call: Call, topic: str, config: Fields) -> str:
     if config["name"] != CLEANUP_POLICY:
         raise InvalidConfigError(f"{config['name'][:64]!a} is not a list", hint="set its value")
-    topics = call.edge.services.topics
-    present = set(topics.config_of(topics.describe(call.caller, topic)).cleanup_policy.split(","))
+    settings = call.edge.services.topics.settings(call.caller, topic)
+    present = set(next(each.value for each in settings if each.name == CLEANUP_POLICY).split(","))
     given = {part.strip() for part in (config["value"] or "").split(",")}
     edited = present | given if config["config_operation"] == _APPEND else present - given
     return ",".join(sorted(edited - {""}))

@@ -7,6 +7,8 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError
 
+from logd.node.caller import ForbiddenError
+
 _MESSAGE_CHARACTERS_MAX: Final = 1_000
 
 
@@ -103,6 +105,7 @@ _CODES: Final = {
     ErrorCode.SHUTTING_DOWN: Code.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.STORAGE_FAILED: Code.KAFKA_STORAGE_ERROR,
     ErrorCode.STORAGE_FULL: Code.KAFKA_STORAGE_ERROR,
+    ErrorCode.UNAUTHENTICATED: Code.TOPIC_AUTHORIZATION_FAILED,
     ErrorCode.UNKNOWN_MEMBER: Code.UNKNOWN_MEMBER_ID,
     ErrorCode.UNKNOWN_PARTITION: Code.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC: Code.UNKNOWN_TOPIC_OR_PARTITION,
@@ -112,6 +115,8 @@ _CODES: Final = {
 
 def code_of(error: LogdError, *, asked_epoch: int = -1) -> Code:
     """The code for a request about a topic. `asked_epoch` is the leader epoch that it names."""
+    if isinstance(error, ForbiddenError):
+        return Code[f"{error.resource}_AUTHORIZATION_FAILED"]
     code = _CODES.get(error.code, Code.UNKNOWN_SERVER_ERROR)
     if code is Code.FENCED_LEADER_EPOCH and asked_epoch > getattr(error, "leader_epoch", -1):
         # The client is ahead of this node, so new metadata would not help it.

@@ -6,12 +6,14 @@ from base64 import urlsafe_b64encode
 from collections.abc import Container
 from typing import Final
 
-from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.errors import AuthError, LogdError, UnknownTopicError
 
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call, KafkaEdge
 from logd.kafka.errors import Code, code_of, is_transient
+from logd.kafka.rights import authorized_operations
 from logd.metadata import PartitionImage, TopicImage
+from logd.model.access import Resource
 from logd.model.names import is_internal
 from logd.node.cluster import ClusterView
 
@@ -29,12 +31,15 @@ async def metadata(call: Call, request: Fields) -> Fields:
         all_topics=request["topics"] is None or (call.version == 0 and not asked),
         auto_create=auto_create,
     )
-    response = _cluster(call.edge, view)
+    response = _cluster(call, request, view)
     listed = {broker["node_id"] for broker in response["brokers"]}
     topics = response["topics"] = []
     for name_or_id, topic in found:
         if isinstance(topic, TopicImage):
             topics.append(_topic(topic, listed))
+            if request["include_topic_authorized_operations"]:
+                operations = authorized_operations(call, Resource.TOPIC, topic.name)
+                topics[-1]["topic_authorized_operations"] = operations
         elif isinstance(name_or_id, bytes):
             code = Code.UNKNOWN_TOPIC_ID if isinstance(topic, UnknownTopicError) else code_of(topic)
             topics.append({"name": None, "topic_id": name_or_id, "error_code": code})
@@ -50,25 +55,29 @@ async def describe_cluster(call: Call, request: Fields) -> Fields:
             "error_code": Code.MISMATCHED_ENDPOINT_TYPE,
             "error_message": "logd has no controller listener; use bootstrap.servers",
         }
-    response = _cluster(call.edge, call.edge.services.cluster.describe(call.caller))
+    view, _ = await call.edge.services.topics.metadata(call.caller, ())
+    response = _cluster(call, request, view)
     for broker in response["brokers"]:
         broker["broker_id"] = broker.pop("node_id")
     return response
 
 
-def _cluster(edge: KafkaEdge, view: ClusterView) -> Fields:
+def _cluster(call: Call, request: Fields, view: ClusterView) -> Fields:
     brokers = {
         node_id: endpoint
         for node_id in sorted(view.image.nodes_in_service)
-        if (endpoint := edge.endpoint_of(view.image.nodes[node_id]))
+        if (endpoint := call.edge.endpoint_of(view.image.nodes[node_id]))
     }
     own_id = view.identity.node_id
-    return {
+    response: Fields = {
         "brokers": list(brokers.values()),
         "cluster_id": urlsafe_b64encode(view.identity.cluster_id).decode().rstrip("="),
         # Every node forwards commands to the controller.
         "controller_id": own_id if own_id in brokers else min(brokers, default=-1),
     }
+    if request["include_cluster_authorized_operations"]:
+        response["cluster_authorized_operations"] = authorized_operations(call, Resource.CLUSTER)
+    return response
 
 
 def _topic(topic: TopicImage, listed: Container[int]) -> Fields:
@@ -95,6 +104,8 @@ def _partition(state: PartitionImage, listed: Container[int]) -> Fields:
 
 def _not_created(edge: KafkaEdge, name: str, error: LogdError) -> Code:
     """The response has no room for the reason, so it goes to the log."""
+    if isinstance(error, AuthError):
+        return code_of(error)
     if is_transient(error):
         return Code.LEADER_NOT_AVAILABLE
     if is_internal(name):

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
-from logd_wire.errors import InvalidRequestError
+from logd_wire.errors import AuthError, InvalidRequestError
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, message_of
 from logd.metadata import PartitionImage, TopicImage
+from logd.model.access import Operation
 from logd.model.ids import NO_NODE
 from logd.node.topics import Move
 
@@ -78,7 +79,7 @@ async def alter_reassignments(call: Call, request: Fields) -> Fields:
 
 async def _move(call: Call, name: str, asked: Fields) -> Fields:
     topics, index, replicas = call.edge.services.topics, asked["partition_index"], asked["replicas"]
-    state = topics.describe(call.caller, name).partition(index)
+    state = topics.placement(call.caller, name).partition(index)
     if replicas is None and not state.target:
         return refusal(Code.NO_REASSIGNMENT_IN_PROGRESS, "there is no reassignment to cancel")
     if replicas is not None and not replicas:
@@ -114,7 +115,7 @@ def _needs_election(state: PartitionImage, preferred: bool) -> bool:
 
 async def _elect(call: Call, name: str, preferred: bool, asked: Fields) -> Fields:
     topics = call.edge.services.topics
-    state = topics.describe(call.caller, name).partition(asked["partition_id"])
+    state = topics.placement(call.caller, name).partition(asked["partition_id"])
     if not _needs_election(state, preferred):
         return refusal(Code.ELECTION_NOT_NEEDED, f"node {state.leader_id} leads already")
     if not preferred:
@@ -128,9 +129,22 @@ async def _elect(call: Call, name: str, preferred: bool, asked: Fields) -> Field
     return {}
 
 
+def _needing(operation: Operation, handler: Callable[[Call, Fields], Awaitable[Fields]]) -> Api:
+    """An API that is refused as a whole without this right on the cluster."""
+
+    async def authorized(call: Call, request: Fields) -> Fields:
+        try:
+            call.edge.services.security.require(call.caller, operation)
+        except AuthError as error:
+            return refusal(Code.CLUSTER_AUTHORIZATION_FAILED, message_of(error))
+        return await handler(call, request)
+
+    return Api(authorized)
+
+
 APIS: Final = {
-    "DescribeLogDirs": Api(describe_log_dirs),
-    "ListPartitionReassignments": Api(list_reassignments),
-    "AlterPartitionReassignments": Api(alter_reassignments),
-    "ElectLeaders": Api(elect_leaders),
+    "DescribeLogDirs": _needing(Operation.DESCRIBE, describe_log_dirs),
+    "ListPartitionReassignments": _needing(Operation.DESCRIBE, list_reassignments),
+    "AlterPartitionReassignments": _needing(Operation.ALTER, alter_reassignments),
+    "ElectLeaders": _needing(Operation.ALTER, elect_leaders),
 }

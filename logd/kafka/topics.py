@@ -51,7 +51,9 @@ async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
         "topic_id": topic.topic_id,
         "num_partitions": len(topic.partitions),
         "replication_factor": topic.replication_factor,
-        "configs": [entry.brief() for entry in topic_entries(topics.settings_of(topic))],
+        "configs": [
+            entry.brief() for entry in topic_entries(topics.settings_of(call.caller, topic))
+        ],
     }
 
 

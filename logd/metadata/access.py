@@ -173,8 +173,7 @@ def _protect_super_users(
     if (old.super_user or (new and new.super_user)) and not command.by_super:
         raise AuthError(
             f"only a super user may add, change or remove the super user {old.name}",
-            hint="run the command on a node with `--local DATA_DIR`, or log in as a super user "
-            "in mode report or enforced",
+            hint="run the command on a node with `--local DATA_DIR`, or log in as a super user",
         )
     stays = new is not None and new.super_user and new.can_log_in
     if old.super_user and not stays and not command.force and access.administrators == [old.name]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import zip_longest
 from types import MappingProxyType
 from typing import Final
@@ -11,6 +12,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, InvalidRequestError, UnknownTopicError
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
+from logd.metadata.permissions import Permissions
 from logd.metadata.records import (
     BASE_VERSION,
     NodeRegistered,
@@ -91,7 +93,7 @@ class TopicImage:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class AccessImage:
     """Users, rules and mode. Replay keeps the same object until one of them changes."""
 
@@ -102,6 +104,10 @@ class AccessImage:
     users: Mapping[str, User] = field(default_factory=lambda: MappingProxyType({}))
     #: An ordered set, oldest first.
     rules: Mapping[Rule, None] = field(default_factory=lambda: MappingProxyType({}))
+
+    @cached_property
+    def permissions(self) -> Permissions:
+        return Permissions(self.users, self.rules)
 
     @property
     def administrators(self) -> list[str]:
@@ -181,11 +187,7 @@ class ClusterImage:
         """Return a topic by id; raises UnknownTopicError."""
         topic = self.topics.get(topic_id)
         if topic is None:
-            shown = format_id(topic_id) if len(topic_id) == 16 else f"of {len(topic_id)} bytes"
-            raise UnknownTopicError(
-                f"no topic has the id {shown}",
-                hint="it may have been deleted; ask for the metadata again",
-            )
+            raise unknown_topic_id(topic_id)
         return topic
 
     def topic_named(self, name: str) -> TopicImage:
@@ -221,3 +223,10 @@ class ClusterImage:
         if topic is None or key.partition >= len(topic.partitions):
             return False
         return node_id in topic.partitions[key.partition].replicas
+
+
+def unknown_topic_id(topic_id: bytes) -> UnknownTopicError:
+    shown = format_id(topic_id) if len(topic_id) == 16 else f"of {len(topic_id)} bytes"
+    return UnknownTopicError(
+        f"no topic has the id {shown}", hint="it may have been deleted; ask for the metadata again"
+    )

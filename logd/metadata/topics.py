@@ -35,6 +35,7 @@ from logd.metadata.refusals import check_id
 from logd.metadata.replay import replay
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings
+from logd.model.access import Mode
 from logd.model.ids import NodeId, TopicId, format_id
 from logd.model.names import INTERNAL_PREFIX, check_not_internal, check_topic_name, collision_key
 from logd.model.topic_config import (
@@ -82,8 +83,10 @@ def _check_free(image: ClusterImage, name: str) -> None:
     key = collision_key(name)
     for other in image.topic_ids:
         if collision_key(other) == key:
+            # The caller may lack the right to see the other topic.
+            shown = "another" if image.access.mode is Mode.ENFORCED else f"the existing {other}"
             raise InvalidTopicNameError(
-                f"topic name {name} differs from the existing {other} only in . and _",
+                f"topic name {name} differs from {shown} only in . and _",
                 hint="such names collide in the names of metrics; choose another",
             )
 

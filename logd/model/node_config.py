@@ -132,6 +132,7 @@ class LimitsSection:
     kafka_frame_bytes: int
     connections: int
     streams_per_connection: int
+    partitions_per_topic: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -322,8 +322,20 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.produce_bytes_per_connection",
             Kind.SIZE,
             "16MiB",
-            "Unacknowledged bytes above which the node stops reading from a connection.",
+            "Unacknowledged bytes above which the node stops reading from a connection, or from "
+            "all connections of a user unless the security mode is `open`.",
             minimum=BATCH_BYTES_MAX,
+        ),
+    ),
+    (
+        "limits.partitions_per_topic",
+        Setting(
+            "limits.partitions_per_topic",
+            Kind.INTEGER,
+            str(PARTITIONS_PER_TOPIC_MAX),
+            "Most partitions that a client may ask this node to give a topic.",
+            minimum=1,
+            maximum=PARTITIONS_PER_TOPIC_MAX,
         ),
     ),
     (

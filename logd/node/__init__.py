@@ -4,8 +4,9 @@ node                               starts and stops one node; `gauges` measures 
 services                           the services, as an edge receives them
 records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
 classic_groups                     the same for the members of Kafka's classic groups
+security                           the same for users, access rules and the mode
 writer                             the write path of one stream, with its byte budget
-access                             rights
+access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
 admission, accepting, sockets      for listeners: calls under way, TCP connections, ports

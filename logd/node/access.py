@@ -1,64 +1,224 @@
-"""Rights: every service asks here before it acts."""
+"""Rights: every service asks here before it acts. See decision 32."""
 
 from __future__ import annotations
 
+import shlex
+from collections.abc import Callable
 from typing import Final
 
-from logd.metadata import (
-    TopicImage,
+from logd_wire.errors import AuthenticationError, LogdError
+
+from logd.metadata import TopicImage
+from logd.metadata.image import unknown_topic_id
+from logd.model.access import (
+    ANONYMOUS,
+    CLUSTER_NAME,
+    USER_PREFIX,
+    Denial,
+    Mode,
+    Operation,
+    Resource,
+    resource_text,
 )
-from logd.model.ids import (
-    TopicId,
-    format_id,
-)
+from logd.model.ids import TopicId
 from logd.model.names import check_group_id, check_not_internal
+from logd.node.audit import LOGIN, NO_LOGIN, SUPER, Audit
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
-from logd.node.checks import (
-    check_name,
-    check_topic_id,
-)
+from logd.node.caller import Caller, ForbiddenError
+from logd.node.checks import check_name, check_topic_id
 
 #: What users do to no topic of the system itself, in words. (What alters one is refused where
 #: it is decided: leaders are transferred like those of other topics.)
 _SHAPES: Final = {Operation.WRITE: "produced to", Operation.DELETE: "trimmed or deleted"}
+_SHORTHANDS: Final = {
+    (Operation.WRITE, Resource.TOPIC): "--producer {}",
+    (Operation.READ, Resource.TOPIC): "--consumer {} --group GROUP",
+    (Operation.IDEMPOTENT_WRITE, Resource.CLUSTER): "--producer TOPIC",
+}
 
 
 class Access:
-    """Each method raises AuthError unless the caller may do the operation to the resource."""
+    """A `check` raises AuthError in mode `enforced`, and returns False for what mode `report` lets
+    through. Both are audited. A `may` filters a list, and is not."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: Broker, audit: Audit) -> None:
         self._broker = broker
+        self._audit = audit
+        #: An ordered set of functions that check an open stream again.
+        self.watchers: dict[Callable[[], None], None] = {}
 
-    def check_cluster(self, caller: Caller, operation: Operation) -> None:
-        self._broker.authorize(caller.principal, operation, "cluster")
+    @property
+    def mode(self) -> Mode:
+        return self._broker.image.access.mode
 
-    def check_group(self, caller: Caller, operation: Operation, group_id: str) -> None:
+    # --- who calls ---------------------------------------------------------------------------
+
+    def is_logged_in(self, caller: Caller) -> bool:
+        """Whether the caller has a login that still holds."""
+        if not caller.principal.startswith(USER_PREFIX):
+            return self._broker.image.access.permissions.is_super(caller.principal)
+        user = self._broker.image.access.users.get(caller.principal.removeprefix(USER_PREFIX))
+        if caller.user_id:
+            return user is not None and user.user_id == caller.user_id and user.can_log_in
+        return caller.principal != ANONYMOUS and (user is None or user.certificate)
+
+    def is_super(self, caller: Caller) -> bool:
+        permissions = self._broker.image.access.permissions
+        return self.is_logged_in(caller) and permissions.is_super(caller.principal)
+
+    def check_login(self, caller: Caller) -> bool:
+        if self.mode is Mode.OPEN or self.is_logged_in(caller):
+            return True
+        if caller.principal == ANONYMOUS:
+            reason, message = NO_LOGIN, "this cluster requires a login"
+        else:
+            reason, message = "login ended", f"the login of {caller.principal} has been revoked"
+        error = AuthenticationError(message, hint="set sasl_plain_username and sasl_plain_password")
+        return self._deny(caller, LOGIN, "", reason, error)
+
+    def check_super(self, caller: Caller, what: str) -> bool:
+        if self.mode is Mode.OPEN or self.is_super(caller):
+            return True
+        error = ForbiddenError(f"{caller.principal} may not {what}", hint="only a super user may")
+        return self.check_login(caller) and self._deny(caller, SUPER, Resource.CLUSTER, what, error)
+
+    def budget_holder(self, caller: Caller) -> str:
+        """All connections of a user share one budget."""
+        is_user = self.mode is not Mode.OPEN and caller.principal != ANONYMOUS
+        return caller.principal if is_user else caller.peer
+
+    def login_failed(self, caller: Caller, reason: str) -> None:
+        """Audit a failed or missing login. `caller` is who it claimed to be."""
+        self._audit.denied(caller, LOGIN, "", reason, refused=self.mode is not Mode.REPORT)
+
+    # --- rights ------------------------------------------------------------------------------
+
+    def may(self, caller: Caller, operation: Operation, resource: Resource, name: str) -> bool:
+        return self.mode is not Mode.ENFORCED or (
+            self.is_logged_in(caller) and self.allows(caller.principal, operation, resource, name)
+        )
+
+    def may_see(self, caller: Caller, name_or_id: str | bytes) -> bool:
+        """Whether an answer may mention the topic."""
+        if isinstance(name_or_id, str):
+            return self.may(caller, Operation.DESCRIBE, Resource.TOPIC, name_or_id)
+        topic = self._broker.image.topics.get(TopicId(name_or_id))
+        return self.mode is not Mode.ENFORCED if topic is None else self.may_see(caller, topic.name)
+
+    def allows(self, principal: str, operation: Operation, resource: Resource, name: str) -> bool:
+        """What mode `enforced` decides. As in Kafka, two rights have an alternative."""
+        permissions = self._broker.image.access.permissions
+        if permissions.allows(principal, operation, resource, name):
+            return True
+        if (operation, resource) == (Operation.CREATE, Resource.TOPIC):
+            is_denied = permissions.deciding_rule(principal, operation, resource, name)
+            return not is_denied and self.allows(
+                principal, operation, Resource.CLUSTER, CLUSTER_NAME
+            )
+        is_for_producer = (operation, resource) == (Operation.IDEMPOTENT_WRITE, Resource.CLUSTER)
+        return is_for_producer and permissions.may_write_somewhere(principal)
+
+    def check(self, caller: Caller, operation: Operation, resource: Resource, name: str) -> bool:
+        if self.mode is Mode.OPEN:
+            return True
+        return self.check_login(caller) and (
+            self.allows(caller.principal, operation, resource, name)
+            or self._deny(
+                caller, operation, resource, name, _forbidden(caller, operation, resource, name)
+            )
+        )
+
+    def check_cluster(self, caller: Caller, operation: Operation) -> bool:
+        return self.check(caller, operation, Resource.CLUSTER, CLUSTER_NAME)
+
+    def check_group(self, caller: Caller, operation: Operation, group_id: str) -> bool:
         """An invalid id raises InvalidGroupError first."""
         check_group_id(group_id)
-        self._broker.authorize(caller.principal, operation, f"group:{group_id}")
+        return self.check(caller, operation, Resource.GROUP, group_id)
 
-    def check_topic(self, caller: Caller, operation: Operation, name: str) -> None:
+    def check_topic(self, caller: Caller, operation: Operation, name: str) -> bool:
         """An invalid name, or a write to an internal topic, is refused first."""
         check_name(name)
-        self._authorize_topic(caller, operation, name)
+        _check_shape(operation, name)
+        return self.check(caller, operation, Resource.TOPIC, name)
 
-    def check_topic_id(self, caller: Caller, operation: Operation, topic_id: bytes) -> None:
-        """As `check_topic`. The text of the id stands for the name of an unknown topic."""
+    def check_topic_id(
+        self, caller: Caller, operation: Operation, topic_id: bytes, *, known: bool = False
+    ) -> bool:
+        """A topic that the caller may not see is refused like a missing one, unless it is `known`
+        to the caller."""
         check_topic_id(topic_id)
         topic = self._broker.image.topics.get(TopicId(topic_id))
-        name = topic.name if topic is not None else format_id(topic_id)
-        self._authorize_topic(caller, operation, name)
+        if topic is None:
+            if self.check_login(caller) and self.mode is Mode.ENFORCED:
+                raise unknown_topic_id(topic_id)
+            return False
+        try:
+            allowed = self.check(caller, operation, Resource.TOPIC, topic.name)
+        except ForbiddenError:
+            if known or self.may_see(caller, topic.name):
+                raise
+            raise unknown_topic_id(topic_id) from None
+        _check_shape(operation, topic.name)
+        return allowed
 
     def topic(self, caller: Caller, operation: Operation, name_or_id: str | bytes) -> TopicImage:
-        """Return the topic. Only a caller with the right gets UnknownTopicError."""
+        """Return the topic. Without the right, the error does not tell whether it exists."""
         if isinstance(name_or_id, str):
             self.check_topic(caller, operation, name_or_id)
             return self._broker.image.topic_named(name_or_id)
         self.check_topic_id(caller, operation, name_or_id)
         return self._broker.image.topic(TopicId(name_or_id))
 
-    def _authorize_topic(self, caller: Caller, operation: Operation, name: str) -> None:
-        if operation in _SHAPES:
-            check_not_internal(name, _SHAPES[operation])
-        self._broker.authorize(caller.principal, operation, f"topic:{name}")
+    # --- denials -----------------------------------------------------------------------------
+
+    def check_streams(self) -> None:
+        for watcher in list(self.watchers):
+            watcher()
+
+    def denials(self) -> tuple[Denial, ...]:
+        """This node's denials that today's rules do not allow, latest first."""
+        if self.mode is Mode.REPORT:
+            # A reader that is still connected has not stopped, however long it has been idle.
+            self.check_streams()
+        return tuple(filter(self._stands, self._audit.denials()))
+
+    def _stands(self, denial: Denial) -> bool:
+        principal, operation, resource, name = denial[:4]
+        if operation == SUPER:
+            return not self._broker.image.access.permissions.is_super(principal)
+        return operation == LOGIN or not self.allows(
+            principal, Operation(operation), Resource(resource), name
+        )
+
+    def _deny(
+        self, caller: Caller, operation: str, resource: str, name: str, error: LogdError
+    ) -> bool:
+        refused = self.mode is Mode.ENFORCED
+        self._audit.denied(caller, operation, resource, name, refused=refused)
+        if refused:
+            try:
+                raise error
+            finally:
+                # This frame is in its trace: a cycle would keep the request in memory.
+                del error
+        return False
+
+
+def _check_shape(operation: Operation, name: str) -> None:
+    if operation in _SHAPES:
+        check_not_internal(name, _SHAPES[operation])
+
+
+def _forbidden(
+    caller: Caller, operation: Operation, resource: Resource, name: str
+) -> ForbiddenError:
+    target = "--cluster" if resource is Resource.CLUSTER else f"--{resource.lower()} {{}}"
+    options = _SHORTHANDS.get((operation, resource), f"--operation {operation} {target}")
+    user = shlex.quote(caller.principal.removeprefix(USER_PREFIX))
+    error = ForbiddenError(
+        f"{caller.principal} may not {operation} {resource_text(resource, name)}",
+        hint=f"an admin: `logd acl allow {user} {options.format(shlex.quote(name))}`",
+    )
+    error.resource = resource
+    return error

@@ -12,6 +12,7 @@ from weakref import WeakValueDictionary
 
 from logd_wire.errors import (
     LogdError,
+    NetworkError,
     NotLeaderError,
     ShuttingDownError,
     TopicExistsError,
@@ -34,10 +35,10 @@ from logd.metadata import (
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId, TopicPartitionId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.topic_config import TopicConfig
-from logd.node.caller import Operation
 from logd.node.limits import READ_WAIT_MS_MAX
 from logd.observe import Meters
 from logd.runtime.groups.coordinator import GroupCoordinator
+from logd.runtime.peers import PeerAnswer, PeerCall, PeerTransport
 from logd.runtime.ports import Clock, Disk, Rng
 from logd.runtime.quorum.consensus_driver import ConsensusDriver, ConsensusStatus
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -92,6 +93,7 @@ class Broker:
         clock: Clock,
         rng: Rng,
         meters: Meters,
+        transport: PeerTransport | None,
     ) -> None:
         self.identity = identity
         self.config = config
@@ -107,8 +109,9 @@ class Broker:
         self._clock = clock
         self._rng = rng
         self._meters = meters
+        self._transport = transport
         self._produce_budget = ByteBudget(config.limits.produce_bytes)
-        # Streams of one connection share its budget, which goes when the last of them does.
+        # Streams of one holder share its budget, which goes when the last of them does.
         self._connection_budgets: WeakValueDictionary[str, ConnectionBudget] = WeakValueDictionary()
         self._fetch_budget = ByteBudget(config.limits.fetch_bytes)
         self._producer_ids = ProducerIdPool()
@@ -155,8 +158,15 @@ class Broker:
         """Refuse what is new from here on; what was accepted is finished."""
         self._stopping = True
 
-    def authorize(self, principal: str, operation: Operation, resource: str) -> None:
-        """Raise AuthError when `principal` may not. Everybody may, until there are identities."""
+    def random_bytes(self, count: int) -> bytes:
+        return self._rng.randbytes(count)
+
+    async def ask(self, node_id: NodeId, call: PeerCall, *, timeout_ms: int) -> PeerAnswer:
+        """Call another registered node; raises LogdError."""
+        node = self.image.nodes.get(node_id)
+        if self._transport is None or node is None or not node.peer_address:
+            raise NetworkError(f"there is no peer connection to node {node_id}")
+        return await self._transport.call(node.peer_address, call, timeout_ms=timeout_ms)
 
     def check_running(self) -> None:
         """Raise ShuttingDownError once the node is stopping."""
@@ -175,14 +185,14 @@ class Broker:
 
     # --- produce and fetch -------------------------------------------------------------------
 
-    def produce_budget(self, peer: str) -> ConnectionBudget:
-        """The budget of the connection from `peer`; it lives as long as it is referenced."""
-        budget = self._connection_budgets.get(peer)
+    def produce_budget(self, holder: str) -> ConnectionBudget:
+        """The budget of a connection or a user; it lives as long as it is referenced."""
+        budget = self._connection_budgets.get(holder)
         if budget is None:
             budget = ConnectionBudget(
                 self._produce_budget, self.config.limits.produce_bytes_per_connection
             )
-            self._connection_budgets[peer] = budget
+            self._connection_budgets[holder] = budget
         return budget
 
     def produce(

@@ -1,11 +1,12 @@
-"""Who is calling, and what for."""
+"""Who is calling, and the refusal of a caller."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import StrEnum
 
-from logd.model.access import ANONYMOUS
+from logd_wire.errors import AuthError
+
+from logd.model.access import ANONYMOUS, Resource
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,12 +19,7 @@ class Caller:
     user_id: bytes = b""
 
 
-class Operation(StrEnum):
-    """What a caller wants to do to a topic, a group or the cluster."""
+class ForbiddenError(AuthError):
+    """The caller lacks a right on a resource of this type."""
 
-    READ = "read"
-    WRITE = "write"
-    DESCRIBE = "describe"
-    CREATE = "create"
-    ALTER = "alter"
-    DELETE = "delete"
+    resource = Resource.CLUSTER

@@ -8,11 +8,12 @@ from dataclasses import replace
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError
 
 from logd.groups.classic.requests import Join, Joined, Sender, Sync, Synced
+from logd.model.access import Operation
 from logd.model.names import check_member_id
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_count, check_range, check_text
 
 

@@ -17,6 +17,7 @@ from logd.metadata import (
     RemoveNode,
     ReplaceNode,
 )
+from logd.model.access import Operation
 from logd.model.ids import (
     ID_BYTES,
     DirectoryId,
@@ -27,7 +28,7 @@ from logd.model.node_config import NodeConfigEntry
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker, NodeIdentity
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
@@ -44,6 +45,7 @@ class ClusterView:
     """The cluster at one moment: `quorum.applied_index` says how new `image` is."""
 
     identity: NodeIdentity
+    #: Without topics and users, which need rights of their own.
     image: ClusterImage
     quorum: ConsensusStatus
     #: The addresses of `cluster.peers`.
@@ -52,7 +54,15 @@ class ClusterView:
     @classmethod
     def of(cls, broker: Broker) -> ClusterView:
         peers = {peer.node_id: peer.address for peer in broker.config.cluster.peers}
-        return cls(broker.identity, broker.image, broker.quorum, peers)
+        whole = broker.image
+        image = ClusterImage(
+            whole.cluster_id,
+            whole.nodes,
+            voters=whole.voters,
+            removed=whole.removed,
+            level=whole.level,
+        )
+        return cls(broker.identity, image, broker.quorum, peers)
 
 
 class ClusterService:
@@ -66,7 +76,7 @@ class ClusterService:
         """Tell a new client which node answers."""
         check_text("client_software", client_software)
         check_text("client_id", client_id)
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        self._access.check_login(caller)
         return self._broker.identity
 
     def describe(self, caller: Caller) -> ClusterView:
@@ -75,7 +85,7 @@ class ClusterService:
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        self._access.check_cluster(caller, Operation.DESCRIBE_CONFIGS)
         return sorted(self._broker.config_entries)
 
     def data_directory(self, caller: Caller) -> str:
@@ -86,7 +96,7 @@ class ClusterService:
         self, caller: Caller, start_index: int, max_entries: int
     ) -> tuple[Sequence[StoredEntry], ConsensusStatus]:
         """A page of this node's metadata log, and the state of the quorum after the read."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        self._access.check_super(caller, "read the metadata log")
         check_range("start_index", start_index, 0, INT64_MAX)
         check_range("max_entries", max_entries, 0, limits.RAFT_PAGE_ENTRIES_MAX)
         entries = await self._broker.read_raft_log(

@@ -14,6 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd.consensus import Role
 from logd.metadata import ClusterImage, MetadataSettings
+from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId
 from logd.node.broker import Broker
 from logd.observe import QuorumStatus
@@ -68,6 +69,7 @@ class Gauges:
     #: Bytes held and the most that may be, by what the budget is for.
     budgets: dict[str, tuple[int, int]]
     writer_queue: int
+    is_enforcing: bool
     writer_busy_ms: int
     topic_count: int
     partition_count: int
@@ -97,6 +99,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Gauge
         stopping=broker.stopping,
         budgets={name: (held.held, held.bytes_max) for name, held in broker.budgets.items()},
         writer_queue=driver.waiting,
+        is_enforcing=image.access.mode is Mode.ENFORCED,
         writer_busy_ms=driver.busy_ms,
         topic_count=len(image.topics),
         partition_count=len(here),

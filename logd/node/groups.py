@@ -20,12 +20,15 @@ from logd.groups import (
     GroupListing,
     Heartbeat,
     HeartbeatReply,
+    MemberDescription,
     OffsetCommitted,
     Outcomes,
+    Partitions,
 )
 from logd.metadata import (
     PartitionImage,
 )
+from logd.model.access import ANONYMOUS, CLUSTER_NAME, Mode, Operation, Resource
 from logd.model.ids import (
     TopicId,
     TopicPartitionId,
@@ -34,7 +37,7 @@ from logd.model.names import check_member_id
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
@@ -99,7 +102,7 @@ class GroupService:
     ) -> HeartbeatReply:
         """Join, stay or leave; waits up to `wait_ms` for news.
 
-        `said.owned` is taken from `owned`, and `said.client_host` from the caller.
+        `said.owned` is taken from `owned`, host and principal from the caller.
         """
         self._access.check_group(caller, Operation.READ, said.group_id)
         _check_heartbeat(said, wait_ms)
@@ -108,6 +111,7 @@ class GroupService:
             topics=None if said.topics is None else tuple(sorted(set(said.topics))),
             owned=None if owned is None else frozenset(_partitions(owned)),
             client_host=caller.peer,
+            principal="" if caller.principal == ANONYMOUS else caller.principal,
         )
         for topic in said.topics or ():
             self._access.check_topic(caller, Operation.READ, topic)
@@ -124,11 +128,23 @@ class GroupService:
             check_partition(each.partition)
             check_range("offset", each.offset, 0, INT64_MAX)
             check_leader_epoch(each.leader_epoch)
-        return await self._broker.groups.commit(commit)
+        if self._access.mode is Mode.OPEN:
+            return await self._broker.groups.commit(commit)
+        await self._broker.groups.hear_of(commit.offsets)
+        refusals: dict[TopicId, LogdError] = {}
+        for topic_id in dict.fromkeys(each.topic_id for each in commit.offsets):
+            try:
+                self._access.check_topic_id(caller, Operation.READ, topic_id)
+            except LogdError as error:
+                refusals[topic_id] = error.with_traceback(None)
+        allowed = tuple(each for each in commit.offsets if each.topic_id not in refusals)
+        stored = iter(await self._broker.groups.commit(replace(commit, offsets=allowed)))
+        return tuple(refusals.get(each.topic_id) or next(stored) for each in commit.offsets)
 
     async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
         """Store offsets by Kafka's rules (`Commit.as_given`). A commit that begins after this call
-        has returned is stored after this one, and may share its sync."""
+        has returned is stored after this one, and may share its sync. The topics' ids are those
+        that `topic_ids` has authorized."""
         self._access.check_group(caller, Operation.READ, commit.group_id)
         groups = self._broker.groups
         if any(each.offset < 0 for each in commit.offsets):
@@ -145,17 +161,23 @@ class GroupService:
         *,
         as_given: bool = False,
     ) -> Sequence[OffsetCommitted]:
-        """The committed offsets of these partitions; None: of all."""
-        self._access.check_group(caller, Operation.READ, group_id)
+        """The committed offsets of these partitions; None: of all that the caller may see."""
+        self._access.check_group(caller, Operation.DESCRIBE, group_id)
         _check_committer(member_id, member_epoch)
         partitions = None if topics is None else _partitions(topics)
         wanted = FetchOffsets(group_id, member_id, member_epoch, partitions, as_given)
-        return await self._broker.groups.read(group_id, lambda groups: groups.fetch_offsets(wanted))
+        found = await self._broker.groups.read(
+            group_id, lambda groups: groups.fetch_offsets(wanted)
+        )
+        return [each for each in found if self._access.may_see(caller, each.topic_id)]
 
     async def listing(self, caller: Caller) -> list[GroupListing]:
         """The groups that this node coordinates, by id."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
-        return await self._broker.groups.listing()
+        self._access.check_login(caller)
+        groups, may = await self._broker.groups.listing(), self._access.may
+        if may(caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME):
+            return groups
+        return [g for g in groups if may(caller, Operation.DESCRIBE, Resource.GROUP, g.group_id)]
 
     async def describe(
         self, caller: Caller, group_id: str
@@ -166,17 +188,40 @@ class GroupService:
         group = await self._broker.groups.read(
             group_id, lambda groups: groups.describe(group_id, now_ms)
         )
+        if self._access.mode is Mode.ENFORCED:
+            group = replace(group, members=tuple(self._shown(caller, m) for m in group.members))
         return group, await self._broker.groups.find(group_id)
+
+    def _shown(self, caller: Caller, member: MemberDescription) -> MemberDescription:
+        """The member without the topics that the caller may not see."""
+
+        def visible(partitions: Partitions) -> Partitions:
+            return frozenset(p for p in partitions if self._access.may_see(caller, p.topic_id))
+
+        shown = replace(
+            member,
+            topics=tuple(name for name in member.topics if self._access.may_see(caller, name)),
+            assigned=visible(member.assigned),
+            revoking=visible(member.revoking),
+            target=visible(member.target),
+        )
+        # A pattern and the bytes of a classic member name the topics too.
+        return (
+            member if shown == member else replace(shown, pattern="", metadata=b"", assignment=b"")
+        )
 
     async def lag(self, caller: Caller, group_id: str) -> list[Lag]:
         """How far the group is behind in each partition."""
         self._access.check_group(caller, Operation.DESCRIBE, group_id)
-        return await self._broker.groups.lag(group_id)
+        lags, may_see = await self._broker.groups.lag(group_id), self._access.may_see
+        return [lag for lag in lags if may_see(caller, lag.position.partition.topic_id)]
 
     async def delete_offsets(self, caller: Caller, group_id: str, topics: ByTopic) -> None:
         """Delete offsets of partitions that no member reads."""
         self._access.check_group(caller, Operation.DELETE, group_id)
         partitions = _partitions(topics)
+        for topic_id in dict.fromkeys(each.topic_id for each in partitions):
+            self._access.check_topic_id(caller, Operation.READ, topic_id)
         await self._broker.groups.decide(
             group_id, lambda groups, _now, _wall: groups.delete_offsets(group_id, partitions)
         )

@@ -20,7 +20,7 @@ from typing import Any
 
 from logd_wire.errors import ConfigError, LogdError, StorageFailedError, StorageFullError
 
-from logd.metadata import MetadataMachine, MetadataSettings
+from logd.metadata import ClusterImage, MetadataMachine, MetadataSettings
 from logd.model.ids import ClusterId, DirectoryId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.broker import Broker, NodeIdentity
@@ -236,7 +236,7 @@ class Node:
             directory=self._directory,
             machine=MetadataMachine(settings),
             partitions=self._partitions,
-            follow=lambda image: self._groups.follow(image),  # noqa: PLW0108 - made below
+            follow=self._follow,
             formation=formation,
             waiting=self.waiting,
             ports=ports,
@@ -278,8 +278,15 @@ class Node:
             clock=ports.clock,
             rng=ports.rng,
             meters=self.meters,
+            transport=ports.transport,
         )
         self.services = Services(self.broker, ports.clock)
+        self.peers.denials = self.services.security.own_denials
+
+    def _follow(self, image: ClusterImage) -> None:
+        self._groups.follow(image)
+        if hasattr(self, "services"):
+            self.services.security.follow()
 
     def _replicate(self, member: Membership) -> None:
         """Let partitions be led and copied here, as this member of the cluster."""

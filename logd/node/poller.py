@@ -7,11 +7,12 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import LogdError, UnknownTopicError
 
+from logd.model.access import Operation
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import check_count
 from logd.runtime.ports import Clock
 from logd.runtime.records.fetch_once import Wanted
@@ -54,6 +55,7 @@ class Poller:
         """One result for each position of each topic (a name or an id). A refusal ends the wait."""
         check_count("partitions", sum(len(each) for _, each in topics), SUBSCRIPTIONS_MAX)
         deadline_ms = self._clock.monotonic_ms() + min(max_wait_ms, _NEW_TOPIC_WAIT_MS)
+        rights = self._broker.image.access
         found: list[Wanted | LogdError] = []
         for name_or_id, positions in topics:
             try:
@@ -69,7 +71,19 @@ class Poller:
                 wanted, min_bytes=min_bytes, max_wait_ms=wait_ms, bytes_max=bytes_max
             )
         )
-        return [next(results) if isinstance(each, Wanted) else each for each in found]
+        answers = [next(results) if isinstance(each, Wanted) else each for each in found]
+        if self._broker.image.access is rights:
+            return answers
+        return [self._refusal(each) or answer for each, answer in zip(found, answers, strict=True)]
+
+    def _refusal(self, wanted: Wanted | LogdError) -> LogdError | None:
+        """The right may have ended during the wait."""
+        try:
+            if isinstance(wanted, Wanted):
+                self._access.check_topic(self._caller, Operation.READ, wanted.partition.topic)
+        except LogdError as error:
+            return error.with_traceback(None)
+        return None
 
     async def _topic_id(self, name_or_id: str | bytes, deadline_ms: int) -> TopicId:
         while True:

@@ -18,11 +18,12 @@ from logd.metadata import (
     NodeImage,
     TopicImage,
 )
+from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
@@ -40,6 +41,7 @@ from logd.runtime.ports import Clock
 from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
+from logd.runtime.records.partition import Partition
 
 #: The start of a log, its end, or the first record at or after a time in ms.
 OffsetSpec = Literal["earliest", "latest"] | int
@@ -64,9 +66,19 @@ class Reader:
         self._access = access
         self.remove = session.remove
         self.grant = session.grant
-        self.next_frames = session.next_frames
         self.sent = session.sent
-        self.close = session.close
+        self.next_frames = session.next_frames
+        access.watchers[self._check_again] = None
+
+    def close(self) -> None:
+        self._access.watchers.pop(self._check_again, None)
+        self._session.close()
+
+    def _check_again(self) -> None:
+        self._session.end_refused(self._check_partition)
+
+    def _check_partition(self, partition: Partition) -> None:
+        self._access.check(self._caller, Operation.READ, Resource.TOPIC, partition.topic)
 
     def configure(self, *, min_bytes: int, max_wait_ms: int, partition_max_bytes: int) -> None:
         """Set how eagerly frames are pushed; zeros mean the defaults."""
@@ -143,11 +155,13 @@ class RecordService:
             partition = _partition_of(topic, records.keys)
         check_partition(partition)
         topic.partition(partition)
-        budget, size = self._broker.produce_budget(caller.peer), records.size
+        budget, size = self._broker.produce_budget(self._access.budget_holder(caller)), records.size
         await budget.acquire(size)
         try:
+            batch = await records.encode()
+            self._check_again(caller, Operation.WRITE, name)
             outcome = self._broker.produce(
-                topic.topic_id, partition, await records.encode(), leader_epoch=-1, acks=acks or -1
+                topic.topic_id, partition, batch, leader_epoch=-1, acks=acks or -1
             )
         except BaseException:
             budget.release(size)
@@ -173,9 +187,16 @@ class RecordService:
         check_range("max_records", max_records, 0, limits.READ_RECORDS_MAX)
         check_range("max_wait_ms", wait_ms, 0, limits.READ_WAIT_MS_MAX)
         topic.partition(partition)
-        return await self._broker.read(
+        chunk = await self._broker.read(
             topic.topic_id, partition, offset, bytes_max=limits.READ_BYTES_MAX, wait_ms=wait_ms
         )
+        self._check_again(caller, Operation.READ, name)
+        return chunk
+
+    def _check_again(self, caller: Caller, operation: Operation, name: str) -> None:
+        """The right may have ended during a wait. Mode `report` has counted the call already."""
+        if self._access.mode is Mode.ENFORCED:
+            self._access.check_topic(caller, operation, name)
 
     async def list_offset(
         self, caller: Caller, name_or_id: str | bytes, partition: int, spec: OffsetSpec | None
@@ -200,7 +221,7 @@ class RecordService:
 
     async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
         """An unused producer id, and its epoch."""
-        self._access.check_cluster(caller, Operation.WRITE)
+        self._access.check_cluster(caller, Operation.IDEMPOTENT_WRITE)
         return await self._broker.init_producer_id()
 
 

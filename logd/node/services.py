@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from logd.node.access import Access
+from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.classic_groups import ClassicGroupService
 from logd.node.cluster import ClusterService
 from logd.node.groups import GroupService
 from logd.node.records import RecordService
+from logd.node.security import SecurityService
 from logd.node.topics import TopicService
 from logd.runtime.ports import Clock
 
@@ -20,7 +22,9 @@ class Services:
     """
 
     def __init__(self, broker: Broker, clock: Clock) -> None:
-        access = Access(broker)
+        audit = Audit(clock)
+        access = Access(broker, audit)
+        self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
         self.topics = TopicService(broker, access, clock)
         self.groups = GroupService(broker, access, clock)

@@ -24,6 +24,7 @@ from logd.metadata import (
     TopicImage,
     TransferLeader,
 )
+from logd.model.access import Operation, Resource
 from logd.model.ids import (
     NodeId,
     TopicId,
@@ -33,12 +34,13 @@ from logd.model.topic_config import TopicConfig, TopicConfigEntry, topic_config_
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker, CopyStats
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
     check_count,
     check_drawn_id,
+    check_name,
     check_partition,
     check_range,
 )
@@ -85,7 +87,7 @@ class TopicService:
         auto_create: bool = False,
     ) -> tuple[ClusterView, list[Found]]:
         """The cluster and the topics in the order asked, all as of one moment."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        self._access.check_login(caller)
         check_count("topics", len(names) + len(ids), limits.TOPICS_MAX)
         if all_topics and (names or ids):
             raise InvalidRequestError(
@@ -99,37 +101,47 @@ class TopicService:
                 # Its trace would tie this frame, and the request, into a reference cycle.
                 found.append((topic_id, error.with_traceback(None)))
         if all_topics:
-            found = [(topic.name, topic) for topic in self._broker.image.topics_by_name()]
+            found = [(topic.name, topic) for topic in self._visible(caller)]
         return ClusterView.of(self._broker), found
 
+    def _visible(self, caller: Caller) -> list[TopicImage]:
+        topics = self._broker.image.topics_by_name()
+        return [topic for topic in topics if self._access.may_see(caller, topic.name)]
+
     async def _named(self, caller: Caller, names: Sequence[str], auto_create: bool) -> list[Found]:
-        operation = Operation.CREATE if auto_create else Operation.DESCRIBE
         answers: dict[str, TopicImage | LogdError] = {}
-        for name in names:
+        found: dict[str, TopicImage | LogdError] = {}
+        for name in dict.fromkeys(names):
+            is_wanted = auto_create and name not in self._broker.image.topic_ids
             try:
-                self._access.check_topic(caller, operation, name)
+                self._access.check_topic(caller, Operation.DESCRIBE, name)
+                if is_wanted and self._broker.config.topics.auto_create:
+                    self._access.check_topic(caller, Operation.CREATE, name)
             except LogdError as error:
                 answers[name] = error
-        asked = [name for name in dict.fromkeys(names) if name not in answers]
-        found = await self._broker.metadata_for(asked, auto_create) if asked else []
+            else:
+                [found[name]] = await self._broker.metadata_for([name], is_wanted)
         # A creation may have taken long: all are looked at again, at one moment.
-        for name, answer in zip(asked, found, strict=True):
+        for name, answer in found.items():
             answers[name] = _as_of_now(self._broker.image, name, answer)
         return [(name, answers[name]) for name in names]
 
     def names(self, caller: Caller, asked: Sequence[str], *, internal: bool) -> AsyncIterator[str]:
         """The names to describe: those asked for, or else all. Other requests run between them."""
         check_count("topics", len(asked), limits.TOPICS_MAX)
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        self._access.check_login(caller)
         names = asked or [
-            topic.name
-            for topic in self._broker.image.topics_by_name()
-            if internal or not topic.internal
+            topic.name for topic in self._visible(caller) if internal or not topic.internal
         ]
         return self._in_turns(names, 1)
 
     def describe(self, caller: Caller, name_or_id: str | bytes) -> TopicImage:
         return self._access.topic(caller, Operation.DESCRIBE, name_or_id)
+
+    def settings(self, caller: Caller, name: str) -> Sequence[TopicConfigEntry]:
+        return self.settings_of(
+            caller, self._access.topic(caller, Operation.DESCRIBE_CONFIGS, name)
+        )
 
     # --- changing ----------------------------------------------------------------------------
 
@@ -147,7 +159,7 @@ class TopicService:
         """Create a topic; zeros mean the node's defaults."""
         check_topic_name(name)
         self._access.check_topic(caller, Operation.CREATE, name)
-        _check_partitions(partitions)
+        _check_partitions(partitions, self._broker.config.limits.partitions_per_topic)
         _check_replication_factor(replication_factor)
         _check_config(config)
         check_drawn_id("topic_id", topic_id)
@@ -211,8 +223,11 @@ class TopicService:
         request_id: bytes = b"",
     ) -> TopicImage:
         """Change settings and add partitions, all or nothing."""
-        self._access.check_topic(caller, Operation.ALTER, name)
-        _check_partitions(partitions)
+        if set_config or delete_config:
+            self._access.check_topic(caller, Operation.ALTER_CONFIGS, name)
+        if partitions or not (set_config or delete_config):
+            self._access.check_topic(caller, Operation.ALTER, name)
+        _check_partitions(partitions, self._broker.config.limits.partitions_per_topic)
         _check_config(set_config)
         _check_config(dict.fromkeys(delete_config, ""))
         if both := set(set_config) & set(delete_config):
@@ -260,11 +275,17 @@ class TopicService:
         wait_ms = min(wait_ms, limits.COMPACT_WAIT_MS_MAX)
         return await self._broker.compact(name, partitions, now=now, wait_ms=wait_ms)
 
+    def placement(self, caller: Caller, name: str) -> TopicImage:
+        """The topic, for a caller who may move leaders and replicas."""
+        self._access.check_cluster(caller, Operation.ALTER)
+        check_name(name)
+        return self._broker.image.topic_named(name)
+
     async def transfer_leader(
         self, caller: Caller, name: str, partition: int, node_id: int, *, request_id: bytes = b""
     ) -> PartitionImage:
         """Let another in-sync replica lead a partition."""
-        topic = self._access.topic(caller, Operation.ALTER, name)
+        topic = self.placement(caller, name)
         check_partition(partition)
         check_range("node_id", node_id, 0, INT32_MAX)
         check_drawn_id("request_id", request_id)
@@ -284,7 +305,7 @@ class TopicService:
 
     async def _move(self, caller: Caller, move: Move) -> PartitionImage | Exception:
         try:
-            topic = self._access.topic(caller, Operation.ALTER, move.name)
+            topic = self.placement(caller, move.name)
             check_partition(move.partition)
             check_count("replicas", len(move.replicas), limits.REPLICATION_FACTOR_MAX)
             for node_id in move.replicas:
@@ -307,8 +328,10 @@ class TopicService:
         """The configuration in force."""
         return self._broker.topic_config(topic)
 
-    def settings_of(self, topic: TopicImage) -> Sequence[TopicConfigEntry]:
-        """Each setting with its value and its source."""
+    def settings_of(self, caller: Caller, topic: TopicImage) -> Sequence[TopicConfigEntry]:
+        """Each setting with its value and its source; none without DESCRIBE_CONFIGS."""
+        if not self._access.may(caller, Operation.DESCRIBE_CONFIGS, Resource.TOPIC, topic.name):
+            return ()
         defaults, replicas = self._broker.config.topic_defaults, topic.replication_factor
         return topic_config_entries(topic.config, defaults=defaults, replication_factor=replicas)
 
@@ -352,12 +375,12 @@ def _as_of_now(
         return answer if isinstance(answer, LogdError) else error
 
 
-def _check_partitions(partitions: int) -> None:
-    if not 0 <= partitions <= PARTITIONS_PER_TOPIC_MAX:
+def _check_partitions(partitions: int, most: int) -> None:
+    if not 0 <= partitions <= most:
         raise error_for(
             ErrorCode.INVALID_PARTITIONS,
             f"a topic cannot have {partitions} partitions",
-            hint=f"ask for 1 to {PARTITIONS_PER_TOPIC_MAX}",
+            hint=f"ask for 1 to {most} (limits.partitions_per_topic)",
         )
 
 

@@ -21,9 +21,10 @@ from logd_wire.errors import (
 )
 from logd_wire.records import Buffer
 
+from logd.model.access import Operation
 from logd.node.access import Access
 from logd.node.broker import Broker
-from logd.node.caller import Caller, Operation
+from logd.node.caller import Caller
 from logd.node.checks import (
     check_acks,
     check_batch_size,
@@ -81,8 +82,10 @@ class Writer:
         self._now_ns = clock.monotonic_ns
         self._meter = meter
         self._where = where
-        self._budget = broker.produce_budget(caller.peer)
-        self._authorized: set[bytes] = set()
+        self._budget = broker.produce_budget(access.budget_holder(caller))
+        self._rights = broker.image.access
+        #: Topics that the caller has been allowed, and whether that was under `_rights`.
+        self._authorized: dict[bytes, bool] = {}
 
     async def wait_for_room(self) -> None:
         """Wait while the budget is used up; an edge calls this before it reads a request."""
@@ -91,18 +94,32 @@ class Writer:
 
     async def write(self, batches: Iterable[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
-        accepted = []
-        for batch in batches:
-            try:
-                self._check(batch)
-            except Exception as error:
-                self.refuse(batch, error)
-            else:
-                accepted.append(batch)
-        await self._budget.acquire(sum(len(batch.records) for batch in accepted))
+        self._follow_rights()
+        accepted = [batch for batch in batches if self._passes(batch)]
+        size = sum(len(batch.records) for batch in accepted)
+        await self._budget.acquire(size)
+        if self._follow_rights():
+            accepted = [batch for batch in accepted if self._passes(batch)]
+            self._budget.release(size - sum(len(batch.records) for batch in accepted))
         begun_ns = self._now_ns()
         for batch in accepted:
             self._produce(batch, begun_ns)
+
+    def _follow_rights(self) -> bool:
+        """Whether users, rules or the mode have changed since the last call."""
+        before, self._rights = self._rights, self._broker.image.access
+        if before is self._rights:
+            return False
+        self._authorized = dict.fromkeys(self._authorized, False)
+        return True
+
+    def _passes(self, batch: Batch) -> bool:
+        try:
+            self._check(batch)
+        except Exception as error:
+            self.refuse(batch, error)
+            return False
+        return True
 
     def topic_id(self, name: str) -> bytes:
         """The id of a topic that the caller may write to."""
@@ -122,11 +139,13 @@ class Writer:
         check_leader_epoch(batch.leader_epoch)
         check_acks(batch.acks)
         check_batch_size(len(batch.records))
-        if topic_id not in self._authorized:
-            self._access.check_topic_id(self._caller, Operation.WRITE, topic_id)
+        if self._authorized.get(topic_id):
+            return
+        known = topic_id in self._authorized
+        if self._access.check_topic_id(self._caller, Operation.WRITE, topic_id, known=known):
             if len(self._authorized) >= TOPICS_REMEMBERED_MAX:
                 self._authorized.clear()
-            self._authorized.add(topic_id)
+            self._authorized[topic_id] = True
 
     def _produce(self, batch: Batch, begun_ns: int) -> None:
         """Hand a batch over to the broker; its bytes are on the account."""

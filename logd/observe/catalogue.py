@@ -81,6 +81,10 @@ _NODE: Final = (
     ),
     _gauge("logd_budget_limit_bytes", "Size of the budget.", "budget"),
     _gauge("logd_writer_queue", "Batches and other operations queued for the writer."),
+    _gauge(
+        "logd_security_open",
+        "1 while the node serves callers without a login; `logd security enforce` ends that.",
+    ),
 )
 
 _TRAFFIC: Final = (

@@ -54,7 +54,7 @@ class AdminHandlers:
             validate_only=request.validate_only,
             topic_id=request.topic_id,
         )
-        described = await self._changed(topic, request.validate_only)
+        described = await self._changed(caller, topic, request.validate_only)
         return admin_pb2.CreateTopicResponse(topic=described)
 
     async def delete_topic(
@@ -77,7 +77,7 @@ class AdminHandlers:
             validate_only=request.validate_only,
             request_id=request.request_id,
         )
-        described = await self._changed(topic, request.validate_only)
+        described = await self._changed(caller, topic, request.validate_only)
         return admin_pb2.AlterTopicResponse(topic=described)
 
     async def describe_topics(
@@ -155,7 +155,7 @@ class AdminHandlers:
     ) -> admin_pb2.TopicDescription:
         try:
             topic = self._topics.describe(caller, name)
-            described = await self._description(topic)
+            described = await self._description(caller, topic)
             if copies:
                 async for partition, node_id, stats in self._topics.copies_of(topic):
                     described.partitions[partition].copies.add(node_id=node_id, **stats._asdict())
@@ -164,7 +164,9 @@ class AdminHandlers:
             failure = to_proto(presentable(error, DESCRIBE))
             return admin_pb2.TopicDescription(error=failure, name=name[:TOPIC_NAME_CHARACTERS_MAX])
 
-    async def _changed(self, topic: TopicImage, validate_only: bool) -> admin_pb2.TopicDescription:
+    async def _changed(
+        self, caller: Caller, topic: TopicImage, validate_only: bool
+    ) -> admin_pb2.TopicDescription:
         """A topic just changed; of one that was only planned, or that somebody else has deleted or
         leads since, no partition can be measured."""
         if not topic.partitions:
@@ -173,11 +175,11 @@ class AdminHandlers:
         if not validate_only:
             # The change holds, whatever else can be said of the topic.
             with contextlib.suppress(UnknownTopicError):
-                return await self._description(topic)
+                return await self._description(caller, topic)
         partitions = [_placed(state) for state in topic.partitions]
-        return self._with_config(topic, partitions)
+        return self._with_config(caller, topic, partitions)
 
-    async def _description(self, topic: TopicImage) -> admin_pb2.TopicDescription:
+    async def _description(self, caller: Caller, topic: TopicImage) -> admin_pb2.TopicDescription:
         partitions = []
         async for state, stats in self._topics.partitions_of(topic):
             described = _placed(state)
@@ -202,18 +204,23 @@ class AdminHandlers:
                 )
                 for each in stats.progress
             )
-        return self._with_config(topic, partitions)
+        return self._with_config(caller, topic, partitions)
 
     def _with_config(
-        self, topic: TopicImage, partitions: Iterable[admin_pb2.PartitionDescription]
+        self,
+        caller: Caller,
+        topic: TopicImage,
+        partitions: Iterable[admin_pb2.PartitionDescription],
     ) -> admin_pb2.TopicDescription:
+        settings = self._topics.settings_of(caller, topic)
+        durability = durability_in_words(self._topics.config_of(topic), topic.replication_factor)
         return admin_pb2.TopicDescription(
             name=topic.name,
             topic_id=topic.topic_id,
             internal=topic.internal,
             partitions=partitions,
-            config=map(_entry, self._topics.settings_of(topic)),
-            durability=durability_in_words(self._topics.config_of(topic), topic.replication_factor),
+            config=map(_entry, settings),
+            durability=durability if settings else "",
         )
 
 

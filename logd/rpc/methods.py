@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd_proto.v1 import admin_pb2, group_pb2, log_pb2
+from logd_proto.v1 import access_pb2, admin_pb2, group_pb2, log_pb2
 
+from logd.rpc.access import AccessHandlers
 from logd.rpc.admin import AdminHandlers
 from logd.rpc.api import Methods, StreamMethod, UnaryMethod
 from logd.rpc.edge import Edge
@@ -20,8 +21,9 @@ from logd.rpc.quorum import QuorumHandlers
 LOG_SERVICE: Final = log_pb2.DESCRIPTOR.services_by_name["Log"].full_name
 ADMIN_SERVICE: Final = admin_pb2.DESCRIPTOR.services_by_name["Admin"].full_name
 GROUP_SERVICE: Final = group_pb2.DESCRIPTOR.services_by_name["Group"].full_name
+ACCESS_SERVICE: Final = access_pb2.DESCRIPTOR.services_by_name["Access"].full_name
 #: Full names of the services that `build_methods` answers.
-SERVICES: Final = (LOG_SERVICE, ADMIN_SERVICE, GROUP_SERVICE)
+SERVICES: Final = (LOG_SERVICE, ADMIN_SERVICE, GROUP_SERVICE, ACCESS_SERVICE)
 
 
 def build_methods(edge: Edge) -> Methods:
@@ -48,6 +50,7 @@ def build_methods(edge: Edge) -> Methods:
             **{f"/{LOG_SERVICE}/{name}": method for name, method in log.items()},
             **{f"/{ADMIN_SERVICE}/{name}": method for name, method in _admin(edge).items()},
             **{f"/{GROUP_SERVICE}/{name}": method for name, method in _group(edge).items()},
+            **{f"/{ACCESS_SERVICE}/{name}": method for name, method in _access(edge).items()},
         },
         streams={f"/{LOG_SERVICE}/{name}": method for name, method in streams.items()},
     )
@@ -89,4 +92,22 @@ def _group(edge: Edge) -> dict[str, UnaryMethod]:
         "GroupLag": UnaryMethod(group_pb2.GroupLagRequest, group.group_lag),
         "DeleteOffsets": UnaryMethod(group_pb2.DeleteOffsetsRequest, group.delete_offsets),
         "DeleteGroup": UnaryMethod(group_pb2.DeleteGroupRequest, group.delete_group),
+    }
+
+
+def _access(edge: Edge) -> dict[str, UnaryMethod]:
+    access = AccessHandlers(edge)
+    return {
+        "WhoAmI": UnaryMethod(access_pb2.WhoAmIRequest, access.who_am_i),
+        "ListUsers": UnaryMethod(access_pb2.ListUsersRequest, access.list_users),
+        "SetUser": UnaryMethod(access_pb2.SetUserRequest, access.set_user),
+        "RemoveUser": UnaryMethod(access_pb2.RemoveUserRequest, access.remove_user),
+        "ListAcls": UnaryMethod(access_pb2.ListAclsRequest, access.list_acls),
+        "ChangeAcls": UnaryMethod(access_pb2.ChangeAclsRequest, access.change_acls),
+        "CheckAccess": UnaryMethod(access_pb2.CheckAccessRequest, access.check_access),
+        "SetMode": UnaryMethod(access_pb2.SetModeRequest, access.set_mode),
+        "DescribeSecurity": UnaryMethod(
+            access_pb2.DescribeSecurityRequest, access.describe_security
+        ),
+        "ListDenials": UnaryMethod(access_pb2.ListDenialsRequest, access.list_denials),
     }

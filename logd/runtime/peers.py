@@ -15,6 +15,7 @@ from logd_wire.errors import LogdError
 from logd.consensus.log_types import SnapshotMeta
 from logd.consensus.messages import Message
 from logd.metadata import Command, Reply
+from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.runtime.replica_frames import ReplicaSource, ReplicaStream
 
@@ -138,8 +139,20 @@ class BoundsTold:
     answers: tuple[BoundsAnswer, ...]
 
 
-PeerCall = Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds
-PeerAnswer = Identified | Submitted[Reply] | NodeHeartbeatAnswer | ChunkTaken | BoundsTold
+@dataclass(frozen=True, slots=True)
+class AskDenials:
+    """Whom did you refuse, or let through in mode `report`? Answered by `DenialsTold`."""
+
+
+@dataclass(frozen=True, slots=True)
+class DenialsTold:
+    denials: tuple[Denial, ...]
+
+
+PeerCall = Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds | AskDenials
+PeerAnswer = (
+    Identified | Submitted[Reply] | NodeHeartbeatAnswer | ChunkTaken | BoundsTold | DenialsTold
+)
 
 
 class PeerTransport(Protocol):

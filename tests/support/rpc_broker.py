@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from types import SimpleNamespace
@@ -179,7 +180,6 @@ class FakeBroker:
         self.hold = False
         self.held: list[tuple[asyncio.Future[Any], Any]] = []
         self.failures: dict[str, BaseException] = {}
-        self.authorized: list[tuple[str, str, str]] = []
         self.fetch_held = 0
         self.fetch_held_peak = 0
         self.sessions: list[MemorySession] = []
@@ -229,9 +229,8 @@ class FakeBroker:
         self.image.topic(TopicId(topic_id)).partition(partition)
         return self._logs.setdefault((topic_id, partition), MemoryLog())
 
-    def authorize(self, principal: str, operation: str, resource: str) -> None:
-        self.authorized.append((principal, str(operation), resource))
-        self._fail("authorize")
+    def random_bytes(self, count: int) -> bytes:
+        return os.urandom(count)
 
     # --- produce and fetch
 

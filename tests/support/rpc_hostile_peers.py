@@ -35,6 +35,7 @@ CALLS: Final[dict[str, type[Message]]] = {
     codec.HEARTBEAT: pb.HeartbeatRequest,
     codec.SNAPSHOT_CHUNK: pb.SnapshotChunkRequest,
     codec.ASK_BOUNDS: pb.AskBoundsRequest,
+    codec.ASK_DENIALS: pb.AskDenialsRequest,
 }
 INT64_MIN: Final = -(2**63)
 INT64_MAX: Final = 2**63 - 1

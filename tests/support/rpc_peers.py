@@ -22,9 +22,11 @@ from logd.rpc.server import RpcServer
 from logd.runtime.adapters import SystemClock, SystemRng
 from logd.runtime.peers import (
     AskBounds,
+    AskDenials,
     Bounds,
     BoundsTold,
     ChunkTaken,
+    DenialsTold,
     Identified,
     Identify,
     NodeHeartbeat,
@@ -101,6 +103,8 @@ class FakePeerHandler:
                 return NodeHeartbeatAnswer(True)
             case SnapshotChunk():
                 return ChunkTaken(call.position + len(call.data))
+            case AskDenials():
+                return DenialsTold(())
             case AskBounds():
                 return BoundsTold(tuple(Bounds(0, 7, 9) for _ in call.queries))
 

@@ -18,7 +18,7 @@ from logd.groups.classic.consumers import CONSUMER, encode_assignment, encode_su
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of
-from logd.kafka.groups.coordinator import group_code, refusal
+from logd.kafka.groups.coordinator import describe_each, group_code, refusal
 from logd.kafka.groups.members import by_topic, host_of
 
 _FIRST_DESCRIBE_WITH_NOT_FOUND: Final = 6
@@ -63,8 +63,7 @@ def _listed(group: GroupListing) -> Fields:
 
 
 async def describe_groups(call: Call, request: Fields) -> Fields:
-    group_ids = dict.fromkeys(request["groups"])
-    return {"groups": [await _describe(call, each) | {"group_id": each} for each in group_ids]}
+    return await describe_each(call, request, "groups", _describe)
 
 
 async def _describe(call: Call, group_id: str) -> Fields:

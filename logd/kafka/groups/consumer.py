@@ -20,7 +20,7 @@ from logd.groups import (
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code
-from logd.kafka.groups.coordinator import group_code, refusal
+from logd.kafka.groups.coordinator import describe_each, group_code, refusal
 from logd.kafka.groups.members import by_topic, client_id_of, host_of
 
 #: A response is never held back, because commits share its connection. The interval therefore
@@ -74,8 +74,7 @@ def _said(call: Call, request: Fields) -> Heartbeat:
 
 
 async def describe(call: Call, request: Fields) -> Fields:
-    group_ids = dict.fromkeys(request["group_ids"])
-    return {"groups": [await _describe(call, each) | {"group_id": each} for each in group_ids]}
+    return await describe_each(call, request, "group_ids", _describe)
 
 
 async def _describe(call: Call, group_id: str) -> Fields:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from logd_wire.errors import (
@@ -16,6 +17,8 @@ from logd_wire.errors import (
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of, message_of, no_transactions
+from logd.kafka.rights import authorized_operations
+from logd.model.access import Resource
 from logd.node.incidents import presentable
 
 _GROUP_KEY: Final = 0
@@ -38,7 +41,7 @@ def group_code(call: Call, error: LogdError) -> Code:
         _warn(call, error)
     if error.retriable or error.code in _BLOCKED:
         return Code.NOT_COORDINATOR
-    if error.code is ErrorCode.AUTHORIZATION_FAILED:
+    if error.code is ErrorCode.UNAUTHENTICATED:
         return Code.GROUP_AUTHORIZATION_FAILED
     return code_of(error)
 
@@ -51,6 +54,19 @@ def _warn(call: Call, error: LogdError) -> None:
     client = ascii(call.client_id[:64])
     text = f"refusing the Kafka client {client} at {call.caller.peer}: {message_of(error)}"
     call.edge.warn((client, error.code), text)
+
+
+async def describe_each(
+    call: Call, request: Fields, field: str, describe: Callable[[Call, str], Awaitable[Fields]]
+) -> Fields:
+    """The response with a description of each group that `field` of the request names."""
+    groups = []
+    for group_id in dict.fromkeys(request[field]):
+        group = await describe(call, group_id) | {"group_id": group_id}
+        if request["include_authorized_operations"] and not group.get("error_code"):
+            group["authorized_operations"] = authorized_operations(call, Resource.GROUP, group_id)
+        groups.append(group)
+    return {"groups": groups}
 
 
 async def find_coordinator(call: Call, request: Fields) -> Fields:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from logd_wire.errors import (
+    AuthError,
     GroupNotEmptyError,
     GroupNotFoundError,
     LogdError,
@@ -128,13 +129,26 @@ async def _fetch(call: Call, asked: Fields) -> Fields:
         found = stored.get(topic["name"], {})
         of_topic = wanted.setdefault(topic["name"], {})
         of_topic.update((index, found.get(index)) for index in topic["partition_indexes"])
+    codes = {name: code or _topic_code(call, name) for name in wanted}
     return {
         "error_code": code,
         "topics": [
-            {"name": name, "partitions": [_offset(*each, code) for each in offsets.items()]}
+            {
+                "name": name,
+                "partitions": [_offset(*each, codes.get(name, code)) for each in offsets.items()],
+            }
             for name, offsets in (stored if asked["topics"] is None else wanted).items()
         ],
     }
+
+
+def _topic_code(call: Call, name: str) -> Code:
+    try:
+        call.edge.services.topics.describe(call.caller, name)
+    except LogdError as error:
+        # A missing topic only has no offsets.
+        return code_of(error) if isinstance(error, AuthError) else Code.NONE
+    return Code.NONE
 
 
 def _offset(index: int, stored: OffsetCommitted | None, code: Code) -> Fields:

@@ -8,6 +8,7 @@ it is handed in, because the payloads' format belongs to the runtime.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple, assert_never
 
 from google.protobuf.message import Message as ProtoMessage
@@ -30,14 +31,17 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.model.access import Denial
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.rpc.peers import values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.runtime.peers import (
     AskBounds,
+    AskDenials,
     BoundsTold,
     ChunkTaken,
+    DenialsTold,
     Identified,
     Identify,
     NodeHeartbeat,
@@ -58,6 +62,7 @@ SUBMIT: Final = f"/{PEER_SERVICE}/Submit"
 HEARTBEAT: Final = f"/{PEER_SERVICE}/Heartbeat"
 SNAPSHOT_CHUNK: Final = f"/{PEER_SERVICE}/SnapshotChunk"
 ASK_BOUNDS: Final = f"/{PEER_SERVICE}/AskBounds"
+ASK_DENIALS: Final = f"/{PEER_SERVICE}/AskDenials"
 REPLICATE: Final = f"/{PEER_SERVICE}/Replicate"
 
 #: What each method of the service answers with, for whoever calls it.
@@ -68,6 +73,7 @@ PEER_RESPONSES: Final[dict[str, type[ProtoMessage]]] = {
     HEARTBEAT: pb.HeartbeatResponse,
     SNAPSHOT_CHUNK: pb.SnapshotChunkResponse,
     ASK_BOUNDS: pb.AskBoundsResponse,
+    ASK_DENIALS: pb.AskDenialsResponse,
     REPLICATE: pb.ReplicateResponse,
 }
 
@@ -87,6 +93,7 @@ CallRequest = (
     | pb.HeartbeatRequest
     | pb.SnapshotChunkRequest
     | pb.AskBoundsRequest
+    | pb.AskDenialsRequest
 )
 CallResponse = (
     pb.IdentifyResponse
@@ -94,6 +101,7 @@ CallResponse = (
     | pb.HeartbeatResponse
     | pb.SnapshotChunkResponse
     | pb.AskBoundsResponse
+    | pb.AskDenialsResponse
 )
 
 
@@ -324,6 +332,8 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 size_bytes=call.size_bytes,
                 data=call.data,
             )
+        case AskDenials():
+            return ASK_DENIALS, pb.AskDenialsRequest(sender=speaker)
         case AskBounds():
             queries = map(encode_query, call.queries)
             return ASK_BOUNDS, pb.AskBoundsRequest(sender=speaker, queries=queries)
@@ -356,6 +366,8 @@ def decode_call(request: CallRequest) -> PeerCall:
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)
+        case pb.AskDenialsRequest():
+            return AskDenials()
         case pb.AskBoundsRequest():
             values.count_at_most("partitions in one call", len(request.queries), QUERIES_MAX)
             return AskBounds(tuple(map(decode_query, request.queries)))
@@ -396,6 +408,8 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
             return pb.HeartbeatResponse(fenced=answer.fenced)
         case ChunkTaken():
             return pb.SnapshotChunkResponse(position=answer.position)
+        case DenialsTold():
+            return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
         case BoundsTold():
             return pb.AskBoundsResponse(answers=map(encode_bounds, answer.answers))
         case _:
@@ -419,6 +433,9 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
             return NodeHeartbeatAnswer(response.fenced)
         case pb.SnapshotChunkResponse():
             return ChunkTaken(values.number("position", response.position))
+        case pb.AskDenialsResponse():
+            values_of = attrgetter(*Denial._fields)
+            return DenialsTold(tuple(Denial(*values_of(each)) for each in response.denials))
         case pb.AskBoundsResponse():
             return BoundsTold(tuple(map(decode_bounds, response.answers)))
         case _:

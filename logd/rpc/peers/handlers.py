@@ -11,6 +11,7 @@ from logd.node.caller import Caller
 from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
 from logd.rpc.peers.codec import (
     ASK_BOUNDS,
+    ASK_DENIALS,
     HEARTBEAT,
     IDENTIFY,
     PEER_SERVICE,
@@ -86,6 +87,7 @@ def build_peer_methods(handler: PeerHandler, voters_of: VotersOf) -> Methods:
             SUBMIT: UnaryMethod(pb.SubmitRequest, handlers.call),
             HEARTBEAT: UnaryMethod(pb.HeartbeatRequest, handlers.call),
             ASK_BOUNDS: UnaryMethod(pb.AskBoundsRequest, handlers.call),
+            ASK_DENIALS: UnaryMethod(pb.AskDenialsRequest, handlers.call),
             SNAPSHOT_CHUNK: UnaryMethod(pb.SnapshotChunkRequest, handlers.call),
         },
         streams={

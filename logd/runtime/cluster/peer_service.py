@@ -14,7 +14,7 @@ A node that nobody here knows of is let through: its registration may be on the 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, assert_never
 
@@ -34,13 +34,16 @@ from logd.consensus.messages import (
     VoteRequest,
 )
 from logd.metadata import ClusterImage, RegisterNode
+from logd.model.access import Denial
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, NodeId, Term, format_id
 from logd.runtime.addresses import AddressBook
 from logd.runtime.peers import (
     AskBounds,
+    AskDenials,
     BoundsAnswer,
     BoundsQuery,
     BoundsTold,
+    DenialsTold,
     Identified,
     Identify,
     NodeHeartbeat,
@@ -92,6 +95,8 @@ class PeerService:
         self._cluster_id: ClusterId | None = None
         self._member: Member | None = None
         self._left = False
+        #: Set once the node serves clients.
+        self.denials: Callable[[], tuple[Denial, ...]] = tuple
 
     def introduce(self, directory_id: DirectoryId, cluster_id: ClusterId | None) -> None:
         """The data directory is open; `cluster_id` None: it belongs to no cluster yet."""
@@ -146,6 +151,9 @@ class PeerService:
             case AskBounds():
                 _check_directory(sender, member)
                 return BoundsTold(await member.bounds.here(call.queries))
+            case AskDenials():
+                _check_directory(sender, member)
+                return DenialsTold(self.denials())
             case _:
                 assert_never(call)
 

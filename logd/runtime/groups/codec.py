@@ -272,6 +272,7 @@ def _member_message(member: MemberKept) -> pb.GroupMemberKept:
         session_timeout_ms=member.session_timeout_ms,
         topics=member.topics,
         pattern=member.pattern,
+        principal=member.principal,
         assignor=member.assignor,
     )
 
@@ -288,6 +289,7 @@ def _member(group_id: str, member_id: str, message: pb.GroupMemberKept) -> Membe
         session_timeout_ms=message.session_timeout_ms,
         topics=tuple(message.topics),
         pattern=message.pattern,
+        principal=message.principal,
         assignor=message.assignor,
     )
 

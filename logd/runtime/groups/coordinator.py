@@ -31,7 +31,9 @@ from logd.groups import (
     TopicView,
 )
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
+from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
+from logd.model.access import Mode
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
@@ -133,15 +135,22 @@ class GroupCoordinator:
     def led(self, found: Partition) -> None:
         """This node has begun to lead a partition; those of other topics are nothing to it."""
         if found.topic == GROUP_TOPIC:
-            self._drivers.add(GroupDriver(found, self._context, lambda: self._topics))
+            self._drivers.add(
+                GroupDriver(found, self._context, lambda: self._topics, self._may_read)
+            )
+
+    def _may_read(self) -> MayRead:
+        access = self._metadata.image.access
+        return access.permissions.may_read if access.mode is Mode.ENFORCED else None
 
     def follow(self, image: ClusterImage) -> None:
         """The metadata changed."""
         before, self._seen = self._seen, image
-        if before.nodes is image.nodes and image.has_same_partitions(before):
+        same_rights = before.access is image.access
+        if same_rights and before.nodes is image.nodes and image.has_same_partitions(before):
             return
         topics = _topics_of(image)
-        if topics != self._topics:
+        if topics != self._topics or not same_rights:
             self._topics = topics
             for driver in self._drivers.running.values():
                 driver.topics_changed()
@@ -219,13 +228,13 @@ class GroupCoordinator:
     async def commit(self, request: Commit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""
         driver = self._coordinators.driver_of(request.group_id)
-        await self._hear_of(request.offsets)
+        await self.hear_of(request.offsets)
         ends = await self._ends(request.offsets)
         return await driver.decide(
             lambda groups, _now_ms, wall_ms: groups.commit(request, wall_ms, ends)
         )
 
-    async def _hear_of(self, offsets: Iterable[OffsetToCommit]) -> None:
+    async def hear_of(self, offsets: Iterable[OffsetToCommit]) -> None:
         """Wait a moment for their topics: one may be so new that only other nodes know it."""
         deadline_ms = self._clock.monotonic_ms() + COMMIT_TIMEOUT_MS
         while self._clock.monotonic_ms() < deadline_ms:

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from logd_wire.errors import LogdError
 
 from logd.groups import Decision, GroupRecord, Groups, Heartbeat, HeartbeatReply, Topics
+from logd.groups.subscriptions import MayRead
 from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
 from logd.runtime.groups.waiting_members import WaitingMembers
@@ -33,10 +34,12 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         found: Partition,
         context: MachineContext[Groups, GroupRecord],
         topics: Callable[[], Topics],
+        may_read: Callable[[], MayRead] = lambda: None,
     ) -> None:
         """`topics` returns them as the committed metadata has them."""
         super().__init__(found, context)
         self._topics = topics
+        self._may_read = may_read
         #: The machine has to be told of the topics.
         self._topics_due = True
         self._parked = ParkedHeartbeats()
@@ -77,12 +80,13 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         return answer
 
     def topics_changed(self) -> None:
-        """Topics came, went or grew, or replicas of theirs moved."""
+        """Topics came, went or grew, their replicas moved, or rights changed."""
         self._topics_due = True
         self.tick(self._context.clock.monotonic_ms())
 
     def _on_tick(self, machine: Groups, now_ms: int) -> None:
         if self._topics_due:
+            machine.restrict(self._may_read())
             self._topics_due = False
             self._volunteer(machine, lambda: machine.topics_changed(self._topics(), now_ms))
 

@@ -197,6 +197,16 @@ class FetchSession:
             self._behind.pop(subscription_id, None)
             subscription.partition.unlisten(subscription.listener)
 
+    def end_refused(self, check: CheckPartition) -> None:
+        """End each subscription for which `check` raises, also if it is idle or being read."""
+        for subscription in list(self._subscriptions.values()):
+            try:
+                check(subscription.partition)
+            except LogdError as error:
+                self.remove(subscription.id)
+                self._failed.append(_error_frame(subscription.id, error, subscription.offset))
+                self._wake.set()
+
     def grant(self, credit_bytes: int) -> None:
         """Allow so many more bytes of record data to be pushed."""
         self._credit += credit_bytes
@@ -231,7 +241,8 @@ class FetchSession:
                 self._looked_ms = self._clock.monotonic_ms()
                 self._pushed = True
                 return frames
-            await self._wake.wait()
+            if not self._failed:
+                await self._wake.wait()
             self._looked_ms = self._clock.monotonic_ms()
         # Closed while a read was under way: what it borrowed goes back too.
         self._give_back()

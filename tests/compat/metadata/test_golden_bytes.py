@@ -17,6 +17,8 @@ import pytest
 
 from logd.metadata import MetadataRecord, PartitionImage
 from logd.metadata.records import (
+    AccessModeSet,
+    AclsChanged,
     ClusterFormed,
     LevelRaised,
     LogEnd,
@@ -31,8 +33,21 @@ from logd.metadata.records import (
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
+    UserRemoved,
+    UserSet,
     VoterImage,
     VotersChanged,
+)
+from logd.model.access import (
+    Credential,
+    Mechanism,
+    Mode,
+    Operation,
+    Pattern,
+    Permission,
+    Resource,
+    Rule,
+    User,
 )
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
@@ -164,6 +179,18 @@ V7: list[MetadataRecord] = [
     *V6[10:],
     LevelRaised(7),
 ]
+NEW = Credential(Mechanism.SHA_256, numbered(1), 4_096, numbered(2) * 2, numbered(3) * 2)
+OLD = Credential(Mechanism.SHA_512, numbered(4), 8_192, numbered(5) * 4, numbered(6) * 4)
+#: Only the kinds that version 9 adds.
+V9: list[MetadataRecord] = [
+    UserSet(User("ann", numbered(0x70), (NEW,), True, True, (OLD,), 2**41)),
+    UserRemoved("bob"),
+    AclsChanged(
+        (Rule("User:ann", Operation.READ, Resource.TOPIC, "orders"),),
+        (Rule("User:*", Operation.ALL, Resource.GROUP, "g", Pattern.PREFIXED, Permission.DENY),),
+    ),
+    AccessModeSet(Mode.ENFORCED, numbered(0x80) * 2),
+]
 
 
 def named(record: MetadataRecord) -> str:
@@ -178,14 +205,14 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V7] == kinds
-    golden = read_golden(7)
+    assert [named(record) for record in V7 + V9] == kinds
+    golden = read_golden(9)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V7:
+        for record in V9:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v7.txt"
+        path = HERE / "golden_v9.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
-    assert list(golden) == kinds
+    assert [*read_golden(7), *golden] == kinds
     assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
@@ -226,8 +253,8 @@ def test_golden_bytes(record: MetadataRecord) -> None:
     assert encode_metadata_record(record) == golden
 
 
-@pytest.mark.parametrize("record", V7, ids=named)
-def test_golden_bytes_of_version_7(record: MetadataRecord) -> None:
-    golden = bytes.fromhex(read_golden(7)[named(record)])
+@pytest.mark.parametrize("record", V7 + V9, ids=named)
+def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
+    golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record
     assert encode_metadata_record(record) == golden

@@ -10,10 +10,9 @@ import grpc.aio
 import pytest
 from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
-from logd_proto.v1 import admin_pb2, common_pb2, group_pb2, log_pb2
+from logd_proto.v1 import admin_pb2, common_pb2, log_pb2
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import (
-    AuthError,
     ErrorCode,
     LogdError,
     NotLeaderError,
@@ -26,7 +25,6 @@ from logd.rpc.errors import details_of, from_proto, status_of, to_proto, trailer
 from tests.support.rpc_broker import frame
 from tests.support.rpc_server import (
     ADMIN,
-    GROUP,
     HEALTH,
     LOG,
     ClientStream,
@@ -34,7 +32,6 @@ from tests.support.rpc_server import (
     call,
     eventually,
     hello,
-    method_table,
     typed,
 )
 
@@ -71,7 +68,6 @@ UNARY_FAILURES = [
     ("init_producer_id", LOG + "InitProducerId", log_pb2.InitProducerIdRequest()),
     ("metadata_for", LOG + "GetMetadata", log_pb2.GetMetadataRequest(topics=["t"])),
     ("create_topic", ADMIN + "CreateTopic", admin_pb2.CreateTopicRequest(name="u")),
-    ("authorize", LOG + "Hello", log_pb2.HelloRequest()),
     (
         "produce",
         LOG + "Append",
@@ -161,87 +157,6 @@ async def test_a_defect_of_a_fetch_session_leaks_nothing(
         await stream.receive()
     assert caught.value.code is ErrorCode.UNKNOWN_SERVER_ERROR
     assert "secret" not in f"{caught.value} {caught.value.__cause__}"
-
-
-# --- authorization --------------------------------------------------------------------------------
-
-REQUESTS: dict[str, Message] = {
-    LOG + "Hello": log_pb2.HelloRequest(),
-    LOG + "GetMetadata": log_pb2.GetMetadataRequest(all_topics=True),
-    LOG + "Append": log_pb2.AppendRequest(topic="t", records=[common_pb2.Record()]),
-    LOG + "Read": log_pb2.ReadRequest(topic="t"),
-    LOG + "ListOffsets": log_pb2.ListOffsetsRequest(
-        queries=[log_pb2.OffsetQuery(topic="t", latest=True)]
-    ),
-    LOG + "InitProducerId": log_pb2.InitProducerIdRequest(),
-    LOG + "Produce": log_pb2.ProduceRequest(
-        batches=[log_pb2.ProduceBatch(topic_id=bytes(16), records=bytes(61), acks=1)]
-    ),
-    LOG + "Fetch": log_pb2.FetchRequest(add=[log_pb2.FetchPartition(topic_id=bytes(16))]),
-    ADMIN + "CreateTopic": admin_pb2.CreateTopicRequest(name="u"),
-    ADMIN + "DeleteTopic": admin_pb2.DeleteTopicRequest(name="t"),
-    ADMIN + "AlterTopic": admin_pb2.AlterTopicRequest(name="t", partitions=2),
-    ADMIN + "DescribeTopics": admin_pb2.DescribeTopicsRequest(names=["t"]),
-    ADMIN + "TrimTopic": admin_pb2.TrimTopicRequest(
-        name="t", partitions=[admin_pb2.TrimPartition()]
-    ),
-    ADMIN + "CompactTopic": admin_pb2.CompactTopicRequest(name="t"),
-    ADMIN + "DescribeCluster": admin_pb2.DescribeClusterRequest(),
-    ADMIN + "DescribeConfig": admin_pb2.DescribeConfigRequest(),
-    ADMIN + "DescribeQuorum": admin_pb2.DescribeQuorumRequest(),
-    ADMIN + "ReadRaftLog": admin_pb2.ReadRaftLogRequest(),
-    ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest(level=6),
-    ADMIN + "AddNode": admin_pb2.AddNodeRequest(node_id=1),
-    ADMIN + "RemoveNode": admin_pb2.RemoveNodeRequest(node_id=1),
-    ADMIN + "ReplaceNode": admin_pb2.ReplaceNodeRequest(node_id=1),
-    ADMIN + "TransferLeader": admin_pb2.TransferLeaderRequest(name="t", node_id=1),
-    ADMIN + "ReassignPartitions": admin_pb2.ReassignPartitionsRequest(
-        partitions=[admin_pb2.PartitionReassignment(name="t", replicas=[1])]
-    ),
-    GROUP + "FindCoordinator": group_pb2.FindCoordinatorRequest(group_id="g"),
-    GROUP + "Heartbeat": group_pb2.GroupHeartbeatRequest(group_id="g", member_id="m"),
-    GROUP + "CommitOffsets": group_pb2.CommitOffsetsRequest(group_id="g", member_epoch=-1),
-    GROUP + "FetchOffsets": group_pb2.FetchOffsetsRequest(group_id="g", member_epoch=-1),
-    GROUP + "ListGroups": group_pb2.ListGroupsRequest(),
-    GROUP + "DescribeGroup": group_pb2.DescribeGroupRequest(group_id="g"),
-    GROUP + "GroupLag": group_pb2.GroupLagRequest(group_id="g"),
-    GROUP + "DeleteOffsets": group_pb2.DeleteOffsetsRequest(group_id="g"),
-    GROUP + "DeleteGroup": group_pb2.DeleteGroupRequest(group_id="g"),
-}
-
-
-def test_every_rpc_has_a_row_here() -> None:
-    methods = method_table()
-    assert set(REQUESTS) == {*methods.unary, *methods.streams}
-
-
-@pytest.mark.parametrize("method", sorted(REQUESTS))
-async def test_who_may_not_gets_nothing(edge: Serving, method: str) -> None:
-    await edge.broker.create_topic("t")
-    edge.broker.failures["authorize"] = AuthError("no")
-    before = edge.broker.image
-    denied = await _denied(edge, method)
-    assert denied == ErrorCode.AUTHORIZATION_FAILED
-    assert edge.broker.image is before
-    assert edge.broker.authorized and edge.broker.authorized[0][0] == "User:ANONYMOUS"
-
-
-async def _denied(edge: Serving, method: str) -> int:
-    """The code with which a call, or the only entry in its answer, is refused."""
-    request = REQUESTS[method]
-    if method == LOG + "Produce":
-        stream = ClientStream(edge.channel, method, log_pb2.ProduceResponse)
-        await stream.send(request)
-        return int((await stream.receive()).results[0].error.code)
-    if method == LOG + "Fetch":
-        stream = ClientStream(edge.channel, method, log_pb2.FetchResponse)
-        await stream.send(request)
-        return int((await stream.receive()).partitions[0].error.code)
-    try:
-        answer = await call(edge.channel, method, request, log_pb2.ListOffsetsResponse)
-    except AuthError as error:
-        return error.code
-    return answer.answers[0].error.code
 
 
 def test_refusals_are_logged_by_nobody(caplog: pytest.LogCaptureFixture) -> None:

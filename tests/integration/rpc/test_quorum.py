@@ -206,14 +206,3 @@ async def test_without_a_controller_the_hint_arrives(edge: Serving) -> None:
         await call(edge.channel, ADMIN + "AddNode", request, admin_pb2.AddNodeResponse)
     assert caught.value.code is ErrorCode.NOT_CONTROLLER
     assert caught.value.leader_address == "n2:7171"
-
-
-async def test_changes_need_another_right_than_looking(edge: Serving) -> None:
-    await quorum_of(edge)
-    await log_of(edge)
-    assert {right for _, right, _ in edge.broker.authorized} == {"describe"}
-    edge.broker.authorized.clear()
-    edge.broker.register(2, "n2:7171")
-    request = admin_pb2.AddNodeRequest(node_id=2)
-    await call(edge.channel, ADMIN + "AddNode", request, admin_pb2.AddNodeResponse)
-    assert edge.broker.authorized == [("User:ANONYMOUS", "alter", "cluster")]

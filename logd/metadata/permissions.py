@@ -1,0 +1,124 @@
+"""What the access rules allow. The cost of a decision does not grow with the number of rules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from logd.model.access import (
+    ANONYMOUS,
+    ANY_NAME,
+    ANY_USER,
+    NODE_PREFIX,
+    USER_PREFIX,
+    Operation,
+    Pattern,
+    Permission,
+    Resource,
+    Rule,
+    User,
+)
+from logd.model.names import is_internal
+
+#: Allowing the key allows the value too. Denying it does not deny the value.
+_IMPLIED: Final = {
+    Operation.READ: Operation.DESCRIBE,
+    Operation.WRITE: Operation.DESCRIBE,
+    Operation.DELETE: Operation.DESCRIBE,
+    Operation.ALTER: Operation.DESCRIBE,
+    Operation.ALTER_CONFIGS: Operation.DESCRIBE_CONFIGS,
+}
+_REMEMBERED_MAX: Final = 20_000
+
+
+class _Index:
+    """The rules of one principal for one type of resource. `*` is the empty prefix."""
+
+    def __init__(self, rules: Iterable[Rule]) -> None:
+        self._literal: dict[str, list[Rule]] = {}
+        self._prefixed: dict[str, list[Rule]] = {}
+        for rule in rules:
+            prefix = _prefix(rule)
+            if prefix is None:
+                self._literal.setdefault(rule.name, []).append(rule)
+            else:
+                self._prefixed.setdefault(prefix, []).append(rule)
+        self._lengths = sorted(set(map(len, self._prefixed)), reverse=True)
+
+    def matching(self, name: str) -> Iterator[Rule]:
+        yield from self._literal.get(name, ())
+        for length in self._lengths:
+            yield from self._prefixed.get(name[:length], ())
+
+
+class Permissions:
+    """The decisions of mode `enforced`, for one set of users and rules."""
+
+    def __init__(self, users: Mapping[str, User], rules: Iterable[Rule]) -> None:
+        self._users = users
+        self._rules: dict[tuple[str, Resource], list[Rule]] = {}
+        for rule in rules:
+            self._rules.setdefault((rule.principal, rule.resource), []).append(rule)
+        self._indexes: dict[tuple[str, Resource], _Index] = {}
+        self._decided: dict[tuple[str, Operation, Resource, str], bool] = {}
+
+    def is_super(self, principal: str) -> bool:
+        if not principal.startswith(USER_PREFIX):
+            return principal.startswith(NODE_PREFIX)
+        user = self._users.get(principal.removeprefix(USER_PREFIX))
+        return user is not None and user.super_user
+
+    def allows(self, principal: str, operation: Operation, resource: Resource, name: str) -> bool:
+        question = (principal, operation, resource, name)
+        allowed = self._decided.get(question)
+        if allowed is None:
+            if len(self._decided) >= _REMEMBERED_MAX:
+                self._decided.clear()
+            rule = self.deciding_rule(*question)
+            by_rule = rule is not None and rule.permission is Permission.ALLOW
+            allowed = self._decided[question] = by_rule or self.is_super(principal)
+        return allowed
+
+    def may_read(self, principal: str, topic: str) -> bool:
+        return self.allows(principal, Operation.READ, Resource.TOPIC, topic)
+
+    def may_write_somewhere(self, principal: str) -> bool:
+        """Whether the rules allow WRITE on any topic name."""
+        # No rule names a newline, so only a prefix can deny such a name.
+        names = (
+            rule.name if (prefix := _prefix(rule)) is None else prefix + "\n"
+            for key in self._keys(principal, Resource.TOPIC)
+            for rule in self._rules[key]
+        )
+        return any(self.allows(principal, Operation.WRITE, Resource.TOPIC, each) for each in names)
+
+    def deciding_rule(
+        self, principal: str, operation: Operation, resource: Resource, name: str
+    ) -> Rule | None:
+        """A rule that denies, else one that allows, else None."""
+        allowing = None
+        is_reserved = resource is Resource.TOPIC and is_internal(name)
+        for key in self._keys(principal, resource):
+            if key not in self._indexes:
+                self._indexes[key] = _Index(self._rules[key])
+            for rule in self._indexes[key].matching(name):
+                if is_reserved and not is_internal(rule.name):
+                    continue
+                is_named = rule.operation in {operation, Operation.ALL}
+                if rule.permission is Permission.DENY:
+                    if is_named:
+                        return rule
+                elif is_named or _IMPLIED.get(rule.operation) is operation:
+                    allowing = allowing or rule
+        return allowing
+
+    def _keys(self, principal: str, resource: Resource) -> list[tuple[str, Resource]]:
+        if principal == ANONYMOUS or not principal.startswith(USER_PREFIX):
+            return []
+        return [key for key in ((principal, resource), (ANY_USER, resource)) if key in self._rules]
+
+
+def _prefix(rule: Rule) -> str | None:
+    if rule.pattern is Pattern.PREFIXED:
+        return rule.name
+    return "" if rule.name == ANY_NAME else None

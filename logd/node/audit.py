@@ -1,0 +1,120 @@
+"""The log `logd.audit`, and this node's counts of denials. Both are bounded."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from typing import Final
+
+from logd_wire.limits import NAME_CHARACTERS_MAX
+
+from logd.model.access import Denial
+from logd.node.caller import Caller
+from logd.runtime.ports import Clock
+
+_logger = logging.getLogger("logd.audit")
+
+#: Operations of a `Denial` that no rule grants.
+LOGIN: Final = "LOGIN"
+SUPER: Final = "SUPER"
+#: The name in the denial of a caller who has not tried to log in.
+NO_LOGIN: Final = "a login is required"
+
+#: A denial stands in the way of mode `enforced` for so long after it last happened.
+RECENT_MS: Final = 30_000
+KEPT_MS: Final = 3_600_000
+#: Logins and rights each have these limits, so that strangers cannot displace users.
+DENIALS_MAX: Final = 500
+LINES_PER_MINUTE: Final = 300
+_MINUTE_MS: Final = 60_000
+
+#: Principal, operation, resource and name.
+_Key = tuple[str, str, str, str]
+
+
+@dataclass(slots=True)
+class _Count:
+    """Times are monotonic."""
+
+    first_ms: int
+    last_ms: int = 0
+    address: str = ""
+    times: int = 0
+    quiet_until_ms: int = 0
+
+
+class _Tally:
+    """The denials of one kind, oldest first, and their allowance of log lines."""
+
+    def __init__(self) -> None:
+        self.counts: dict[_Key, _Count] = {}
+        self._lines = 0
+        self._minute_ends_ms = 0
+
+    def count(self, key: _Key, address: str, now_ms: int) -> _Count:
+        count = self.counts[key] = self.counts.pop(key, None) or _Count(now_ms)
+        count.last_ms, count.address = now_ms, address
+        count.times += 1
+        if len(self.counts) > DENIALS_MAX:
+            del self.counts[next(iter(self.counts))]
+        return count
+
+    def log(self, text: str, now_ms: int) -> None:
+        if now_ms >= self._minute_ends_ms:
+            if self._lines > LINES_PER_MINUTE:
+                _logger.warning("%d denials were not logged", self._lines - LINES_PER_MINUTE)
+            self._lines, self._minute_ends_ms = 0, now_ms + _MINUTE_MS
+        self._lines += 1
+        if self._lines <= LINES_PER_MINUTE:
+            _logger.warning("%s", text)
+
+
+class Audit:
+    """Logs every change and failed login, and other denials once a minute each."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._logins, self._rights = _Tally(), _Tally()
+
+    def changed(self, caller: Caller, what: str) -> None:
+        _logger.info("%s at %s %s", caller.principal, caller.peer, what)
+
+    def refused(self, caller: Caller, what: str) -> None:
+        """Log what every mode refuses. It is no obstacle to `enforced`, so it is not counted."""
+        text = f"refused {caller.principal} at {caller.peer}: {what}"
+        self._rights.log(text, self._clock.monotonic_ms())
+
+    def denied(
+        self, caller: Caller, operation: str, resource: str, name: str, *, refused: bool
+    ) -> None:
+        now_ms = self._clock.monotonic_ms()
+        tally = self._logins if operation == LOGIN else self._rights
+        key = (_tame(caller.principal), operation, resource, _tame(name))
+        count = tally.count(key, caller.peer, now_ms)
+        if now_ms >= count.quiet_until_ms or (operation == LOGIN and name != NO_LOGIN):
+            count.quiet_until_ms = now_ms + _MINUTE_MS
+            verb, what = "refused" if refused else "would refuse", " ".join(filter(None, key[1:]))
+            tally.log(f"{verb} {key[0]} at {caller.peer}: {what} (count {count.times})", now_ms)
+
+    def denials(self) -> list[Denial]:
+        """Latest first."""
+        now_ms = self._clock.monotonic_ms()
+        to_wall_ms = self._clock.wall_ms() - now_ms
+        found = [
+            Denial(
+                *key,
+                address=count.address,
+                times=count.times,
+                first_ms=count.first_ms + to_wall_ms,
+                last_ms=count.last_ms + to_wall_ms,
+                recent=now_ms - count.last_ms < RECENT_MS,
+            )
+            for key, count in (self._logins.counts | self._rights.counts).items()
+            if now_ms - count.last_ms < KEPT_MS
+        ]
+        return sorted(found, key=lambda denial: -denial.last_ms)
+
+
+def _tame(text: str) -> str:
+    """A stranger's text, fit for one line of a log."""
+    return (text if text.isprintable() else ascii(text))[: NAME_CHARACTERS_MAX + 8]
