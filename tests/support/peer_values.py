@@ -28,6 +28,19 @@ from logd.metadata import (
     Reply,
     TopicImage,
 )
+from logd.model.access import (
+    Credential,
+    Denial,
+    Mechanism,
+    Mode,
+    Operation,
+    Pattern,
+    Permission,
+    Resource,
+    Rule,
+    Secret,
+    User,
+)
 from logd.model.ids import (
     ID_BYTES,
     NO_NODE,
@@ -232,12 +245,39 @@ def _partitions(how: Drawing) -> st.SearchStrategy[TopicPartitionId]:
     return st.builds(TopicPartitionId, _of(TopicId, "topic_id", how), how.numbers(INT32_MAX))
 
 
+_names = st.text("abc.é", min_size=1, max_size=8)
+_keys = st.binary(min_size=32, max_size=32)
+_credentials = st.builds(
+    Credential, st.just(Mechanism.SHA_256), ids, st.integers(4_096, 16_384), _keys, _keys
+)
+
+
+def _users(how: Drawing) -> Any_:
+    flag, password = _plain(bool, "", how), st.tuples(_credentials)
+    return st.builds(User, _names, ids, password, flag, flag, password, how.numbers(INT64_MAX))
+
+
+def _rules(_how: Drawing) -> Any_:
+    what = map(st.sampled_from, (Operation, [Resource.TOPIC, Resource.GROUP]))
+    manner = map(st.sampled_from, (Pattern, Permission))
+    return st.builds(Rule, _names.map("User:{}".format), *what, _names, *manner)
+
+
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     Command[Reply]: lambda how: _of(AnyCommand, "command", how),
     Submitted[Reply]: lambda how: st.builds(
         Submitted, _of(Reply, "reply", how), _of(LogIndex, "index", how)
     ),
     LogPoint: _points,
+    User: _users,
+    Rule: _rules,
+    Credential: lambda _how: _credentials,
+    Secret: Drawing.binaries,
+    Mode: lambda _how: st.sampled_from(Mode),
+    Mechanism: lambda _how: st.sampled_from(Mechanism),
+    Denial: lambda how: st.builds(
+        Denial, *(_plain(kind, name, how) for name, kind in get_type_hints(Denial).items())
+    ),
     SnapshotMeta: _snapshots,
     AppendRequest: _appends,
     SnapshotChunk: _chunks,
