@@ -135,8 +135,8 @@ def _needing(operation: Operation, handler: Callable[[Call, Fields], Awaitable[F
     async def authorized(call: Call, request: Fields) -> Fields:
         try:
             call.edge.services.security.require(call.caller, operation)
-        except AuthError as error:
-            return refusal(Code.CLUSTER_AUTHORIZATION_FAILED, message_of(error))
+        except AuthError:
+            return {"error_code": Code.CLUSTER_AUTHORIZATION_FAILED}
         return await handler(call, request)
 
     return Api(authorized)

@@ -52,7 +52,7 @@ class _Tally:
         self._minute_ends_ms = 0
 
     def count(self, key: _Key, address: str, now_ms: int) -> _Count:
-        count = self.counts[key] = self.counts.pop(key, None) or _Count(now_ms)
+        count = self.counts[key] = self.counts.pop(key, _Count(now_ms))
         count.last_ms, count.address = now_ms, address
         count.times += 1
         if len(self.counts) > DENIALS_MAX:

@@ -241,8 +241,7 @@ class FetchSession:
                 self._looked_ms = self._clock.monotonic_ms()
                 self._pushed = True
                 return frames
-            if not self._failed:
-                await self._wake.wait()
+            await self._wake.wait()
             self._looked_ms = self._clock.monotonic_ms()
         # Closed while a read was under way: what it borrowed goes back too.
         self._give_back()
