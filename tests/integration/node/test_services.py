@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import inspect
+from types import SimpleNamespace
 
 from logd_wire.errors import AuthError
 
 from logd.groups import Commit, Heartbeat
-from logd.node.caller import Caller, Operation
+from logd.metadata import SetUser
 from logd.node.topics import Move
 from logd.testing import run
 from tests.integration.node.line_edge import answer
-
-ANN = Caller("line:1", "ann")
+from tests.support.rights import ANN, NOBODY, secure
 
 
 def test_a_small_edge_produces_and_fetches():
@@ -32,24 +32,38 @@ def test_a_small_edge_produces_and_fetches():
             assert await answer(node.services, ANN, line) == expected, line
         assert [budget.held for budget in node.broker.budgets.values()] == [0, 0]
 
-        def describe_only(principal, operation, resource):
-            if operation is not Operation.DESCRIBE:
-                raise AuthError("no")
-
-        node.broker.authorize = describe_only
+        await secure(cluster, "DESCRIBE topic t")
         for line in ("PUT t c", "GET t 0"):
             assert await answer(node.services, ANN, line) == "AUTHORIZATION_FAILED"
 
     run(scenario)
 
 
-#: Public methods without a caller: they add detail to the answer of an authorized operation.
-DETAILS = {"name_of", "config_of", "settings_of", "partitions_of", "copies_of", "node_of"}
+#: These add detail to the answer of an authorized operation, or serve the node itself.
+DETAILS = {
+    "name_of",
+    "config_of",
+    "settings_of",
+    "partitions_of",
+    "copies_of",
+    "node_of",
+    "leader_in",
+    "new_member_id",
+    "wait_loaded",
+    "permitted",
+    "follow",
+    "own_denials",
+}
 #: These authorize each batch and subscription, as the test above shows.
-STREAMS = {"writer", "reader"}
+STREAMS = {"writer", "reader", "poller"}
+IN_GROUP = SimpleNamespace(group_id="g")
 #: Arguments that are looked at before the right is; "t" does for all others.
 ARGUMENTS = {
-    "caller": ANN,
+    "caller": NOBODY,
+    "change": SetUser("ann"),
+    "request_id": b"",
+    "sender": IN_GROUP,
+    "request": SimpleNamespace(group_id="g", sender=IN_GROUP),
     "said": Heartbeat("g", "m", 0),
     "commit": Commit("g", "", -1, ()),
     "moves": [Move("t", 0, [1])],
@@ -63,19 +77,19 @@ async def outcome_of(operation):
         result = await result if inspect.isawaitable(result) else result
     except AuthError as error:
         return error
+    if isinstance(result, dict):
+        result = list(result.values())
     return result[0] if isinstance(result, list) and result else result
 
 
 def test_every_operation_refuses_a_caller_without_rights():
-    def refuse(principal, operation, resource):
-        raise AuthError(principal)
-
     async def scenario(cluster):
         node = cluster.processes[1].node
-        node.broker.authorize = refuse
+        await secure(cluster)
         operations = [
             method
-            for service in vars(node.services).values()
+            for kind, service in vars(node.services).items()
+            if kind != "logins"
             for name, method in inspect.getmembers(service, inspect.ismethod)
             if not name.startswith("_") and name not in DETAILS | STREAMS
         ]
@@ -83,6 +97,5 @@ def test_every_operation_refuses_a_caller_without_rights():
         for operation in operations:
             outcome = await outcome_of(operation)
             assert isinstance(outcome, AuthError), operation
-            assert outcome.message == "ann"
 
     run(scenario)

@@ -20,6 +20,7 @@ from logd.metadata import (
     AlterTopic,
     AnyCommand,
     BalanceLeaders,
+    ChangeAcls,
     ChangePartition,
     ClusterImage,
     Command,
@@ -35,10 +36,13 @@ from logd.metadata import (
     RaiseLevel,
     ReassignPartition,
     RemoveNode,
+    RemoveUser,
     ReplaceNode,
     ReportDamage,
     ReportEnds,
     ReportVersion,
+    SetMode,
+    SetUser,
     TopicImage,
     TransferLeader,
     UnfenceNode,
@@ -53,6 +57,7 @@ from logd.metadata.records import (
     ProducerIdsAllocated,
     TopicConfigured,
 )
+from logd.model.access import Mode
 from logd.model.ids import ClusterId, LeaderEpoch, NodeId, TopicId
 from logd.model.units import INT64_MAX
 from tests.support.image_problems import find_problems
@@ -112,6 +117,10 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         ElectLeaders(),
         BalanceLeaders(),
         RaiseLevel(7),
+        SetUser("ann"),
+        RemoveUser("ann"),
+        ChangeAcls(),
+        SetMode(Mode.OPEN, b""),
         ReportVersion(NodeId(1), b"i" * 16, 7),
     ]
     assert {type(command) for command in commands} == set(get_args(AnyCommand)) - {FormCluster}

@@ -9,6 +9,8 @@ import pytest
 from logd.consensus.log_types import NO_OP
 from logd.metadata import MetadataRecord, PartitionImage, VoterImage
 from logd.metadata.records import (
+    AccessModeSet,
+    AclsChanged,
     ClusterFormed,
     LevelRaised,
     NodeFenced,
@@ -22,11 +24,15 @@ from logd.metadata.records import (
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
+    UserRemoved,
+    UserSet,
     VotersChanged,
 )
+from logd.model.access import Mode, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from logd.runtime.quorum.record_descriptions import RecordDescription, describe_payload
+from tests.support.rights import PASSWORD, rule
 
 ID = bytes(range(16))
 SHOWN = ID.hex()
@@ -93,6 +99,18 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         )
         + "; …",
     ),
+    (
+        UserSet(User("ann", ID, PASSWORD, True, True, PASSWORD, 1)),
+        "user-set",
+        "super user ann, logins: SCRAM-SHA-256, certificate",
+    ),
+    (UserRemoved("ann"), "user-removed", "user ann is removed"),
+    (
+        AclsChanged((rule("READ topic t*"),), (rule("ALTER cluster"),)),
+        "acls-changed",
+        "added ALLOW User:ann READ topic t*; removed ALLOW User:ann ALTER the cluster",
+    ),
+    (AccessModeSet(Mode.REPORT, b"hush"), "access-mode-set", "the security mode is report"),
     (TopicDeleted(TopicId(ID)), "topic-deleted", f"topic {SHOWN} is deleted"),
     (
         ProducerIdsAllocated(ONE, 1000, 500),
