@@ -38,6 +38,6 @@ EXPOSE 7171 7172 17171 9092 19092
 STOPSIGNAL SIGTERM
 # The node answers, and so has found its cluster.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
-    CMD ["logd", "cluster", "info", "-q", "-b", "127.0.0.1:7171", "--timeout", "5s"]
+    CMD ["logd", "cluster", "health", "--local", "--up", "-b", "127.0.0.1:7171", "--timeout", "5s"]
 ENTRYPOINT ["logd"]
 CMD ["serve"]

@@ -63,6 +63,16 @@ from logd_client import on_error
 from logd_client._delivery import BulkDelivery, Delivery
 from logd_client._group_calls import Batch
 from logd_client._securing import SecurityOptions
+from logd_client.access_values import (
+    AccessDecision,
+    Acl,
+    Denial,
+    DenialReport,
+    Identity,
+    ListenerInfo,
+    SecurityInfo,
+    UserInfo,
+)
 from logd_client.admin import Admin
 from logd_client.consumer import Consumer
 from logd_client.group_values import (
@@ -107,6 +117,8 @@ from logd_client.values import (
 from logd_client.version import __version__
 
 __all__ = [
+    "AccessDecision",
+    "Acl",
     "Admin",
     "AuthError",
     "AuthenticationError",
@@ -125,6 +137,8 @@ __all__ = [
     "CorruptBatchError",
     "DataLossError",
     "Delivery",
+    "Denial",
+    "DenialReport",
     "Deserializer",
     "ErrorCode",
     "FencedError",
@@ -135,12 +149,14 @@ __all__ = [
     "GroupMemberInfo",
     "GroupNotEmptyError",
     "GroupNotFoundError",
+    "Identity",
     "InstanceIdError",
     "InvalidConfigError",
     "InvalidGroupError",
     "InvalidRecordError",
     "InvalidRequestError",
     "InvalidTopicNameError",
+    "ListenerInfo",
     "LogdError",
     "MemberInfo",
     "NetworkError",
@@ -173,6 +189,7 @@ __all__ = [
     "RecordMetadata",
     "RecordTooLargeError",
     "ReplicaProgress",
+    "SecurityInfo",
     "SecurityOptions",
     "SerializationError",
     "Serializer",
@@ -185,6 +202,7 @@ __all__ = [
     "TopicPartition",
     "UnknownTopicError",
     "UnsupportedCompressionError",
+    "UserInfo",
     "VoterInfo",
     "__version__",
     "json_deserializer",

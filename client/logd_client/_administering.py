@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from logd_wire.errors import ConfigError
 
 from logd_client._config import cluster_config, integer
 from logd_client._engine.admin import AdminEngine
 from logd_client._runtime import CallSoon, Environment, Life
+from logd_client._transport.security import password_bytes
+
+if TYPE_CHECKING:
+    from logd_wire.scram import Verifier
 
 
 def new_life(
@@ -26,6 +32,16 @@ def new_life(
         return AdminEngine(transport(), environment.clock, environment.rng(), config)
 
     return environment.life("admin client", make)
+
+
+def verifiers_of(password: str | None) -> list[Verifier]:
+    """What travels in place of a new password."""
+    if password is None:
+        return []
+    # Only this call pays for importing `hashlib`.
+    return list(
+        import_module("logd_wire.scram").new_verifiers(password_bytes(password, "the password"))
+    )
 
 
 def partition_count(partitions: int | None) -> int:

@@ -9,6 +9,7 @@ import typer
 
 from logd.cli.complete import node_ids, partition_names, topic_names, topic_or_partition_names
 from logd.cli.exits import UsageProblem
+from logd.cli.node_socket import BARE, LocalCommand
 from logd.cli.options import Command, Format, group, invocation_of
 from logd.cli.output import emit
 
@@ -318,7 +319,8 @@ HEALTH_HELP = """Tell whether all is well, in words and with an exit code: 0 hea
 
 Asks the cluster as its clients see it: the controller, every node, every partition. With --local
 it asks one node, on its admin port, whether it is ready; that needs no cluster, and suits the
-health check of a container.
+health check of a container. --local DATA_DIR asks through the node's socket file whether it is in
+service. --local --up only asks whether it answers: there, or else at -b. --local needs no login.
 
 \b
 Examples:
@@ -329,7 +331,7 @@ Examples:
 """
 
 
-@app.command("health", cls=Command, help=HEALTH_HELP)
+@app.command("health", cls=LocalCommand, help=HEALTH_HELP)
 def health(
     ctx: typer.Context,
     watch: Annotated[bool, typer.Option("--watch", "-w", help="Go on, and tell changes.")] = False,
@@ -337,8 +339,14 @@ def health(
         bool, typer.Option("--exit-when-healthy", help="Wait until all is well.")
     ] = False,
     local: Annotated[
-        bool, typer.Option("--local", help="Ask one node on its admin port (--admin).")
-    ] = False,
+        str | None,
+        typer.Option(
+            "--local",
+            metavar="[DATA_DIR]",
+            help="Ask one node on its admin port (--admin), or through its socket file.",
+        ),
+    ] = None,
+    up: Annotated[bool, typer.Option("--up", help="Only ask whether the node answers.")] = False,
     admin: Annotated[
         str | None,
         typer.Option(
@@ -349,11 +357,13 @@ def health(
         ),
     ] = None,
 ) -> None:
-    from logd.cli.health import ADMIN_DEFAULT, ask_cluster, ask_node, report
+    from logd.cli.health import ADMIN_DEFAULT, ask_cluster, ask_membership, ask_node, report
 
     invocation = invocation_of(ctx)
 
     def ask() -> Health:
+        if up or local not in (None, BARE):
+            return ask_membership(invocation, local, only_up=up)
         if local:
             return ask_node(invocation, ADMIN_DEFAULT if admin is None else admin)
         return ask_cluster(invocation)

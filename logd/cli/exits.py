@@ -17,6 +17,7 @@ from logd_wire.errors import (
     TopicExistsError,
     UnknownTopicError,
 )
+from logd_wire.words import printable
 
 
 class ExitCode(IntEnum):
@@ -105,7 +106,7 @@ def one_line(error: BaseException) -> str:
         text = f"{where}{error.strerror or error}"
     else:
         text = f"internal error: {type(error).__name__}: {error} (run again with -vv to see where)"
-    return " ".join(text.split())
+    return printable(" ".join(text.split()))
 
 
 def complain(message: str) -> None:

@@ -10,13 +10,14 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from logd_wire.deferred import dataclass
-from logd_wire.errors import BootstrapError, NetworkError
+from logd_wire.errors import AuthError, BootstrapError, NetworkError
 from logd_wire.words import counted, printable
 
 from logd.cli.cluster_view import FENCED, NOT_REGISTERED, state_of
 from logd.cli.connect import open_admin, security_options, start_time_limit
 from logd.cli.exits import ExitCode, UsageProblem
 from logd.cli.no_quorum import no_quorum, which_answer
+from logd.cli.node_socket import BARE, admin_for, socket_path
 from logd.cli.options import Invocation
 from logd.cli.output import emit, hand_over
 from logd.cli.partition_view import (
@@ -156,6 +157,24 @@ def _of_partitions(topics: Sequence[TopicInfo], states: Mapping[int, str]) -> It
             more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
             count = counted(len(names), "partition")
             yield Problem(kind, f"{count} {words}: {', '.join(names[:_NAMED_MAX])}{more}")
+
+
+def ask_membership(invocation: Invocation, local: str | None, *, only_up: bool) -> Health:
+    """Ask one node whether it is in service, or only whether it answers."""
+    if local == BARE:
+        try:
+            socket_path(invocation, local)
+        except (NetworkError, AuthError):
+            # The data directory may be set by a flag or a file, which a health check cannot see.
+            local = None
+    with admin_for(invocation, local) as admin:
+        cluster = admin.describe_cluster()
+    problems = []
+    if cluster.controller_id is None:
+        problems.append(Problem("no_controller", "no leader of the metadata quorum is known"))
+    if not any(each.id == cluster.node_id and not each.fenced for each in cluster.members):
+        problems.append(Problem("fenced", f"node {cluster.node_id} is not in service"))
+    return Health([] if only_up else problems, {"answered_by": cluster.node_id})
 
 
 def ask_node(invocation: Invocation, address: str) -> Health:

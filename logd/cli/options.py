@@ -304,12 +304,14 @@ def group(help_text: str, *, name: str | None = None, cls: type[Group] = Group) 
     )
 
 
-def command(name: str, help_text: str) -> Callable[[Callable[..., None]], typer.Typer]:
+def command(
+    name: str, help_text: str, *, cls: type[Command] = Command
+) -> Callable[[Callable[..., None]], typer.Typer]:
     """Decorate a function that is a command of `logd` itself."""
 
     def make(function: Callable[..., None]) -> typer.Typer:
         made = typer.Typer(add_completion=False)
-        made.command(name, cls=Command, help=help_text)(function)
+        made.command(name, cls=cls, help=help_text)(function)
         return made
 
     return make

@@ -18,6 +18,7 @@ from collections.abc import Iterator
 _LONG_RUNNING = frozenset({"serve", "bench"})
 _WITH_CLIENT = frozenset(
     {"produce", "consume", "get", "topic", "group", "cluster", "config", "node", "raft", "dev"}
+    | {"user", "acl", "security", "whoami"}
 )
 #: protobuf imports its pure implementation even where it uses the compiled one.
 _PURE_PROTOBUF = "google.protobuf.internal.python_message"

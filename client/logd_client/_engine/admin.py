@@ -17,6 +17,7 @@ from logd_wire.errors import (
     TopicExistsError,
 )
 
+from logd_client._engine.access_admin import AccessAdmin
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster, ClusterConfig
 from logd_client._engine.descriptions import (
     cluster_info,
@@ -65,6 +66,7 @@ class AdminEngine:
         self._config = config
         self.cluster = Cluster(transport, clock, rng, config)
         self._calls = PatientCalls(self.cluster, clock, rng, config.request_timeout_ms)
+        self.access = AccessAdmin(self._calls)
         self.groups = GroupAdmin(self.cluster, clock, rng)
 
     async def close(self) -> None:

@@ -16,6 +16,7 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 from logd_wire.errors import (
+    ErrorCode,
     ForkError,
     LogdError,
     NetworkError,
@@ -86,6 +87,13 @@ def _translate(error: grpc.aio.AioRpcError, address: str, method: str) -> LogdEr
     details = error.details() or status.name
     if status is grpc.StatusCode.DEADLINE_EXCEEDED:
         return TimeoutError(f"no answer to {method} in time", broker=address)
+    if status is grpc.StatusCode.UNIMPLEMENTED and method.startswith("/logd.v1.Access/"):
+        return LogdError(
+            "this node's release has no users and rights",
+            hint="upgrade every node first",
+            broker=address,
+            code=ErrorCode.UNSUPPORTED_VERSION,
+        )
     if status is grpc.StatusCode.UNIMPLEMENTED:
         return NetworkError(
             f"what answers there does not know {method}",

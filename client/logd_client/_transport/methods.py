@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from google.protobuf.message import Message
-from logd_proto.v1 import admin_pb2, group_pb2, log_pb2
+from logd_proto.v1 import access_pb2, admin_pb2, group_pb2, log_pb2
 
 HELLO: Final = "/logd.v1.Log/Hello"
 GET_METADATA: Final = "/logd.v1.Log/GetMetadata"
@@ -38,6 +38,16 @@ DESCRIBE_GROUP: Final = "/logd.v1.Group/DescribeGroup"
 GROUP_LAG: Final = "/logd.v1.Group/GroupLag"
 DELETE_OFFSETS: Final = "/logd.v1.Group/DeleteOffsets"
 DELETE_GROUP: Final = "/logd.v1.Group/DeleteGroup"
+WHO_AM_I: Final = "/logd.v1.Access/WhoAmI"
+LIST_USERS: Final = "/logd.v1.Access/ListUsers"
+SET_USER: Final = "/logd.v1.Access/SetUser"
+REMOVE_USER: Final = "/logd.v1.Access/RemoveUser"
+LIST_ACLS: Final = "/logd.v1.Access/ListAcls"
+CHANGE_ACLS: Final = "/logd.v1.Access/ChangeAcls"
+CHECK_ACCESS: Final = "/logd.v1.Access/CheckAccess"
+SET_MODE: Final = "/logd.v1.Access/SetMode"
+DESCRIBE_SECURITY: Final = "/logd.v1.Access/DescribeSecurity"
+LIST_DENIALS: Final = "/logd.v1.Access/ListDenials"
 
 RESPONSES: Final[dict[str, type[Message]]] = {
     HELLO: log_pb2.HelloResponse,
@@ -71,4 +81,14 @@ RESPONSES: Final[dict[str, type[Message]]] = {
     GROUP_LAG: group_pb2.GroupLagResponse,
     DELETE_OFFSETS: group_pb2.DeleteOffsetsResponse,
     DELETE_GROUP: group_pb2.DeleteGroupResponse,
+    WHO_AM_I: access_pb2.WhoAmIResponse,
+    LIST_USERS: access_pb2.ListUsersResponse,
+    SET_USER: access_pb2.SetUserResponse,
+    REMOVE_USER: access_pb2.RemoveUserResponse,
+    LIST_ACLS: access_pb2.ListAclsResponse,
+    CHANGE_ACLS: access_pb2.ChangeAclsResponse,
+    CHECK_ACCESS: access_pb2.CheckAccessResponse,
+    SET_MODE: access_pb2.SetModeResponse,
+    DESCRIBE_SECURITY: access_pb2.DescribeSecurityResponse,
+    LIST_DENIALS: access_pb2.ListDenialsResponse,
 }

@@ -6,11 +6,25 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self, Unpack
 
-from logd_client._administering import directory_bytes, new_life, partition_count, trim_points
-from logd_client._config import options_from
+from logd_client._administering import (
+    directory_bytes,
+    new_life,
+    partition_count,
+    trim_points,
+    verifiers_of,
+)
+from logd_client._config import integer, options_from
 from logd_client._engine.group_admin import Place
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
+from logd_client.access_values import (
+    AccessDecision,
+    Acl,
+    DenialReport,
+    Identity,
+    SecurityInfo,
+    UserInfo,
+)
 from logd_client.group_values import GroupDescription, GroupInfo, GroupLag, OffsetChange
 from logd_client.values import (
     ClusterInfo,
@@ -272,6 +286,95 @@ class Admin:
     async def describe_configs(self) -> list[ConfigEntry]:
         """Configuration of the node that answers, each value with its source."""
         return await self._life.arun(self._life.use().describe_configs())
+
+    async def whoami(self) -> Identity:
+        """Who the cluster takes this client for."""
+        return await self._life.arun(self._life.use().access.whoami())
+
+    async def list_users(self) -> list[UserInfo]:
+        """Every user, by name."""
+        return await self._life.arun(self._life.use().access.users())
+
+    async def describe_user(self, name: str) -> UserInfo:
+        """One user. Raises InvalidRequestError if there is none."""
+        return await self._life.arun(self._life.use().access.user(name))
+
+    async def create_user(
+        self,
+        name: str,
+        password: str | None = None,
+        *,
+        super_user: bool = False,
+        certificate: bool = False,
+    ) -> None:
+        """Add a user. Only verifiers of the password travel. With `certificate`, a client
+        certificate of this name logs in as the user. Raises InvalidRequestError if it exists."""
+        call = self._life.use().access.set_user(
+            name,
+            verifiers_of(password),
+            exists=False,
+            super_user=super_user,
+            certificate=certificate,
+        )
+        await self._life.arun(call)
+
+    async def alter_user(
+        self,
+        name: str,
+        *,
+        password: str | None = None,
+        keep_old_ms: int = 0,
+        super_user: bool | None = None,
+        certificate: bool | None = None,
+        force: bool = False,
+    ) -> None:
+        """Change what is not None. The old password works for `keep_old_ms` more, except in SCRAM.
+        `force`: even if no super user is left."""
+        call = self._life.use().access.set_user(
+            name,
+            verifiers_of(password),
+            exists=True,
+            keep_old_ms=integer("keep_old_ms", keep_old_ms, 0, 2**53),
+            super_user=super_user,
+            certificate=certificate,
+            force=force,
+        )
+        await self._life.arun(call)
+
+    async def delete_user(self, name: str, *, force: bool = False) -> None:
+        """Remove a user and the rules that allow it anything. `force`: even the last super user."""
+        await self._life.arun(self._life.use().access.remove_user(name, force=force))
+
+    async def list_acls(self) -> list[Acl]:
+        """Every access rule, oldest first."""
+        return await self._life.arun(self._life.use().access.acls())
+
+    async def create_acls(self, acls: Iterable[Acl]) -> None:
+        """Add up to 400 rules, all or none. Those that exist are ignored."""
+        await self._life.arun(self._life.use().access.change_acls(list(acls), ()))
+
+    async def delete_acls(self, acls: Iterable[Acl]) -> None:
+        """Remove up to 400 rules, all or none. Those that do not exist are ignored."""
+        await self._life.arun(self._life.use().access.change_acls((), list(acls)))
+
+    async def check_access(
+        self, principal: str, operation: str, resource: str, name: str = ""
+    ) -> AccessDecision:
+        """What mode `enforced` decides. The arguments are those of `Acl`."""
+        call = self._life.use().access.check(principal, operation, resource, name)
+        return await self._life.arun(call)
+
+    async def describe_security(self) -> SecurityInfo:
+        """The mode, and the listeners of the node that answers."""
+        return await self._life.arun(self._life.use().access.describe())
+
+    async def set_security_mode(self, mode: str, *, force: bool = False) -> None:
+        """Switch to "open", "report" or "enforced". `force`: even if it locks somebody out."""
+        await self._life.arun(self._life.use().access.set_mode(mode, force=force))
+
+    async def list_denials(self) -> DenialReport:
+        """Who was or would be refused, on all nodes."""
+        return await self._life.arun(self._life.use().access.denials())
 
     async def close(self) -> None:
         """Close the connections. Idempotent."""

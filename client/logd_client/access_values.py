@@ -1,0 +1,106 @@
+"""What `Admin` takes and tells of users, access rules and the security mode."""
+
+from __future__ import annotations
+
+from logd_wire.deferred import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """Who the cluster takes the caller for. `mode` is open, report or enforced."""
+
+    principal: str
+    super_user: bool
+    mode: str
+
+
+@dataclass(frozen=True, slots=True)
+class UserInfo:
+    name: str
+    super_user: bool
+    #: Whether a client certificate with this name logs in as this user.
+    certificate: bool
+    #: SCRAM mechanisms; none: the user has no password.
+    mechanisms: tuple[str, ...]
+    #: When the previous password ends, since the Unix epoch; 0: there is none.
+    old_until_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Acl:
+    """An access rule in Kafka's names: `Acl("User:ann", "WRITE", "TOPIC", "orders")`."""
+
+    principal: str
+    operation: str
+    #: TOPIC, GROUP, CLUSTER or TRANSACTIONAL_ID.
+    resource: str
+    #: A name, a prefix, or `*`. The cluster needs none.
+    name: str = ""
+    #: LITERAL or PREFIXED.
+    pattern: str = "LITERAL"
+    #: ALLOW or DENY.
+    permission: str = "ALLOW"
+
+
+@dataclass(frozen=True, slots=True)
+class AccessDecision:
+    """True if `allowed`. `rule` decides; None: no rule applies."""
+
+    allowed: bool
+    super_user: bool
+    rule: Acl | None
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+@dataclass(frozen=True, slots=True)
+class ListenerInfo:
+    name: str
+    address: str
+    tls: bool
+    #: Whether it listens beyond loopback.
+    exposed: bool
+    client_certificates: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SecurityInfo:
+    """The cluster's mode and counts, and the listeners of node `node_id`."""
+
+    mode: str
+    node_id: int
+    users: int
+    #: Those who can log in.
+    super_users: tuple[str, ...]
+    rules: int
+    listeners: tuple[ListenerInfo, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Denial:
+    """Equal refusals on one node, or calls that mode `report` let through."""
+
+    node_id: int
+    principal: str
+    #: As in a rule, or LOGIN, or SUPER for what only a super user may do.
+    operation: str
+    resource: str
+    #: Of the resource; for a login, what was wrong with it.
+    name: str
+    #: Of the last caller.
+    address: str
+    times: int
+    first_ms: int
+    last_ms: int
+    #: Whether it stands in the way of mode `enforced`.
+    recent: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DenialReport:
+    """`denials`, latest first, lack those of `silent_nodes` (id -> why it did not answer)."""
+
+    mode: str
+    denials: tuple[Denial, ...]
+    silent_nodes: dict[int, str]
