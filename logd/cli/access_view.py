@@ -98,7 +98,8 @@ def _advice(found: SecurityInfo) -> list[str]:
         )
     if found.mode == "report":
         lines.append(
-            "nobody is refused yet: when `logd security denied` stays empty, run `logd security enforce`"
+            "nobody is refused yet: when `logd security denied` stays empty, "
+            "run `logd security enforce`"
         )
     if plain := [each.name for each in found.listeners if each.exposed and not each.tls]:
         lines.append(

@@ -3,6 +3,7 @@ port."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -183,11 +184,8 @@ def ask_node(invocation: Invocation, address: str) -> Health:
 
     start_time_limit(invocation)
     host, port = _reachable(address)
-    connection = http.client.HTTPConnection(host, port, timeout=_ASK_MS / 1000)
     try:
-        connection.request("GET", "/readyz")
-        answer = connection.getresponse()
-        body = answer.read(_ANSWER_BYTES_MAX)
+        status, body = _readiness(invocation, host, port)
     except (OSError, http.client.HTTPException) as error:
         # What is no HTTP is not repeated: it may be bytes that a terminal obeys.
         reason = "what answers there does not speak HTTP"
@@ -197,9 +195,39 @@ def ask_node(invocation: Invocation, address: str) -> Health:
             f"no answer from the admin port at {address}: {reason}",
             hint="is the node running, and is this its listeners.admin? --admin names another",
         ) from None
-    finally:
-        connection.close()
-    return Health(_problems_of(answer.status, body, address), {"admin": address})
+    return Health(_problems_of(status, body, address), {"admin": address})
+
+
+def _readiness(invocation: Invocation, host: str, port: int) -> tuple[int, bytes]:
+    """Status and body of /readyz. A port that drops plaintext is asked again with TLS."""
+    import http.client
+    import ssl
+
+    def get(connection: http.client.HTTPConnection) -> tuple[int, bytes]:
+        with contextlib.closing(connection):
+            connection.request("GET", "/readyz")
+            answer = connection.getresponse()
+            return answer.status, answer.read(_ANSWER_BYTES_MAX)
+
+    try:
+        return get(http.client.HTTPConnection(host, port, timeout=_ASK_MS / 1000))
+    except (ConnectionResetError, http.client.HTTPException) as in_plaintext:
+        if host in ("127.0.0.1", "::1", "localhost"):
+            # Nothing secret is sent, and a node's certificate need not name loopback.
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        else:
+            context = ssl.create_default_context(
+                cafile=security_options(invocation).get("ssl_cafile")
+            )
+        try:
+            return get(
+                http.client.HTTPSConnection(host, port, timeout=_ASK_MS / 1000, context=context)
+            )
+        except ssl.SSLCertVerificationError:
+            raise
+        except OSError:
+            raise in_plaintext from None
 
 
 def _problems_of(status: int, body: bytes, address: str) -> list[Problem]:

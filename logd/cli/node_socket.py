@@ -35,13 +35,19 @@ class LocalCommand(Command):
 
     may_be_bare: ClassVar[tuple[str, ...]] = ("--local",)
 
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+    def make_parser(self, ctx: Any) -> Any:
+        parser: Any = super().make_parser(ctx)
+        parse = parser.parse_args
+        parser.parse_args = lambda args: parse(self._with_values(args))
+        return parser
+
+    def _with_values(self, args: list[str]) -> list[str]:
         end = args.index("--") if "--" in args else len(args)
         filled = [
             f"{word}={BARE}" if word in self.may_be_bare and after.startswith("-") else word
             for word, after in zip(args[:end], [*args[1:], "-"], strict=False)
         ]
-        return super().parse_args(ctx, filled + args[end:])
+        return filled + args[end:]
 
 
 def admin_for(invocation: Invocation, local: str | None) -> Admin:

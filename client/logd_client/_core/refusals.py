@@ -2,9 +2,31 @@
 
 from __future__ import annotations
 
+import re
+import shlex
+
 from logd_wire.errors import AuthError, ConfigError, LogdError
 
 
 def is_refusal(error: LogdError) -> bool:
     """Whether the login or a right is missing, or the client itself withholds its password."""
     return isinstance(error, AuthError | ConfigError)
+
+
+def as_refusal_to(operation: str, topic: str, error: LogdError) -> LogdError:
+    """Name the right that READ or WRITE needs, where a step before it was refused.
+
+    That right brings metadata and a producer id with it. Allowing only the step would lead to the
+    next refusal. Any other error is returned as it is.
+    """
+    step = re.match("User:(.+) may not (DESCRIBE topic|IDEMPOTENT_WRITE) ", error.message)
+    if step is None or not isinstance(error, AuthError):
+        return error
+    role = "--producer" if operation == "WRITE" else "--consumer"
+    named = AuthError(
+        f"User:{step[1]} may not {operation} topic {topic}",
+        hint=f"an admin: `logd acl allow {shlex.join([step[1], role, topic])}`",
+        broker=error.broker,
+    )
+    named.__cause__ = error
+    return named

@@ -36,7 +36,7 @@ from logd_client._core.dividing import divide
 from logd_client._core.losses import expired, refused_after_silence
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import Rng
-from logd_client._core.refusals import is_refusal
+from logd_client._core.refusals import as_refusal_to, is_refusal
 
 #: Batches in flight to one node above which an idle partition lingers like a busy one.
 EAGER_BATCHES_MAX: Final = 8
@@ -476,6 +476,7 @@ class Sender:
 
     def _refuse(self, queue: PartitionQueue, error: LogdError) -> None:
         """Fail every batch that waits in `queue`."""
+        error = as_refusal_to("WRITE", queue.topic.name, error)
         with self._accumulator.lock:
             if queue.open is not None:
                 self._accumulator.close(queue)

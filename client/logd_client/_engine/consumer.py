@@ -26,7 +26,7 @@ from logd_client._core.group_member import Subscription
 from logd_client._core.group_reading import GroupReading
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.ports import FreeLock, Lock
-from logd_client._core.refusals import is_refusal
+from logd_client._core.refusals import as_refusal_to, is_refusal
 from logd_client._core.subscriptions import Plan, Subscriptions, no_offset
 from logd_client._engine.assignment_watch import AssignmentWatch
 from logd_client._engine.cluster import Cluster, ClusterConfig
@@ -479,7 +479,7 @@ def _idle(task: asyncio.Task[None] | None) -> bool:
 
 def _unknown(name: str, cause: LogdError | None) -> LogdError:
     if cause is not None and not isinstance(cause, UnknownTopicError):
-        return cause
+        return as_refusal_to("READ", name, cause)
     return located(
         ReadUnknownTopicError,
         f"topic {name!r} does not exist",

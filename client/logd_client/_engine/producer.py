@@ -25,7 +25,7 @@ from logd_client._core.backoff import Backoff
 from logd_client._core.batch import ProducerBatch, TopicQueues
 from logd_client._core.losses import LossLog
 from logd_client._core.ports import FreeLock, OwnedLock
-from logd_client._core.refusals import is_refusal
+from logd_client._core.refusals import as_refusal_to, is_refusal
 from logd_client._core.sender import Ack, Send, Sender
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.ports import Clock, Rng
@@ -321,7 +321,7 @@ class ProducerEngine:
                     retriable=True,
                 )
             if error is not None and not error.retriable:
-                raise error
+                raise as_refusal_to("WRITE", name, error)
             await self.clock.sleep_ms(self._backoff.delay_ms(attempt, self._rng))
 
     async def send(

@@ -33,6 +33,7 @@ from logd_client._transport.resolving import ResolvingChannel, can_move
 from logd_client._transport.security import (
     PLAINTEXT,
     Certificates,
+    Login,
     Metadata,
     Security,
     is_socket_file,
@@ -67,6 +68,8 @@ CHANNEL_OPTIONS: Final[list[tuple[str, Any]]] = [
     # A proxy of the environment is meant for the web.
     ("grpc.enable_http_proxy", 0),
 ]
+#: How long a node delays logins from an address that has sent wrong passwords.
+_LOGIN_DELAY_MS: Final = 5_000
 _DIAGNOSIS_SECONDS: Final = 1.0
 #: What gRPC says of a connection on which nothing ever came.
 _SILENT: Final = "timed out before receiving SETTINGS"
@@ -236,6 +239,7 @@ class GrpcChannel:
         self._responses = responses
         self._options = list({**dict(CHANNEL_OPTIONS), **dict(options)}.items())
         self._security = PLAINTEXT if is_socket_file(address) else security
+        self._accepted: Metadata | None = None
         self._channel = ResolvingChannel(
             self._open, moves=can_move(address), credentials=self._security.tls
         )
@@ -266,22 +270,38 @@ class GrpcChannel:
 
     async def unary(self, method: str, request: Message, *, timeout_ms: float) -> Message:
         login = self._security.login
-        if login is not None and not login.metadata:
-            await login.renew()
-        sent = self._metadata()
         try:
-            try:
-                response = await self._call(method, request, timeout_ms, sent)
-            except grpc.aio.AioRpcError as error:
-                if not await self._has_new_password(error, sent):
-                    raise
-                response = await self._call(method, request, timeout_ms, self._metadata())
+            if login is None:
+                response = await self._call(method, request, timeout_ms, None)
+            else:
+                response = await self._call_as(login, method, request, timeout_ms)
         except grpc.aio.AioRpcError as error:
             translated = _translate(error, self.address, method)
             if method == HELLO and isinstance(translated, NetworkError | TimeoutError):
                 translated = await diagnose(self.address, translated, self._certificates())
             raise translated from None
         assert isinstance(response, Message)
+        return response
+
+    async def _call_as(self, login: Login, method: str, request: Message, timeout_ms: float) -> Any:
+        """Call once more if the password has changed, or if the node holds a first login back."""
+        if not login.metadata:
+            await login.renew()
+        sent = self._metadata()
+        try:
+            response = await self._call(method, request, timeout_ms, sent)
+        except grpc.aio.AioRpcError as error:
+            held_back = (
+                method == HELLO
+                and error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+                and sent != self._accepted
+                and self._channel.is_connected()
+            )
+            if not held_back and not await self._has_new_password(error, sent):
+                raise
+            sent = self._metadata()
+            response = await self._call(method, request, timeout_ms + _LOGIN_DELAY_MS, sent)
+        self._accepted = sent
         return response
 
     def _call(

@@ -64,6 +64,9 @@ class ResolvingChannel:
                 self._lookup = asyncio.create_task(self._look_up(), name="logd-client lookup")
         return call
 
+    def is_connected(self) -> bool:
+        return self._channel.get_state() is grpc.ChannelConnectivity.READY
+
     def _is_unused(self) -> bool:
         unconnected = self._channel.get_state() in (_BROKEN, grpc.ChannelConnectivity.IDLE)
         return unconnected and all(call.done() for call in self._calls)

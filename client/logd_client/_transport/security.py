@@ -45,17 +45,11 @@ class Login:
         if self._ask is None:
             return
         try:
-            asked = asyncio.get_running_loop().run_in_executor(None, self._ask)
+            asked = asyncio.get_running_loop().run_in_executor(None, _password_of, self._ask)
         except RuntimeError:
             # The process ends and starts no threads. The last password delivers the rest.
             return
-        try:
-            password = await asked
-        except Exception as error:
-            raise ConfigError(
-                f"the function in sasl_plain_password raised {type(error).__name__}"
-            ) from error
-        self.metadata = self._header(password)
+        self.metadata = self._header(await asked)
 
 
 class Security(NamedTuple):
@@ -77,6 +71,15 @@ class Security(NamedTuple):
 
 
 PLAINTEXT: Final = Security()
+
+
+def _password_of(ask: Callable[[], str]) -> str:
+    try:
+        return ask()
+    except Exception as error:
+        raise ConfigError(
+            f"the function in sasl_plain_password raised {type(error).__name__}"
+        ) from error
 
 
 def password_bytes(password: object, name: str) -> bytes:
