@@ -202,6 +202,7 @@ PROOFS: tuple[Proof, ...] = (
             "tests/integration/dist/test_wheels.py",
             "tests/integration/runtime/test_cluster_faults.py",
             "tests/integration/runtime/test_replication.py",
+            "tests/security/test_login_passwords.py",
         ),
     ),
     Proof(

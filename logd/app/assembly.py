@@ -73,7 +73,7 @@ async def running_on(
     finally:
         if network is not None:
             await network.close()
-        for disk in (ports.disk, ports.metadata_disk):
+        for disk in filter(None, (ports.disk, ports.metadata_disk, ports.hashing)):
             await disk.close()
 
 
@@ -91,6 +91,7 @@ def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) ->
         files=files,
         disk=ThreadDisk("disk"),
         metadata_disk=ThreadDisk("metadata"),
+        hashing=ThreadDisk("logins"),
         clock=clock,
         rng=rng,
         spawn=TaskSpawn,

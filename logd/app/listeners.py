@@ -12,12 +12,14 @@ from dataclasses import replace
 from logd_wire.errors import ConfigError
 
 from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
+from logd.app.socket_file import free_socket_file
 from logd.app.tls import NodeTls
 from logd.http.endpoints import Endpoints
 from logd.http.server import HttpServer
 from logd.http.watch import NodeWatch
 from logd.kafka.edge import KafkaEdge
 from logd.kafka.server import KafkaServer
+from logd.model.addresses import is_loopback
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.open_files import FileShares, share_open_files
@@ -25,6 +27,7 @@ from logd.node.admission import CallLimits
 from logd.node.node import Node
 from logd.node.sockets import Reserved, choosing
 from logd.rpc.edge import Edge, ThreadOffload
+from logd.rpc.identity import ClientIdentity, LocalIdentity
 from logd.rpc.methods import SERVICES, build_methods
 from logd.rpc.peers.gate import NodesOnly
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
@@ -66,6 +69,8 @@ async def client_listeners(
             servers.add_kafka("kafka", {}, reserved)
         if at.kafka_outside:
             servers.add_kafka("kafka_outside", kafka_outside, reserved)
+        if at.local:
+            await servers.add_local(at.local)
         announce_to_clients(node.config, taken=reserved.taken)
         watch.serves(node, [server.calls for server in servers.grpc], servers.kafka)
         yield
@@ -98,9 +103,29 @@ class _ClientServers:
             sockets_max=self._sockets_max(setting),
             other_connections=self._kafka_connections,
         )
-        server = RpcServer(build_methods(edge), services=SERVICES, limits=limits, requests=requests)
+        identity = ClientIdentity(node.services.logins, tls=setting in node.config.tls.listeners)
+        server = RpcServer(
+            build_methods(edge),
+            services=SERVICES,
+            limits=limits,
+            requests=requests,
+            identity=identity,
+        )
         self.grpc.append(server)
         await _listen(server, setting, getattr(node.config.listeners, setting), self._tls)
+
+    async def add_local(self, path: str) -> None:
+        """Its limits are its own, so that an administrator reaches a node that is full."""
+        node, requests = self._node, self._node.meters.requests
+        methods = build_methods(Edge(node.services, node.ports.clock, self._offload, {}, requests))
+        identity = LocalIdentity(node.services.logins)
+        try:
+            address = free_socket_file(path)
+            server = RpcServer(methods, services=SERVICES, requests=requests, identity=identity)
+            await server.start(address)
+            self.grpc.append(server)
+        except (OSError, ValueError, ConfigError) as error:
+            _logger.warning("no socket for --local at %s: %s (%s)", path, error, choosing("local"))
 
     def add_kafka(self, setting: str, addresses: _Addresses, reserved: Reserved) -> None:
         node, sockets_max = self._node, self._sockets_max(setting)
@@ -110,8 +135,16 @@ class _ClientServers:
             return used < self._limits.connections and server.connections < sockets_max
 
         edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
+        insecure = node.config.security.insecure
+        closed = not (insecure or is_loopback(getattr(node.config.listeners, setting)))
         server = KafkaServer(
-            edge, self._limits, has_room=has_room, name=setting, tls=self._tls.contexts(setting)
+            edge,
+            self._limits,
+            has_room=has_room,
+            name=setting,
+            closed=closed,
+            insecure=insecure,
+            tls=self._tls.contexts(setting),
         )
         self.kafka.append(server)
         server.serve(reserved.listening(setting))
@@ -159,7 +192,7 @@ async def peer_listener(config: NodeConfig, node: Node, tls: NodeTls) -> AsyncIt
     methods = build_peer_methods(node.peers, voters_of)
     gate = NodesOnly(config.tls.peer_names) if "peer" in config.tls.listeners else None
     server = RpcServer(
-        methods, services=PEER_SERVICES, limits=PEER_LIMITS, reflects=False, gate=gate
+        methods, services=PEER_SERVICES, limits=PEER_LIMITS, reflects=False, identity=gate
     )
     try:
         await _listen(server, "peer", address, tls)

@@ -23,6 +23,7 @@ from typing import Final
 import h11
 
 from logd.http.messages import Request, Response, text_response
+from logd.node.logins.origin import Origin, certificate_names, peer_name
 
 _logger = logging.getLogger("logd.http")
 
@@ -136,9 +137,14 @@ class HttpConnection:
                     received = event
                 elif isinstance(event, h11.EndOfMessage):
                     assert received is not None, "a message ends after it began"
-                    return _request_of(received)
+                    return _request_of(received, self._origin())
                 else:
                     return None
+
+    def _origin(self) -> Origin:
+        info = self._writer.get_extra_info
+        peer = peer_name(*(info("peername") or ("::", 0))[:2])
+        return Origin(peer, info("ssl_object") is not None, certificate_names(info("peercert")))
 
     def _unwanted(self, event: h11.Request) -> int:
         """The status with which a request is refused before it is read; 0: it is not."""
@@ -191,12 +197,16 @@ class HttpConnection:
             self._writer.transport.abort()
 
 
-def _request_of(event: h11.Request) -> Request:
+def _request_of(event: h11.Request, origin: Origin) -> Request:
+    headers = {name: value.decode("latin-1") for name, value in event.headers}
     accept = b",".join(value for name, value in event.headers if name == b"accept")
     return Request(
         event.method.decode("ascii"),
         event.target.partition(b"?")[0].decode("ascii"),
         accept.decode("latin-1"),
+        headers.get(b"host", ""),
+        headers.get(b"authorization"),
+        origin,
     )
 
 

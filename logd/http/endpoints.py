@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from logd.http.exposition import render
+from logd.http.guard import Guard
 from logd.http.messages import Request, Response, json_response, text_response
 from logd.http.watch import NodeWatch
 
@@ -26,6 +27,7 @@ class Endpoints:
 
     def __init__(self, watch: NodeWatch) -> None:
         self._watch = watch
+        self._guard = Guard(watch)
         self._routes: dict[str, Callable[[Request], Awaitable[Response]]] = {
             "/": self._index,
             "/healthz": self._alive,
@@ -40,7 +42,9 @@ class Endpoints:
     async def __call__(self, request: Request) -> Response:
         """Answer one request."""
         route = self._routes.get(request.path)
-        if route is None:
+        if refusal := self._guard.host_refusal(request):
+            response = refusal
+        elif route is None:
             response = text_response(404, "there is nothing here; see /")
         elif request.method not in _METHODS:
             allowed = ", ".join(_METHODS)
@@ -59,10 +63,14 @@ class Endpoints:
 
     async def _ready(self, _request: Request) -> Response:
         reasons = await self._watch.reasons()
+        if self._guard.hides_details:
+            reasons = [reason._replace(message="") for reason in reasons]
         document = {"ready": not reasons, "reasons": [reason._asdict() for reason in reasons]}
         return json_response(503 if reasons else 200, document)
 
     async def _metrics(self, request: Request) -> Response:
+        if refusal := await self._guard.metrics_refusal(request):
+            return refusal
         async with self._scraping:
             snapshot = await self._watch.snapshot()
             counted = dict(self._requests)

@@ -6,6 +6,8 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from logd.node.logins.origin import Origin
+
 TEXT: Final = "text/plain; charset=utf-8"
 JSON: Final = "application/json"
 
@@ -16,6 +18,9 @@ class Request(NamedTuple):
     method: str
     path: str
     accept: str
+    host: str = ""
+    authorization: str | None = None
+    origin: Origin = Origin("")
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from logd.model.node_config import NodeConfig
 from logd.model.security_settings import exposed_listeners
 from logd.node.gauges import Gauges
 from logd.node.node import Node
+from logd.node.services import Services
 from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
 from logd.observe.software import SoftwareLabels
 from logd.runtime.ports import Ports
@@ -66,6 +67,15 @@ class NodeWatch:
         self._kafka: Sequence[KafkaCounts] = ()
         self._software = SoftwareLabels()
         self._asking_disk: asyncio.Future[int] | None = None
+
+    @property
+    def config(self) -> NodeConfig:
+        return self._config
+
+    @property
+    def services(self) -> Services | None:
+        """None until the node serves."""
+        return None if self._node is None else self._node.services
 
     def starts(self, node: Node) -> None:
         """The node is about to start."""

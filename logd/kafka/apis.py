@@ -15,6 +15,7 @@ from logd.kafka import (
     produce,
     replicas,
     topics,
+    users,
 )
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
@@ -51,6 +52,7 @@ APIS: Final[dict[str, Api]] = {
     **configs.APIS,
     **replicas.APIS,
     **acls.APIS,
+    **users.APIS,
     **produce.APIS,
     **fetch.APIS,
     **groups.APIS,

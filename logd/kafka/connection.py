@@ -18,11 +18,11 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import Final, NamedTuple
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import AuthenticationError, LogdError
 from logd_wire.limits import MIB
 from logd_wire.records import Buffer
 
-from logd.kafka import framing
+from logd.kafka import framing, login
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call, Pending, Session
@@ -80,6 +80,7 @@ class Connection:
         self._task: asyncio.Task[object] | None = None
         self._handler_waits = False
         self._enter(Phase.WORKING)
+        self.opened_ms = self.phase_since_ms
 
     @property
     def under_way(self) -> int:
@@ -146,6 +147,7 @@ class Connection:
         size = framing.frame_size(await stream.peek(INT32.size), limits.kafka_frame_bytes)
         self._enter(Phase.RECEIVING)
         schema = framing.schema_of(await stream.peek(framing.PREFIX.size))
+        login.admit(self.session, schema.name, size)
         if self._owed and self._owed[-1].header.schema is not schema:
             await self._answer_all()
         try:
@@ -159,6 +161,8 @@ class Connection:
             self._shared.arrivals.release(self)
             self._enter(Phase.SENDING)
             await stream.drain()
+            if self.session.farewell:
+                raise AuthenticationError(self.session.farewell)
         finally:
             self._shared.arrivals.release(self)
             if (after_response := self.session.after_response) is not None:
@@ -193,6 +197,9 @@ class Connection:
         finally:
             self._handler_waits = False
         if isinstance(response, dict):
+            if api.waits:
+                # The response may be a refusal that a new login would not get.
+                login.check_login(session)
             await self._answer_all()
             self._send(header, response, begun_ns)
         else:

@@ -12,6 +12,9 @@ from logd.kafka.codec import Fields
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
 from logd.node.caller import Caller
+from logd.node.logins.origin import Origin
+from logd.node.logins.sasl import Sasl
+from logd.node.logins.service import Login
 from logd.node.services import Services
 from logd.observe import RequestMeters
 from logd.runtime.ports import Clock
@@ -74,13 +77,32 @@ class Session:
     """The state of one connection."""
 
     edge: KafkaEdge
-    caller: Caller
+    origin: Origin
+    #: Anonymous until `login` is set, which happens once.
+    caller: Caller = field(init=False)
+    login: Login | None = None
+    sasl: Sasl | None = None
+    #: Why the connection closes after the current response.
+    farewell: str = ""
     #: The client library, as it names itself in ApiVersions.
     software: str = ""
     software_version: str = ""
     #: Called once the current response is sent or the connection is gone.
     after_response: Callable[[], None] | None = None
     _state: dict[object, Any] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.caller = Caller(self.origin.peer)
+
+    @property
+    def owes_login(self) -> bool:
+        """Whether the client has shown no identity, and has to."""
+        is_stranger = self.login is None and self.origin.certificate is None
+        return is_stranger and self.edge.services.logins.is_required(self.origin)
+
+    def log_in(self, login: Login) -> None:
+        assert self.login is None and not self._state, "handlers keep state for one caller"
+        self.login, self.caller = login, login.caller
 
     def state(self, make: Callable[[Session], T]) -> T:
         """What a handler keeps between requests: the result of the first call of `make`."""

@@ -1,23 +1,78 @@
-"""SASL. The listener has no mechanism, and tells a client that wants to log in."""
+"""Logins: SASL, or else the client's certificate at its first other request.
+
+A connection has one caller for life, so what handlers keep in the session never passes to another.
+If that login no longer holds, the connection closes and the client logs in on a new one.
+"""
 
 from __future__ import annotations
 
 from typing import Final
 
+from logd_wire.errors import AuthenticationError
+from logd_wire.limits import KIB
+
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
-from logd.kafka.errors import Code
+from logd.kafka.commands import refusal
+from logd.kafka.edge import Api, Call, Session
+from logd.kafka.errors import Code, message_of
+from logd.node.logins.sasl import MECHANISMS, Sasl
 
-_NO_LOGINS: Final = "this listener has no logins (turn SASL off in the client)"
-
-
-async def sasl_handshake(call: Call, _: Fields) -> Fields:
-    call.edge.warn("SASL", f"{call.caller.peer} asks for SASL, but {_NO_LOGINS}")
-    return {"error_code": Code.UNSUPPORTED_SASL_MECHANISM}
+STRANGER_FRAME_BYTES: Final = 8 * KIB
 
 
-async def sasl_authenticate(_call: Call, _: Fields) -> Fields:
-    return {"error_code": Code.ILLEGAL_SASL_STATE, "error_message": _NO_LOGINS}
+def admit(session: Session, api: str, frame_bytes: int) -> None:
+    """Raise AuthenticationError unless the rest of this request may be received."""
+    if session.login is not None:
+        check_login(session)
+    elif api == "ApiVersions" or api in APIS:
+        if frame_bytes > STRANGER_FRAME_BYTES and session.owes_login:
+            raise AuthenticationError(
+                f"a request before the login has {frame_bytes} bytes, over {STRANGER_FRAME_BYTES}"
+            )
+    elif session.sasl is not None:
+        raise AuthenticationError(f"it sent {api} before the end of its SASL login")
+    else:
+        session.log_in(session.edge.services.logins.without_password(session.origin))
 
 
-APIS: Final = {"SaslHandshake": Api(sasl_handshake), "SaslAuthenticate": Api(sasl_authenticate)}
+def check_login(session: Session) -> None:
+    """Raise AuthenticationError if the connection has to log in again."""
+    if session.login is not None and not session.login.holds():
+        raise AuthenticationError("its user or the cluster's mode changed, so it has to log in")
+
+
+async def sasl_handshake(call: Call, request: Fields) -> Fields:
+    session, mechanism, code = call.session, request["mechanism"], Code.NONE
+    if session.login or session.sasl:
+        code, session.farewell = Code.ILLEGAL_SASL_STATE, "SASL has to come first, and only once"
+    elif mechanism not in MECHANISMS:
+        code = Code.UNSUPPORTED_SASL_MECHANISM
+        session.farewell = f"its SASL mechanism is none of {', '.join(MECHANISMS)}"
+    elif call.version == 0:
+        code = Code.UNSUPPORTED_VERSION
+        session.farewell = "it uses SaslHandshake 0 (upgrade the client, or choose version 1 in it)"
+    else:
+        session.sasl = Sasl(call.edge.services.logins, session.origin, mechanism)
+    return {"error_code": code, "mechanisms": list(MECHANISMS)}
+
+
+async def sasl_authenticate(call: Call, request: Fields) -> Fields:
+    """OverloadedError closes the connection without a response: clients retry only that."""
+    session = call.session
+    if session.sasl is None or session.login is not None:
+        session.farewell = "SaslAuthenticate needs a SaslHandshake before it"
+        return refusal(Code.ILLEGAL_SASL_STATE, session.farewell)
+    try:
+        reply = await session.sasl.step(bytes(request["auth_bytes"]))
+    except AuthenticationError as error:
+        session.farewell = "its SASL login failed"
+        return refusal(Code.SASL_AUTHENTICATION_FAILED, message_of(error))
+    if session.sasl.login is not None:
+        session.log_in(session.sasl.login)
+    return {"error_message": None, "auth_bytes": reply}
+
+
+APIS: Final = {
+    "SaslHandshake": Api(sasl_handshake),
+    "SaslAuthenticate": Api(sasl_authenticate, waits=True),
+}

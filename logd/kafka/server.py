@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from logd_wire.errors import InvalidRequestError
+from logd_wire.errors import AuthenticationError, InvalidRequestError
 
 from logd.kafka.apis import APIS
 from logd.kafka.arrivals import Arrivals
@@ -17,7 +17,7 @@ from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.stream import SMALL_FRAME_BYTES
 from logd.model.node_config import LimitsSection
 from logd.node.accepting import Acceptor
-from logd.node.caller import Caller
+from logd.node.logins.origin import Origin, certificate_names, peer_name
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 PATIENCE_MS: Final = {Phase.IDLE: 600_000, Phase.RECEIVING: 30_000, Phase.SENDING: 60_000}
 #: The same while other clients wait for the kind of memory that it holds.
 CONTENDED_PATIENCE_MS: Final = 2_000
+#: How long a connection may stay without a required login.
+LOGIN_PATIENCE_MS: Final = 10_000
 _SWEEP_MS: Final = 500
 _HANDSHAKE_S: Final = 10.0
 
@@ -34,7 +36,8 @@ class KafkaServer:
     """Serves the setting `listeners.NAME`.
 
     `has_room` says whether the node takes one more connection. `tls` returns the context for a new
-    connection, so that certificates can be renewed.
+    connection, so that certificates can be renewed. A `closed` listener requires a login in every
+    mode. An `insecure` one takes logins from other machines without TLS.
     """
 
     def __init__(
@@ -45,7 +48,10 @@ class KafkaServer:
         has_room: Callable[[], bool],
         name: str = "kafka",
         tls: Callable[[], SSLContext] | None = None,
+        closed: bool = False,
+        insecure: bool = False,
     ) -> None:
+        self._origin = Origin("", private=insecure or tls is not None, closed=closed)
         self._edge = edge
         self._has_room = has_room
         self._tls = tls
@@ -107,8 +113,8 @@ class KafkaServer:
             )
             accepted.close()
             return
-        peer = f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
-        connection = Connection(Session(self._edge, Caller(peer)), self._shared)
+        origin = self._origin._replace(peer=peer_name(host, port))
+        connection = Connection(Session(self._edge, origin), self._shared)
         task = asyncio.create_task(self._serve(connection, accepted, host))
         self._connections[task] = connection
         task.add_done_callback(self._connections.pop)
@@ -127,6 +133,8 @@ class KafkaServer:
                 (host, "TLS"), f"a Kafka connection from {host} failed: {error!r}{hint}"
             )
             return
+        if names := certificate_names(connection.stream.transport.get_extra_info("peercert")):
+            connection.session.origin = connection.session.origin._replace(certificate=names)
         await connection.run()
 
     async def _sweep_for_ever(self) -> None:
@@ -135,7 +143,7 @@ class KafkaServer:
             self.sweep(self._edge.clock.monotonic_ms())
 
     def sweep(self, now_ms: int) -> None:
-        """Close the connections whose clients have stalled."""
+        """Close the connections whose clients have stalled, or lack a valid login."""
         patience = dict(PATIENCE_MS)
         if self._shared.arrivals.waiting:
             patience[Phase.RECEIVING] = CONTENDED_PATIENCE_MS
@@ -146,3 +154,13 @@ class KafkaServer:
             if waited_ms > patience.get(each.phase, waited_ms):
                 why = f"it {each.phase.value} within {waited_ms // 1000} s"
                 each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))
+            elif each.session.login is not None and not each.session.login.holds():
+                each.stop()
+            elif _is_late_with_login(each, now_ms):
+                why = f"it did not log in within {LOGIN_PATIENCE_MS // 1000} s"
+                each.abort(AuthenticationError(why))
+
+
+def _is_late_with_login(connection: Connection, now_ms: int) -> bool:
+    is_late = now_ms - connection.opened_ms > LOGIN_PATIENCE_MS
+    return is_late and connection.phase is not Phase.WORKING and connection.session.owes_login

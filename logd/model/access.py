@@ -152,6 +152,12 @@ class Credential:
                 hint=f"its salt has {_SALT_BYTES[0]} to {_SALT_BYTES[-1]} bytes, its keys {size}",
             )
 
+    @classmethod
+    def of(cls, verifier: tuple[str, bytes, int, bytes, bytes]) -> Credential:
+        """From a `logd_wire.scram.Verifier`."""
+        name, salt, iterations, stored, server = verifier
+        return cls(Mechanism(name), Secret(salt), iterations, Secret(stored), Secret(server))
+
 
 @dataclass(frozen=True, slots=True)
 class User:

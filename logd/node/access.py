@@ -87,10 +87,6 @@ class Access:
         is_user = self.mode is not Mode.OPEN and caller.principal != ANONYMOUS
         return caller.principal if is_user else caller.peer
 
-    def login_failed(self, caller: Caller, reason: str) -> None:
-        """Audit a failed or missing login. `caller` is who it claimed to be."""
-        self._audit.denied(caller, LOGIN, "", reason, refused=self.mode is not Mode.REPORT)
-
     # --- rights ------------------------------------------------------------------------------
 
     def may(self, caller: Caller, operation: Operation, resource: Resource, name: str) -> bool:

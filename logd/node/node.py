@@ -25,6 +25,7 @@ from logd.model.ids import ClusterId, DirectoryId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.broker import Broker, NodeIdentity
 from logd.node.gauges import Gauges, measure
+from logd.node.logins.founding import Founding
 from logd.node.services import Services
 from logd.observe import Meters
 from logd.runtime.cluster.formation import Formation
@@ -72,6 +73,7 @@ class Node:
         self.ports = ports
         self._version = version
         self._spawn = ports.spawn(self._on_fatal)
+        self._founding = Founding(config.security.admin_password_file, ports.rng)
         self.peers = PeerService(config.node.id)
         self.failed = asyncio.Event()
         self.failure: BaseException | None = None
@@ -208,6 +210,8 @@ class Node:
         assert formation is not None, "without peers a new directory founds its cluster"
         configured = self.config.cluster.id
         found = await formation.find_cluster(configured)
+        if found is None:
+            self._founding.prepare()
         cluster_id = found or configured or self.ports.rng.randbytes(16)
         join = partial(self._directory.join, cluster_id, founder=found is None)
         await self.ports.disk.write(join)
@@ -238,6 +242,7 @@ class Node:
             partitions=self._partitions,
             follow=self._follow,
             formation=formation,
+            founding=self._founding.command,
             waiting=self.waiting,
             ports=ports,
             spawn=self._spawn,
@@ -257,6 +262,7 @@ class Node:
         self._replicate(member)
         await member.begin(self.peers)
         await member.register()
+        self._founding.check(member.metadata.image)
         await self._partitions.open_all(member.metadata.image)
         # Before the controller counts on this node, and may let it lead.
         await self._damage.all_of(self._partitions.all())
@@ -280,7 +286,7 @@ class Node:
             meters=self.meters,
             transport=ports.transport,
         )
-        self.services = Services(self.broker, ports.clock)
+        self.services = Services(self.broker, ports.clock, ports.hashing)
         self.peers.denials = self.services.security.own_denials
 
     def _follow(self, image: ClusterImage) -> None:

@@ -8,10 +8,11 @@ from logd.node.broker import Broker
 from logd.node.classic_groups import ClassicGroupService
 from logd.node.cluster import ClusterService
 from logd.node.groups import GroupService
+from logd.node.logins.service import LoginService
 from logd.node.records import RecordService
 from logd.node.security import SecurityService
 from logd.node.topics import TopicService
-from logd.runtime.ports import Clock
+from logd.runtime.ports import Clock, Disk
 
 
 class Services:
@@ -21,9 +22,10 @@ class Services:
     exception through `incidents.presentable` before it answers.
     """
 
-    def __init__(self, broker: Broker, clock: Clock) -> None:
+    def __init__(self, broker: Broker, clock: Clock, hashing: Disk | None = None) -> None:
         audit = Audit(clock)
         access = Access(broker, audit)
+        self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
         self.topics = TopicService(broker, access, clock)

@@ -3,6 +3,9 @@
 Requests reach the handlers as bytes and are parsed here, because an exception inside gRPC's own
 deserializer would be answered with its text. For the same reason nothing but an abort ever leaves
 a handler.
+
+Unary methods are bound as client-streaming ones, which look the same on the wire. gRPC then calls
+the handler before it receives the message, so a stranger is refused without using memory.
 """
 
 from __future__ import annotations
@@ -10,45 +13,41 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, Final
+from typing import Any
 
 import grpc
 import grpc.aio
 from google.protobuf.message import Message
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd.node.admission import Calls, shutting_down
-from logd.node.caller import Caller
 from logd.node.incidents import presentable
+from logd.node.logins.service import Login
 from logd.observe import ApiMeter, RequestMeters
 from logd.rpc.api import ClientGone, Methods, StreamMethod, UnaryMethod
 from logd.rpc.errors import details_of, status_of, trailers
+from logd.rpc.identity import Context, Identity
 from logd.rpc.memory import Memory
 from logd.rpc.parsing import parse_request
 from logd.rpc.transport import Handler
 
-#: What a call without metadata from an address yields; the text may be logged.
-_PEER_CHARACTERS_MAX: Final = 128
-
-Context = Any  # grpc.aio.ServicerContext[bytes, bytes]; its stubs know no raw messages.
-
 
 def bind(
-    methods: Methods, calls: Calls, memory: Memory, requests: RequestMeters
+    methods: Methods, calls: Calls, memory: Memory, requests: RequestMeters, identity: Identity
 ) -> dict[str, Handler]:
     """Return the handlers of all `methods` by full name."""
     handlers: dict[str, Handler] = {}
     for name, unary in methods.unary.items():
         meter = requests.of(_short(name))
-        handlers[name] = grpc.unary_unary_rpc_method_handler(
-            _unary(name, unary, calls, memory, meter)
+        handlers[name] = grpc.stream_unary_rpc_method_handler(
+            _unary(name, unary, calls, memory, meter, identity=identity)
         )
     for name, stream in methods.streams.items():
         meter = requests.of(_short(name))
         handlers[name] = grpc.stream_stream_rpc_method_handler(
-            _stream(name, stream, calls, memory, meter)
+            _stream(name, stream, calls, memory, meter, identity=identity)
         )
     return handlers
 
@@ -58,9 +57,12 @@ def _short(name: str) -> str:
     return name.rpartition("/")[2]
 
 
-def peer_of(context: Context) -> str:
-    """The connection's other end, such as `ipv4:127.0.0.1:40312`."""
-    return str(context.peer())[:_PEER_CHARACTERS_MAX]
+async def only_request(context: Context) -> bytes:
+    """The message of a unary call."""
+    data = await context.read()
+    if not isinstance(data, bytes):
+        raise InvalidRequestError("the call ended without a request")
+    return data
 
 
 def told(error: BaseException, where: str) -> LogdError:
@@ -80,27 +82,35 @@ async def abort(context: Context, error: LogdError) -> None:
 
 
 def _unary(
-    name: str, method: UnaryMethod, calls: Calls, memory: Memory, meter: ApiMeter
+    name: str,
+    method: UnaryMethod,
+    calls: Calls,
+    memory: Memory,
+    meter: ApiMeter,
+    *,
+    identity: Identity,
 ) -> Callable[[Any, Any], Awaitable[bytes]]:
-    async def attempt(data: bytes, peer: str) -> bytes | LogdError:
+    async def attempt(context: Context) -> bytes | LogdError:
         try:
-            with calls.admitted(peer):
+            caller = (await identity.log_in(context)).caller
+            data = await only_request(context)
+            memory.requested(len(data))
+            with calls.admitted(caller.peer):
                 request = parse_request(method.request_type, data)
                 del data
-                work = method.handler(request, Caller(peer))
+                work = method.handler(request, caller)
                 if not method.waits:
                     return _serialized(await work)
                 return _serialized(await _unless_stopped(work, calls))
+        except grpc.aio.BaseError:
+            raise
         except Exception as error:
             return told(error, name)
 
-    async def call(data: bytes, context: Context) -> bytes:
+    async def call(_requests: object, context: Context) -> bytes:
         begun_ns = time.monotonic_ns()
-        memory.requested(len(data))
-        attempted = attempt(data, peer_of(context))
         # gRPC's abort leaves this frame in a cycle with the call: it must not hold the request.
-        del data
-        result = await attempted
+        result = await attempt(context)
         duration_ns = time.monotonic_ns() - begun_ns
         if isinstance(result, LogdError):
             meter.failed(result.code.name, duration_ns)
@@ -151,13 +161,19 @@ def _serialized(message: Message) -> bytes:
 
 
 def _stream(
-    name: str, method: StreamMethod, calls: Calls, memory: Memory, meter: ApiMeter
+    name: str,
+    method: StreamMethod,
+    calls: Calls,
+    memory: Memory,
+    meter: ApiMeter,
+    *,
+    identity: Identity,
 ) -> Callable[[Any, Any], Awaitable[None]]:
     async def serve(_requests: object, context: Context) -> None:
-        peer = peer_of(context)
         try:
-            with calls.admitted(peer):
-                stream = GrpcStream(context, method.request_type, Caller(peer), memory)
+            login = await identity.log_in(context)
+            with calls.admitted(login.caller.peer):
+                stream = GrpcStream(context, method.request_type, login, memory)
                 with calls.told_to_stop(stream):
                     await method.handler(stream)
                 return
@@ -179,11 +195,12 @@ class GrpcStream:
         self,
         context: Context,
         request_type: type[Message],
-        caller: Caller,
+        login: Login,
         memory: Memory,
     ) -> None:
         self._memory = memory
-        self.caller = caller
+        self.caller = login.caller
+        self._login = login
         self._context = context
         self._request_type = request_type
         self._loop = asyncio.get_running_loop()
@@ -196,6 +213,11 @@ class GrpcStream:
         """Make `read` raise ShuttingDownError from now on."""
         self._stopped = True
         self._wake()
+
+    def _check_login(self) -> None:
+        if self._login.provisional and not self._login.holds():
+            # After this code, clients open a new stream, whose login may succeed.
+            raise ShuttingDownError("the user or the cluster's mode changed", hint="try again")
 
     def _wake(self) -> None:
         if self._news is not None and not self._news.done():
@@ -218,6 +240,7 @@ class GrpcStream:
             await self._news
         if self._stopped:
             raise shutting_down()
+        self._check_login()
         reading, self._reading = self._reading, None
         try:
             data = reading.result()
@@ -229,6 +252,7 @@ class GrpcStream:
         return parse_request(self._request_type, data)
 
     async def write(self, message: Outgoing) -> None:
+        self._check_login()
         data = message.SerializeToString()
         # A stalled client keeps this waiting: one copy of the data is enough meanwhile.
         del message

@@ -1,6 +1,7 @@
 """Health and reflection: the standard services that tools expect of a gRPC server.
 
 Their implementations come with grpcio; here they are put behind the same admission as every call.
+Reflection needs a login. Health does not, because probes have none.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection, reflection_pb2
 
 from logd.node.admission import Calls
-from logd.rpc.binding import Context, abort, peer_of, told
+from logd.rpc.binding import abort, only_request, told
+from logd.rpc.identity import Context, Identity, peer_of
 from logd.rpc.parsing import parse_request
 from logd.rpc.transport import Handler
 
@@ -31,8 +33,9 @@ _NOT_SERVING: Final = health_pb2.HealthCheckResponse.NOT_SERVING
 class Probes:
     """Health of `services` and of the server as a whole, and reflection of `services`."""
 
-    def __init__(self, services: Sequence[str], calls: Calls) -> None:
+    def __init__(self, services: Sequence[str], calls: Calls, identity: Identity) -> None:
         self._calls = calls
+        self._identity = identity
         self._services = tuple(services)
         self._health: Any = health.aio.HealthServicer()
         self._reflection: Any = reflection.aio.ReflectionServicer(
@@ -42,10 +45,10 @@ class Probes:
     def health(self) -> dict[str, Handler]:
         """The handlers of the health service by full name."""
         return {
-            f"/{HEALTH_SERVICE}/Check": grpc.unary_unary_rpc_method_handler(
+            f"/{HEALTH_SERVICE}/Check": grpc.stream_unary_rpc_method_handler(
                 self._guarded("Check", self._health.Check), response_serializer=_serialize
             ),
-            f"/{HEALTH_SERVICE}/Watch": grpc.unary_stream_rpc_method_handler(
+            f"/{HEALTH_SERVICE}/Watch": grpc.stream_stream_rpc_method_handler(
                 self._guarded("Watch", self._health.Watch), response_serializer=_serialize
             ),
         }
@@ -68,8 +71,10 @@ class Probes:
     def _guarded(
         self, method: str, handler: Callable[[Any, Any], Awaitable[Any]]
     ) -> Callable[[Any, Any], Awaitable[Any]]:
-        async def call(data: bytes, context: Context) -> Any:
+        async def call(_requests: object, context: Context) -> Any:
             try:
+                # All services have one status, so a stranger's message need not be received.
+                data = await only_request(context) if self._identity.reads_probe(context) else b""
                 with self._calls.admitted(peer_of(context), awaited=False):
                     request = parse_request(health_pb2.HealthCheckRequest, data)
                     return await handler(request, context)
@@ -83,6 +88,7 @@ class Probes:
 
     async def _reflect(self, _requests: object, context: Context) -> None:
         try:
+            await self._identity.log_in(context)
             with self._calls.admitted(peer_of(context), awaited=False):
                 requests = self._parsed(context)
                 async for response in self._reflection.ServerReflectionInfo(requests, context):

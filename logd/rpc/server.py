@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import grpc
@@ -16,9 +16,10 @@ from logd.node.admission import CallLimits, Calls
 from logd.observe import RequestMeters
 from logd.rpc.api import Methods
 from logd.rpc.binding import bind
+from logd.rpc.identity import Identity
 from logd.rpc.memory import Memory
 from logd.rpc.probes import Probes
-from logd.rpc.transport import Handler, Transport
+from logd.rpc.transport import Transport
 
 logger = logging.getLogger(__name__)
 
@@ -92,18 +93,19 @@ class RpcServer:
         services: Sequence[str],
         limits: CallLimits | None = None,
         requests: RequestMeters | None = None,
+        identity: Identity | None = None,
         reflects: bool = True,
-        gate: Callable[[Handler], Handler] | None = None,
     ) -> None:
         """`services`: full names of the services in `methods`, for health and reflection;
-        `requests`: where calls are counted; `gate` wraps every handler."""
+        `requests`: where calls are counted."""
         _require_fast_protobuf()
         self.calls = Calls(limits or CallLimits())
-        self._probes = Probes(services, self.calls)
-        handlers = bind(methods, self.calls, Memory(), requests or RequestMeters())
+        identity = identity or Identity()
+        self._probes = Probes(services, self.calls, identity)
+        handlers = bind(methods, self.calls, Memory(), requests or RequestMeters(), identity)
         handlers |= self._probes.health() | (self._probes.reflection() if reflects else {})
         self._transport = Transport(
-            {name: gate(each) if gate else each for name, each in handlers.items()},
+            handlers,
             options=transport_options(self.calls.limits),
             rpcs_max=self.calls.limits.calls_max + _REFUSALS_MAX,
         )

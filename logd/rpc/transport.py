@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import importlib
 import logging
+import os
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -86,10 +87,14 @@ class Transport:
     def listen(self, address: str, tls: grpc.ServerCredentials | None = None) -> int:
         """Bind `address` and return the port; raises OSError when it cannot be had."""
         server, at = self._server, address.encode() if GUARDED else address
+        # A socket file accepts connections from its first moment, so a chmod would be too late.
+        mask = os.umask(0o077)
         try:
             port: int = server.add_secure_port(at, tls) if tls else server.add_insecure_port(at)
         except RuntimeError:
             port = 0
+        finally:
+            os.umask(mask)
         if port == 0:
             raise OSError(f"cannot bind {address}")
         return port

@@ -133,3 +133,5 @@ class Ports:
     cleaning: Cleaning | None = None
     #: Segment files of all partitions that `files` can have open at one time.
     open_segments_max: int = 65_536
+    #: Its one writing thread derives keys from passwords. None: the event loop does.
+    hashing: Disk | None = None

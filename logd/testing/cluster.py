@@ -34,9 +34,12 @@ from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from logd_client.values import TopicInfo
+from logd_wire.errors import ConfigError
 
 from logd.consensus import Role
+from logd.model.access import ANONYMOUS, NODE_PREFIX, USER_PREFIX
 from logd.model.node_config import load_node_config
+from logd.node.caller import Caller
 from logd.storage.memory_files import MemoryFiles
 from logd.testing.clients import MemoryAdmin, MemoryConsumer, MemoryProducer, StrictConsumer
 from logd.testing.clock import SimClock
@@ -147,36 +150,59 @@ class MemoryCluster:
 
     # --- clients -----------------------------------------------------------------------------
 
-    def transport(self, name: str = "client") -> SimTransport:
-        """A door to the network, for engines of your own."""
+    def transport(self, name: str = "client", *, principal: str = ANONYMOUS) -> SimTransport:
+        """A door to the network, for engines of your own.
+
+        Here and for every client, `principal` is taken as logged in, without a password.
+        """
+        if not str(principal).startswith((USER_PREFIX, NODE_PREFIX)):
+            raise ConfigError(
+                f"{principal!r} is no principal", hint="use User:NAME, or Node:1 for a super user"
+            )
+        self.network.logins[name] = lambda peer: Caller(peer, principal, self._user_id(principal))
         return self.network.transport(name)
 
-    def _new_client(self, kind: str, node: int) -> tuple[SimTransport, SimClock, SimRng, str]:
+    def _user_id(self, principal: str) -> bytes:
+        name = principal.removeprefix(USER_PREFIX)
+        known = (each.node.broker.image.access.users for each in self.processes.values() if each.up)
+        return next((users[name].user_id for users in known if name in users), b"")
+
+    def _new_client(
+        self, kind: str, node: int, principal: str
+    ) -> tuple[SimTransport, SimClock, SimRng, str]:
         name = f"{kind}-{len(self._clients) + 1}"
         address = self.processes[node].address
-        return self.transport(name), self.clock, self._rng.child(name), address
+        return self.transport(name, principal=principal), self.clock, self._rng.child(name), address
 
-    def producer(self, *, node: int = FIRST, **options: Any) -> MemoryProducer:
+    def producer(
+        self, *, node: int = FIRST, principal: str = ANONYMOUS, **options: Any
+    ) -> MemoryProducer:
         """A `logd_client.aio.Producer`, with its options. `node`: whom it asks first."""
-        producer = MemoryProducer(*self._new_client("producer", node), **options)
+        producer = MemoryProducer(*self._new_client("producer", node, principal), **options)
         self._clients.append(producer)
         return producer
 
-    def consumer(self, *topics: str, node: int = FIRST, **options: Any) -> MemoryConsumer:
+    def consumer(
+        self, *topics: str, node: int = FIRST, principal: str = ANONYMOUS, **options: Any
+    ) -> MemoryConsumer:
         """A `logd_client.aio.Consumer`, with its options and the shorthands of `MemoryConsumer`."""
-        consumer = MemoryConsumer(*self._new_client("consumer", node), topics, **options)
+        consumer = MemoryConsumer(*self._new_client("consumer", node, principal), topics, **options)
         self._clients.append(consumer)
         return consumer
 
-    def strict_consumer(self, *topics: str, node: int = FIRST, **options: Any) -> StrictConsumer:
+    def strict_consumer(
+        self, *topics: str, node: int = FIRST, principal: str = ANONYMOUS, **options: Any
+    ) -> StrictConsumer:
         """A `logd_client.aio.Consumer` without shorthands, for the application under test."""
-        consumer = StrictConsumer(*self._new_client("consumer", node), topics, **options)
+        consumer = StrictConsumer(*self._new_client("consumer", node, principal), topics, **options)
         self._clients.append(consumer)
         return consumer
 
-    def admin(self, *, node: int = FIRST, **options: Any) -> MemoryAdmin:
+    def admin(
+        self, *, node: int = FIRST, principal: str = ANONYMOUS, **options: Any
+    ) -> MemoryAdmin:
         """A `logd_client.aio.Admin`, with its options."""
-        admin = MemoryAdmin(*self._new_client("admin", node), **options)
+        admin = MemoryAdmin(*self._new_client("admin", node, principal), **options)
         self._clients.append(admin)
         return admin
 
@@ -189,8 +215,8 @@ class MemoryCluster:
         node: int = FIRST,
         replication_factor: int = -1,
     ) -> TopicInfo:
-        """Create a topic; raises TopicExistsError."""
-        return await self.admin(node=node).create_topic(
+        """Create a topic as a super user; raises TopicExistsError."""
+        return await self.admin(node=node, principal=f"{NODE_PREFIX}{node}").create_topic(
             name, partitions=partitions, replication_factor=replication_factor, config=config
         )
 

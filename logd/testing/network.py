@@ -20,6 +20,7 @@ from google.protobuf.message import Message
 from logd_wire.errors import NetworkError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from logd.node.caller import Caller
 from logd.rpc.api import Methods
 from logd.testing.rng import SimRng
 from logd.testing.streams import ClientStream, ServerSide, UnaryCall
@@ -109,7 +110,7 @@ class SimConnection:
         self.open = True
         self._streams: dict[int, ClientStream | UnaryCall] = {}
         self._next_stream = 0
-        self._server = ServerSide(self)
+        self._server = ServerSide(self, network.logins.get(client, Caller)(self.peer))
         self._to_server = _Pipe(network.loop, network.context)
         self._to_client = _Pipe(network.loop, network.context)
         if network.is_cut(client, address):
@@ -297,6 +298,8 @@ class SimNetwork:
     ) -> None:
         self.loop = loop
         self.trace = trace
+        #: By a client's name: makes the caller of each new connection from its `peer`.
+        self.logins: dict[str, Callable[[str], Caller]] = {}
         #: That of whoever makes the network, and of no simulated process.
         self.context = copy_context()
         self.link = link or LinkProfile()

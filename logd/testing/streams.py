@@ -257,9 +257,9 @@ class _NodeStream:
 class ServerSide:
     """The node's end of one connection: runs a handler for each call and ends it with it."""
 
-    def __init__(self, connection: Wire) -> None:
+    def __init__(self, connection: Wire, identity: Caller) -> None:
         self.connection = connection
-        self.identity = Caller(connection.peer)
+        self.identity = identity
         self._methods: Methods | None = None
         self._streams: dict[int, _NodeStream] = {}
         self._tasks: dict[int, asyncio.Task[None]] = {}

@@ -63,4 +63,80 @@ DescribeAcls 29 in=1-3 flexible=2-3
         host string
         operation int8
         permission_type int8
+
+CreateAcls 30 in=1-3 flexible=2-3
+  request struct
+    creations []struct
+      resource_type int8
+      resource_name string
+      resource_pattern_type int8 default=3
+      principal string
+      host string
+      operation int8
+      permission_type int8
+  response struct
+    throttle_time_ms int32
+    results []struct
+      error_code int16
+      error_message string null=1-3
+
+DeleteAcls 31 in=1-3 flexible=2-3
+  request struct
+    filters []struct
+      resource_type_filter int8
+      resource_name_filter string null=1-3
+      pattern_type_filter int8 default=3
+      principal_filter string null=1-3
+      host_filter string null=1-3
+      operation int8
+      permission_type int8
+  response struct
+    throttle_time_ms int32
+    filter_results []struct
+      error_code int16
+      error_message string null=1-3
+      matching_acls []struct
+        error_code int16
+        error_message string null=1-3
+        resource_type int8
+        resource_name string
+        pattern_type int8 default=3
+        principal string
+        host string
+        operation int8
+        permission_type int8
+
+DescribeUserScramCredentials 50 in=0-0 flexible=0-0
+  request struct
+    users []struct null=0-0
+      name string
+  response struct
+    throttle_time_ms int32
+    error_code int16
+    error_message string null=0-0
+    results []struct
+      user string
+      error_code int16
+      error_message string null=0-0
+      credential_infos []struct
+        mechanism int8
+        iterations int32
+
+AlterUserScramCredentials 51 in=0-0 flexible=0-0
+  request struct
+    deletions []struct
+      name string
+      mechanism int8
+    upsertions []struct
+      name string
+      mechanism int8
+      iterations int32
+      salt bytes
+      salted_password bytes
+  response struct
+    throttle_time_ms int32
+    results []struct
+      user string
+      error_code int16
+      error_message string null=0-0
 """

@@ -1,8 +1,6 @@
 """Lets only nodes call the peer port.
 
 TLS has verified the certificate's authority, which may also sign users; this checks its names.
-gRPC reads a unary request before it calls the handler, so every method is served as one with a
-stream of requests. That looks the same on the wire, and reads nothing until it is asked to.
 """
 
 from __future__ import annotations
@@ -10,14 +8,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Any, Final
+from typing import Final
 
-import grpc
-import grpc.aio
-from logd_wire.errors import AuthError, InvalidRequestError
+from logd_wire.errors import AuthError
 
-from logd.rpc.binding import Context, abort
-from logd.rpc.transport import Handler
+from logd.node.logins.service import Login
+from logd.rpc.identity import Context, Identity
 from logd.tls.names import is_node
 
 _logger = logging.getLogger("logd.peer")
@@ -26,33 +22,27 @@ _logger = logging.getLogger("logd.peer")
 _VERDICTS_MAX: Final = 256
 
 
-class NodesOnly:
-    """Called with a handler, it returns one that refuses whoever is not a node."""
+class NodesOnly(Identity):
+    """Refuses whoever is not a node."""
 
     def __init__(self, peer_names: Sequence[str]) -> None:
         self._peer_names = peer_names
         self._admits = lru_cache(_VERDICTS_MAX)(self._judge)
 
-    def __call__(self, handler: Handler) -> Handler:
-        serve = handler.unary_unary or handler.unary_stream or handler.stream_stream
+    def reads_probe(self, context: Context) -> bool:
+        self._check(context)
+        return True
 
-        async def guarded(requests: object, context: Context) -> Any:
-            await self._check(context)
-            return await serve(
-                requests if handler.request_streaming else await _request(context), context
-            )
+    async def log_in(self, context: Context) -> Login:
+        self._check(context)
+        return await super().log_in(context)
 
-        serializer = handler.response_serializer
-        if handler.response_streaming:
-            return grpc.stream_stream_rpc_method_handler(guarded, None, serializer)
-        return grpc.stream_unary_rpc_method_handler(guarded, None, serializer)
-
-    async def _check(self, context: Context) -> None:
+    def _check(self, context: Context) -> None:
         found = context.auth_context()
         hosts = (*found.get("peer_dns", ()), *found.get("peer_ip", ()))
         if not self._admits(b"".join(found.get("x509_subject", ())), hosts):
             hint = "one of its DNS names or IP addresses must match tls.peer_names on every node"
-            await abort(context, AuthError("this certificate is not a node's", hint=hint))
+            raise AuthError("this certificate is not a node's", hint=hint)
 
     def _judge(self, subject: bytes, hosts: tuple[bytes, ...]) -> bool:
         names = [host.decode(errors="replace") for host in hosts]
@@ -65,10 +55,3 @@ class NodesOnly:
             ", ".join(self._peer_names),
         )
         return False
-
-
-async def _request(context: Context) -> object:
-    data = await context.read()
-    if data is grpc.aio.EOF:
-        await abort(context, InvalidRequestError("the call has no request"))
-    return data

@@ -69,6 +69,7 @@ class Membership:
         partitions: Partitions,
         follow: Callable[[ClusterImage], None],
         formation: Formation | None,
+        founding: Callable[[ClusterId], FormCluster],
         waiting: Waiting,
         ports: Ports,
         spawn: Spawn,
@@ -85,6 +86,7 @@ class Membership:
         self._partitions = partitions
         self._follow = follow
         self._formation = formation
+        self._founding = founding
         self._waiting = waiting
         self._ports = ports
         self._spawn = spawn
@@ -354,9 +356,11 @@ class Membership:
                     "left the cluster, name nodes there that are in it",
                 )
                 return False
+        founds = self.consensus.leads and metadata.image.cluster_id is None
+        founding = self._founding(self.cluster_id) if founds else None
         try:
-            if self.consensus.leads and metadata.image.cluster_id is None:
-                await metadata.submit(FormCluster(self.cluster_id), follow=False)
+            if founding is not None:
+                await metadata.submit(founding, follow=False)
             await metadata.submit(
                 self._registration(), follow=False, timeout_ms=REGISTER_TIMEOUT_MS
             )

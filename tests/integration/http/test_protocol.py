@@ -31,7 +31,7 @@ async def test_an_answer_says_what_it_is(served: Web) -> None:
     assert answer.headers["cache-control"] == "no-store"
     assert answer.headers["x-content-type-options"] == "nosniff"
     assert answer.headers["date"].endswith(" GMT")
-    assert served.asked == [Request("GET", "/abc", "a,b")]
+    assert [each[:5] for each in served.asked] == [("GET", "/abc", "a,b", "x", None)]
 
 
 async def test_a_connection_is_kept_and_requests_may_be_sent_ahead(served: Web) -> None:

@@ -140,7 +140,3 @@ async def test_log_dirs_have_the_size_of_each_replica(client, tmp_path):
         [result] = (await client.call("DescribeLogDirs", 4, topics=asked))["results"]
         assert result["log_dir"] == str(tmp_path)
         assert [each["partition_size"] for each in result["topics"][0]["partitions"]] == sizes
-
-
-async def test_acls_are_reported_as_disabled(client):
-    assert (await client.call("DescribeAcls", 3))["error_code"] == Code.SECURITY_DISABLED

@@ -13,6 +13,7 @@ from logd.kafka.apis import APIS
 from logd.kafka.edge import Call, KafkaEdge, Session
 from logd.kafka.errors import Code
 from logd.kafka.framing import decode_request
+from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import JOIN, ME, column, committing
 from tests.integration.runtime.test_clusters import broker, formed
@@ -40,7 +41,7 @@ async def call_at(cluster, node_id, api, version, **fields):
 
     async def handle():
         response = await APIS[api].handler(
-            Call(edge, ME, Session(edge, ME), version, "test"), request
+            Call(edge, ME, Session(edge, Origin(ME.peer)), version, "test"), request
         )
         return {"error_code": 0} | (response if isinstance(response, dict) else await response)
 

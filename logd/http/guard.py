@@ -1,0 +1,62 @@
+"""Who may read what on the admin port of a cluster in mode `enforced`.
+
+On loopback, nobody logs in, and the Host header keeps web pages out (DNS rebinding). Beyond
+loopback, `/metrics` needs a login, and the probes answer anybody without details.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from logd_wire.errors import AuthenticationError, AuthError, OverloadedError
+
+from logd.http.messages import Request, Response, text_response
+from logd.http.watch import NodeWatch
+from logd.model.access import Mode, Operation
+from logd.model.addresses import is_loopback
+
+_NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
+_CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="logd", charset="UTF-8"')
+
+
+class Guard:
+    """A `refusal` is the response, or None if the request may be answered."""
+
+    def __init__(self, watch: NodeWatch) -> None:
+        self._watch = watch
+        self._on_loopback = is_loopback(watch.config.listeners.admin)
+
+    @property
+    def _enforces(self) -> bool:
+        if (services := self._watch.services) is not None:
+            return services.logins.mode is Mode.ENFORCED
+        # A starting node does not know the mode, so it goes by its settings.
+        config = self._watch.config
+        return bool(config.tls.cert or config.security.admin_password_file)
+
+    @property
+    def hides_details(self) -> bool:
+        return not self._on_loopback and self._enforces
+
+    def host_refusal(self, request: Request) -> Response | None:
+        if self._on_loopback and self._enforces and not re.fullmatch(_NO_DNS_NAME, request.host):
+            return text_response(403, "the Host header has to be localhost or an IP address")
+        return None
+
+    async def metrics_refusal(self, request: Request) -> Response | None:
+        if self._on_loopback:
+            return None
+        if (services := self._watch.services) is None:
+            starting = text_response(503, "the node is starting, and cannot check logins yet")
+            return starting if self._enforces else None
+        try:
+            login = await services.logins.with_header(request.origin, request.authorization)
+            services.security.require(login.caller, Operation.DESCRIBE)
+        except AuthenticationError as error:
+            return text_response(401, str(error), _CHALLENGE)
+        except AuthError as error:
+            return text_response(403, str(error))
+        except OverloadedError as error:
+            return text_response(429, str(error))
+        return None

@@ -1,0 +1,61 @@
+"""One SASL login, independent of the protocol that carries its messages."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+from logd.model.access import Mechanism
+from logd.node.logins.origin import Origin
+from logd.node.logins.scram import Scram
+from logd.node.logins.service import Login, LoginService
+
+PLAIN: Final = "PLAIN"
+MECHANISMS: Final = (*Mechanism, PLAIN)
+
+
+class Sasl:
+    """Call `step` with each message of the client until `login` is set.
+
+    After an exception, the edge closes the connection.
+    """
+
+    def __init__(self, logins: LoginService, origin: Origin, mechanism: str) -> None:
+        self._logins = logins
+        self._origin = origin
+        self._mechanism = mechanism
+        self._scram: Scram | None = None
+        self.login: Login | None = None
+
+    async def step(self, message: bytes) -> bytes:
+        """The reply to `message`. Raises AuthenticationError or OverloadedError."""
+        try:
+            if self._mechanism == PLAIN:
+                return await self._plain(message)
+            if self._scram is None:
+                return self._challenge(message)
+            return await self._verify(self._scram, message)
+        except ValueError:
+            reason = f"malformed {self._mechanism} message"
+        hint = "channel binding and acting for another user are not supported"
+        raise self._logins.refusal(self._origin, "", reason, hint)
+
+    async def _plain(self, message: bytes) -> bytes:
+        acting_for, user, password = message.split(b"\0")
+        if acting_for not in (b"", user):
+            raise ValueError("authzid")
+        self.login = await self._logins.with_password(self._origin, user.decode(), password)
+        return b""
+
+    def _challenge(self, message: bytes) -> bytes:
+        scram = self._scram = Scram(message)
+        stored = self._logins.scram_credential(self._origin, scram.user, Mechanism(self._mechanism))
+        return scram.challenge(stored, os.urandom(16).hex().encode())
+
+    async def _verify(self, scram: Scram, message: bytes) -> bytes:
+        signature = scram.verify(message)
+        self.login = await self._logins.with_proof(
+            self._origin, scram.user, scram.verifier, is_right=signature is not None
+        )
+        assert signature is not None, "a wrong proof is refused"
+        return signature

@@ -1,0 +1,220 @@
+"""Decides who a caller is.
+
+A failed or missing login is refused in mode `enforced` and on a closed listener. Elsewhere the
+caller goes on as `User:ANONYMOUS`, and mode `report` counts the failure.
+"""
+
+from __future__ import annotations
+
+import hmac
+import os
+from base64 import b64decode
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from logd_wire.errors import AuthenticationError, InvalidRequestError, OverloadedError
+from logd_wire.scram import ITERATIONS, SALT_BYTES
+
+from logd.model.access import (
+    ANONYMOUS,
+    NODE_PREFIX,
+    USER_PREFIX,
+    Credential,
+    Mechanism,
+    Mode,
+    Secret,
+    User,
+    check_user_name,
+)
+from logd.node.access import Access
+from logd.node.audit import LOGIN, NO_LOGIN, Audit
+from logd.node.broker import Broker
+from logd.node.caller import Caller
+from logd.node.logins.origin import Origin
+from logd.node.logins.passwords import Passwords
+from logd.runtime.ports import Clock, Disk
+
+_WRONG: Final = "wrong user name or password"
+_NO_USER: Final = "this cluster has no user yet"
+_FIRST_USER: Final = "run `logd user add admin --super --local DATA_DIR` on a node"
+
+
+class Login(NamedTuple):
+    """The outcome of a login that was not refused."""
+
+    caller: Caller
+    #: Turns false when a connection or stream has to log in again.
+    holds: Callable[[], bool]
+    #: The caller sent a login that did not succeed, and may succeed after a change.
+    provisional: bool = False
+
+
+class _Failure(NamedTuple):
+    """`user` is the claimed name. `reason` is a fixed text, because denials are grouped by it."""
+
+    user: str
+    reason: str
+    hint: str = ""
+
+
+class LoginService:
+    """A login raises AuthenticationError, or OverloadedError if it could not be checked."""
+
+    def __init__(
+        self, broker: Broker, access: Access, audit: Audit, clock: Clock, hashing: Disk | None
+    ) -> None:
+        self._broker = broker
+        self._access = access
+        self._audit = audit
+        self._clock = clock
+        self._key = os.urandom(32)
+        self._passwords = Passwords(clock, self._key, hashing)
+
+    @property
+    def mode(self) -> Mode:
+        return self._broker.image.access.mode
+
+    def is_required(self, origin: Origin) -> bool:
+        return origin.closed or self.mode is Mode.ENFORCED
+
+    def local(self, peer: str) -> Login:
+        """A caller on the node's socket file."""
+        return Login(Caller(peer, f"{NODE_PREFIX}{self._broker.identity.node_id}"), lambda: True)
+
+    async def with_header(self, origin: Origin, authorization: str | None) -> Login:
+        """Log in with the `authorization` header of gRPC or HTTP, if there is one."""
+        if authorization is None:
+            return self.without_password(origin)
+        try:
+            scheme, encoded = authorization.split()
+            user, password = b64decode(encoded, validate=True).split(b":", 1)
+            name = user.decode()
+        except ValueError:
+            scheme = ""
+        if scheme.lower() != "basic":
+            hint = "send `Basic` and the Base64 of USER:PASSWORD"
+            return self._failed(origin, _Failure("", "malformed authorization header", hint))
+        return await self.with_password(origin, name, password)
+
+    def without_password(self, origin: Origin) -> Login:
+        """Log in with the connection's certificate, if there is one."""
+        if origin.certificate is None:
+            if self.is_required(origin):
+                self._record(origin, "", NO_LOGIN, refused=True)
+                if self._lacks_users:
+                    raise AuthenticationError(_NO_USER, hint=_FIRST_USER)
+                hint = "set a user name and a password, or a client certificate"
+                raise AuthenticationError("this cluster requires a login", hint=hint)
+            return Login(Caller(origin.peer), lambda: not self.is_required(origin))
+        name = getattr(origin.certificate, self._broker.config.tls.principal)
+        if failure := self._obstacle(origin, name) or self._certificate_failure(name):
+            return self._failed(origin, failure)
+        return self._succeeded(origin, name)
+
+    async def with_password(self, origin: Origin, name: str, password: bytes) -> Login:
+        """Log in with Basic or PLAIN."""
+        user = self._user(name)
+        if failure := self._obstacle(origin, name):
+            return self._failed(origin, failure)
+        if user is None and self.mode is Mode.OPEN and not origin.closed:
+            return self._failed(origin, _Failure(name, _WRONG))
+        accepted = self._accepted(user) or [self._decoy(name, Mechanism.SHA_512)]
+        try:
+            is_right = await self._passwords.check(origin.network, password, accepted)
+        except OverloadedError:
+            if self.is_required(origin):
+                raise
+            return self._failed(origin, _Failure(name, "too many logins"))
+        if self._user(name) != user:
+            return await self.with_password(origin, name, password)
+        if user is None or not is_right:
+            return self._failed(origin, _Failure(name, _WRONG))
+        return self._succeeded(origin, name, user.user_id)
+
+    def scram_credential(self, origin: Origin, name: str, mechanism: Mechanism) -> Credential:
+        """What a SCRAM exchange runs against. An unknown user gets one that nothing fits."""
+        # A client verifies the node too, so no mode can let a failed exchange pass.
+        if failure := self._obstacle(origin._replace(closed=True), name):
+            raise self.refusal(origin, *failure)
+        decoy, user = self._decoy(name, mechanism), self._user(name)
+        return (user and user.credential(mechanism)) or decoy
+
+    async def with_proof(
+        self, origin: Origin, name: str, credential: Credential, *, is_right: bool
+    ) -> Login:
+        """Finish a SCRAM exchange."""
+        is_right = await self._passwords.check_proof(origin.network, credential, is_right=is_right)
+        user = self._user(name)
+        if not is_right or user is None or credential not in user.credentials:
+            raise self.refusal(origin, name, _WRONG)
+        return self._succeeded(origin, name, user.user_id)
+
+    def refusal(
+        self, origin: Origin, name: str, reason: str, hint: str = ""
+    ) -> AuthenticationError:
+        """Record a failed login of the user `name`, and return its error."""
+        self._record(origin, name, reason, refused=True)
+        if reason == _WRONG:
+            reason += f" for {name[:64] if name.isprintable() else ascii(name[:64])}"
+        return AuthenticationError(reason, hint=hint)
+
+    def _record(self, origin: Origin, name: str, reason: str, *, refused: bool) -> None:
+        caller = Caller(origin.peer, USER_PREFIX + name if name else ANONYMOUS)
+        self._audit.denied(caller, LOGIN, "", reason, refused=refused)
+
+    def _failed(self, origin: Origin, failure: _Failure) -> Login:
+        if self.is_required(origin):
+            raise self.refusal(origin, *failure)
+        if self.mode is Mode.REPORT:
+            self._record(origin, failure.user, failure.reason, refused=False)
+        basis = (self.mode, self._user(failure.user))
+
+        def holds() -> bool:
+            return basis == (self.mode, self._user(failure.user))
+
+        return Login(Caller(origin.peer), holds, provisional=True)
+
+    def _succeeded(self, origin: Origin, name: str, user_id: bytes = b"") -> Login:
+        caller = Caller(origin.peer, USER_PREFIX + name, user_id)
+        return Login(caller, lambda: self._access.is_logged_in(caller))
+
+    @property
+    def _lacks_users(self) -> bool:
+        return self.mode is Mode.OPEN and not self._broker.image.access.users
+
+    def _user(self, name: str) -> User | None:
+        return self._broker.image.access.users.get(name)
+
+    def _obstacle(self, origin: Origin, name: str) -> _Failure | None:
+        if origin.closed and self._lacks_users:
+            return _Failure(name, _NO_USER, _FIRST_USER)
+        if not origin.protects_passwords:
+            hint = "connect to a listener with TLS"
+            return _Failure(name, "a login from another machine needs TLS", hint)
+        return None
+
+    def _certificate_failure(self, name: str) -> _Failure | None:
+        try:
+            check_user_name(name)
+        except InvalidRequestError:
+            hint = f"tls.principal is {self._broker.config.tls.principal} on this node"
+            return _Failure("", "the client certificate names no valid user", hint)
+        user = self._user(name)
+        if user is not None and not user.certificate:
+            hint = f"send the password of {name}, or have the user made with --certificate"
+            return _Failure(name, "this user may not log in with a certificate", hint)
+        return None
+
+    def _accepted(self, user: User | None) -> list[Credential]:
+        """One verifier for each valid password: the latest, as Kafka's tools set one at a time."""
+        if user is None:
+            return []
+        old = user.old_credentials if self._clock.wall_ms() < user.old_until_ms else ()
+        return [*user.credentials[-1:], *old[-1:]]
+
+    def _decoy(self, name: str, mechanism: Mechanism) -> Credential:
+        """Its salt is the same on every node and after a restart, like a real one."""
+        secret = self._broker.image.access.secret or self._key
+        salt = hmac.digest(secret, f"{mechanism} {name}".encode(), "sha256")[:SALT_BYTES]
+        no_key = Secret(bytes(mechanism.key_bytes))
+        return Credential(mechanism, Secret(salt), ITERATIONS, no_key, no_key)
