@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from bench.grid import Group
 from bench.runs import Running
 from bench.servers.peers import SYSTEMS, start_logd
 from bench.servers.process import Processes
+from bench.servers.securing import client_options
 
 #: What a system does when nothing is set, where another durability is the same.
 _DEFAULTS = {"kafka": "none", "rabbitmq": "none"}
@@ -62,6 +64,10 @@ class Fleet:
         else:
             running.address = start(running.processes, setup.durability, setup.nodes)
             running.python = interpreters.of_peers() if parts else interpreters.own()
+        if setup.system == "logd-tls":
+            options = client_options(running.processes.folder)
+            variables = {f"LOGD_{name.upper()}": value for name, value in options.items()}
+            running.python = replace(running.python, variables=variables)
 
     def keep_only(self, setups: Iterable[Setup]) -> None:
         unwanted = self._running.keys() - set(setups)

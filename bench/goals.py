@@ -135,6 +135,11 @@ GOALS = (
         at_least=False,
         figure="p50",
     ),
+    *(
+        _rate(f"{group}: {call} / plaintext", (phase, "logd-tls", "logd-bulk"), limit, group=group)
+        for group, limit in (("tls-100-B", 0.85), ("tls-1-KiB", 0.75))
+        for phase, call in (("send", "send_many"), ("read", "getmany"))
+    ),
     _rate("send_many / RabbitMQ streams", ("send", "logd-bulk", "rabbit-stream"), 6),
     _rate("send_many / confluent-kafka", ("send", "logd-bulk", "confluent"), 2),
     _rate("send / RabbitMQ streams", ("send", "logd-each", "rabbit-stream"), 3),

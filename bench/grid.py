@@ -32,6 +32,7 @@ LANES = {
         Lane("logd-bulk", "logd", "logd", "send_many", "getmany", "logd"),
         Lane("logd-each", "logd", "logd", "send", "iterate", "logd"),
         Lane("logd-aio", "logd", "logd_aio", "send", "iterate", "logd, asyncio"),
+        Lane("logd-tls", "logd-tls", "logd", "send_many", "getmany", "logd, TLS and login"),
         Lane("baseline-bulk", "baseline", "logd", "send_many", "getmany", "baseline"),
         Lane("baseline-each", "baseline", "logd", "send", "iterate", "baseline"),
         Lane("sketch", "sketch", "sketch", "batch", "batch", "bare gRPC and one file"),
@@ -215,6 +216,17 @@ _KIB = Group(
     size=1024,
     rounds=5,
 )
+_TLS = tuple(
+    Group(
+        f"tls-{words.replace(' ', '-')}",
+        f"{words}, one node, not synced",
+        UNSYNCED,
+        ("logd-bulk", "logd-tls"),
+        size=size,
+        rounds=9,
+    )
+    for words, size in (("100 B", 100), ("1 KiB", 1024))
+)
 
 #: Neighbours share servers where they can.
 QUICK = (
@@ -231,6 +243,7 @@ QUICK = (
     _SYNCED,
     _CLUSTER,
     _CLUSTER_PACED,
+    *_TLS,
 )
 
 _PAIR = ("logd-bulk", "confluent")

@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench import install
@@ -19,6 +20,7 @@ class Interpreter:
 
     executable: Path
     path: tuple[Path, ...]
+    variables: Mapping[str, str] = field(default_factory=dict)
 
     def command(self, module: str, *arguments: str) -> list[str]:
         return [str(self.executable), "-P", "-m", module, *arguments]
@@ -28,6 +30,7 @@ class Interpreter:
         return {
             "PYTHONPATH": os.pathsep.join(map(str, self.path)),
             "PYTHONDONTWRITEBYTECODE": "",
+            **self.variables,
         }
 
 

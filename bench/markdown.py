@@ -29,8 +29,12 @@ _COLUMNS = {
 }
 #: A peer's calls that handle many records; they compare with `send_many` and `getmany`.
 _BULK_CALLS = ("consume", "send_batch", "xadd", "xread", "fetch", "java")
-_SAME_CLIENT = ("confluent-logd", "confluent")
-_NO_PEERS = ("logd", "logd-kafka", "baseline", "sketch")
+#: Lanes that differ in one thing and have a table of their own, with the words for its head.
+_PAIRS = {
+    ("confluent-logd", "confluent"): ("confluent-kafka", "on logd", "on Kafka"),
+    ("logd-tls", "logd-bulk"): ("TLS and login", "secured", "plaintext"),
+}
+_NO_PEERS = ("logd", "logd-kafka", "logd-tls", "baseline", "sketch")
 
 
 def table(heads: Sequence[str], rows: Sequence[Sequence[str]], labels: int = 1) -> str:
@@ -59,7 +63,7 @@ def _rates(documents: Sequence[Document], phase: str) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         lanes = figures_of(documents, group, phase)
-        if lanes.keys() == set(_SAME_CLIENT):
+        if set(lanes) in map(set, _PAIRS):
             continue
         rounds = min(len(each.rounds) for each in lanes.values())
         rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
@@ -67,19 +71,20 @@ def _rates(documents: Sequence[Document], phase: str) -> str:
     return table([word, "rounds", *_COLUMNS[phase].values()], rows)
 
 
-def _same_client(documents: Sequence[Document]) -> str:
+def _pair(documents: Sequence[Document], pair: tuple[str, str]) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         cells = []
         for phase in _COLUMNS:
-            ours, theirs = map(figures_of(documents, group, phase).get, _SAME_CLIENT)
+            ours, theirs = map(figures_of(documents, group, phase).get, pair)
             if ours and theirs:
                 rounds = str(len(ours.rounds))
                 cells += [_cell(ours), _cell(theirs), f"{ours.rate / theirs.rate:.2f}"]
         if cells:
             rows.append([title, rounds, *cells])
-    heads = ["`produce` on logd", "on Kafka", "ratio", "`consume` on logd", "on Kafka", "ratio"]
-    return table(["confluent-kafka", "rounds", *heads], rows)
+    (name, first, second), lane = _PAIRS[pair], LANES[pair[0]]
+    heads = [f"`{lane.send}` {first}", second, "ratio", f"`{lane.read}` {first}", second, "ratio"]
+    return table([name, "rounds", *heads], rows)
 
 
 def _other_peers(documents: Sequence[Document]) -> str:
@@ -87,7 +92,7 @@ def _other_peers(documents: Sequence[Document]) -> str:
         [LANES[lane].label, title, _cell(sent), _cell(figures_of(documents, group, "read")[lane])]
         for group, title in _titles(documents, paced=False).items()
         for lane, sent in figures_of(documents, group, "send").items()
-        if lane not in (*_COLUMNS["read"], "confluent-logd")
+        if lane not in (*_COLUMNS["read"], *dict(_PAIRS.keys()))
     ]
     return table(["Others", "workload", "writing", "reading"], rows, labels=2)
 
@@ -130,7 +135,7 @@ def results(documents: Sequence[Document]) -> str:
         "Medians in **thousands of records a second** (client + server CPU, µs per record).",
         _rates(documents, "send"),
         _rates(documents, "read"),
-        _same_client(documents),
+        *(_pair(documents, pair) for pair in _PAIRS),
         _other_peers(documents),
     ]
     parts += [note for mark, note in NOTES.items() if mark in "".join(parts)]

@@ -13,12 +13,14 @@ import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from logd_client import Admin
 from logd_wire.errors import LogdError
 
 from bench import install
 from bench.interpreters import Interpreter, own
+from bench.servers import securing
 from bench.servers.process import HOST, Processes, ServerError, free_ports
 
 _UP_SECONDS = 60.0
@@ -31,6 +33,7 @@ def start_logd(
     python: Interpreter | None = None,
     *,
     kafka: bool = False,
+    secured: bool = False,
 ) -> str:
     """Nodes as `logd serve` runs them. With `kafka`, the addresses are of Kafka listeners."""
     ports = free_ports(3 * nodes)
@@ -39,6 +42,8 @@ def start_logd(
     flush = {"none": "none", "sync": "batch"}.get(durability)
     processes.settings = {"flush": flush} if flush else {}
     python = python or own()
+    security = securing.prepare(processes.folder) if secured else ""
+    login = securing.client_options(processes.folder) if secured else {}
     for number in range(nodes):
         config = processes.folder / f"node-{number + 1}.toml"
         data = processes.folder / f"data-{number + 1}"
@@ -52,20 +57,20 @@ def start_logd(
             lines.append(f'peer = "{HOST}:{ports[nodes + number]}"\n[cluster]\npeers = [{peers}]')
         if flush:
             lines.append(f'[topic_defaults]\nflush = "{flush}"')
-        config.write_text("\n".join(lines) + "\n")
+        config.write_text("\n".join([*lines, security]))
         command = python.command("logd", "serve", "--config", str(config))
         processes.start(f"node-{number + 1}", command, python.environment())
     for port in ports[:nodes]:
         processes.wait_for_port(port)
-        _wait_in_service(processes, f"{HOST}:{port}", nodes)
+        _wait_in_service(processes, f"{HOST}:{port}", nodes, login)
     return ",".join(f"{HOST}:{port}" for port in for_clients)
 
 
-def _wait_in_service(processes: Processes, address: str, nodes: int) -> None:
+def _wait_in_service(processes: Processes, address: str, nodes: int, login: dict[str, Any]) -> None:
     deadline = time.monotonic() + _UP_SECONDS
     while True:
         try:
-            with Admin(address, request_timeout_ms=2_000) as admin:
+            with Admin(address, request_timeout_ms=2_000, **login) as admin:
                 known = admin.describe_cluster()
             if sum(not node.fenced for node in known.nodes) == nodes:
                 return
@@ -224,6 +229,7 @@ def start_rabbitmq(processes: Processes, _durability: str, _nodes: int) -> str:
 SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]] = {
     "logd": (start_logd, ()),
     "baseline": (start_logd, ()),
+    "logd-tls": (partial(start_logd, secured=True), ()),
     "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "sketch": (start_sketch, ()),
     "kafka": (start_kafka, ("clients", "kafka")),
