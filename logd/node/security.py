@@ -70,7 +70,7 @@ class SecurityService:
         self._access = access
         self._audit = audit
         self._clock = clock
-        self._followed = broker.image.access
+        self._followed: AccessImage | None = None
 
     # --- for the node and its edges ----------------------------------------------------------
 

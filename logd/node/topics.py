@@ -110,7 +110,8 @@ class TopicService:
 
     async def _named(self, caller: Caller, names: Sequence[str], auto_create: bool) -> list[Found]:
         answers: dict[str, TopicImage | LogdError] = {}
-        found: dict[str, TopicImage | LogdError] = {}
+        # By whether they may be created.
+        allowed: dict[bool, list[str]] = {}
         for name in dict.fromkeys(names):
             is_wanted = auto_create and name not in self._broker.image.topic_ids
             try:
@@ -120,7 +121,10 @@ class TopicService:
             except LogdError as error:
                 answers[name] = error
             else:
-                [found[name]] = await self._broker.metadata_for([name], is_wanted)
+                allowed.setdefault(is_wanted, []).append(name)
+        found: dict[str, TopicImage | LogdError] = {}
+        for create, asked in allowed.items():
+            found.update(zip(asked, await self._broker.metadata_for(asked, create), strict=True))
         # A creation may have taken long: all are looked at again, at one moment.
         for name, answer in found.items():
             answers[name] = _as_of_now(self._broker.image, name, answer)

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import get_args
 
 import pytest
 from logd_wire.errors import (
@@ -15,38 +14,18 @@ from logd_wire.errors import (
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import (
-    AddVoter,
     AllocateProducerIds,
     AlterTopic,
-    AnyCommand,
-    BalanceLeaders,
-    ChangeAcls,
-    ChangePartition,
     ClusterImage,
     Command,
     CreateTopic,
     DeleteTopic,
-    ElectLeaders,
-    FenceNode,
     FormCluster,
-    Member,
     MetadataMachine,
     MetadataSettings,
     ProducerIdBlock,
-    RaiseLevel,
-    ReassignPartition,
     RemoveNode,
-    RemoveUser,
-    ReplaceNode,
-    ReportDamage,
-    ReportEnds,
-    ReportVersion,
-    SetMode,
-    SetUser,
     TopicImage,
-    TransferLeader,
-    UnfenceNode,
-    UpdateVoter,
     image_records,
     replay,
 )
@@ -57,8 +36,7 @@ from logd.metadata.records import (
     ProducerIdsAllocated,
     TopicConfigured,
 )
-from logd.model.access import Mode
-from logd.model.ids import ClusterId, LeaderEpoch, NodeId, TopicId
+from logd.model.ids import ClusterId, NodeId, TopicId
 from logd.model.units import INT64_MAX
 from tests.support.image_problems import find_problems
 from tests.unit.metadata.samples import (
@@ -93,39 +71,6 @@ def test_a_cluster_is_formed_once() -> None:
 def test_a_cluster_id_is_sixteen_bytes_and_not_zero(cluster_id: bytes) -> None:
     error = refused(MetadataMachine(MetadataSettings()), FormCluster(ClusterId(cluster_id)))
     assert isinstance(error, InvalidRequestError)
-
-
-def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
-    machine = MetadataMachine(MetadataSettings())
-    commands: list[Command] = [
-        registration(1),
-        CreateTopic(topic_id("t"), "t"),
-        DeleteTopic("t"),
-        AlterTopic("t"),
-        AllocateProducerIds(NodeId(1)),
-        ChangePartition(topic_id("t"), 0, Member(NodeId(1), 1), LeaderEpoch(0), 0, ()),
-        TransferLeader(topic_id("t"), 0, NodeId(1)),
-        ReassignPartition(topic_id("t"), 0, None),
-        ReportDamage(NodeId(1), id_of("inc-1"), ()),
-        ReportEnds(NodeId(1), id_of("inc-1"), ()),
-        AddVoter(NodeId(1)),
-        UpdateVoter(NodeId(1)),
-        RemoveNode(NodeId(1)),
-        ReplaceNode(NodeId(1)),
-        FenceNode(NodeId(1), id_of("inc-1")),
-        UnfenceNode(NodeId(1), id_of("inc-1")),
-        ElectLeaders(),
-        BalanceLeaders(),
-        RaiseLevel(7),
-        SetUser("ann"),
-        RemoveUser("ann"),
-        ChangeAcls(),
-        SetMode(Mode.OPEN, b""),
-        ReportVersion(NodeId(1), b"i" * 16, 7),
-    ]
-    assert {type(command) for command in commands} == set(get_args(AnyCommand)) - {FormCluster}
-    for command in commands:
-        assert "not formed" in refused(machine, command).message
 
 
 # --- creating topics -----------------------------------------------------------------------------

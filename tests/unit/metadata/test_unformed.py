@@ -1,0 +1,78 @@
+"""Every command waits for the cluster's first record."""
+
+from __future__ import annotations
+
+from typing import get_args
+
+from logd.metadata import (
+    AddVoter,
+    AllocateProducerIds,
+    AlterTopic,
+    AnyCommand,
+    BalanceLeaders,
+    ChangeAcls,
+    ChangePartition,
+    Command,
+    CreateTopic,
+    DeleteTopic,
+    ElectLeaders,
+    FenceNode,
+    FormCluster,
+    Member,
+    MetadataMachine,
+    MetadataSettings,
+    RaiseLevel,
+    ReassignPartition,
+    RemoveNode,
+    RemoveUser,
+    ReplaceNode,
+    ReportDamage,
+    ReportEnds,
+    ReportVersion,
+    SetMode,
+    SetUser,
+    TransferLeader,
+    UnfenceNode,
+    UpdateVoter,
+)
+from logd.model.access import Mode
+from logd.model.ids import LeaderEpoch, NodeId
+from tests.unit.metadata.samples import (
+    id_of,
+    refused,
+    registration,
+    topic_id,
+)
+
+
+def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
+    machine = MetadataMachine(MetadataSettings())
+    commands: list[Command] = [
+        registration(1),
+        CreateTopic(topic_id("t"), "t"),
+        DeleteTopic("t"),
+        AlterTopic("t"),
+        AllocateProducerIds(NodeId(1)),
+        ChangePartition(topic_id("t"), 0, Member(NodeId(1), 1), LeaderEpoch(0), 0, ()),
+        TransferLeader(topic_id("t"), 0, NodeId(1)),
+        ReassignPartition(topic_id("t"), 0, None),
+        ReportDamage(NodeId(1), id_of("inc-1"), ()),
+        ReportEnds(NodeId(1), id_of("inc-1"), ()),
+        AddVoter(NodeId(1)),
+        UpdateVoter(NodeId(1)),
+        RemoveNode(NodeId(1)),
+        ReplaceNode(NodeId(1)),
+        FenceNode(NodeId(1), id_of("inc-1")),
+        UnfenceNode(NodeId(1), id_of("inc-1")),
+        ElectLeaders(),
+        BalanceLeaders(),
+        RaiseLevel(7),
+        SetUser("ann"),
+        RemoveUser("ann"),
+        ChangeAcls(),
+        SetMode(Mode.OPEN, b""),
+        ReportVersion(NodeId(1), b"i" * 16, 7),
+    ]
+    assert {type(command) for command in commands} == set(get_args(AnyCommand)) - {FormCluster}
+    for command in commands:
+        assert "not formed" in refused(machine, command).message
