@@ -246,7 +246,9 @@ async def test_reflection_lists_and_describes_the_services(edge: Serving, versio
     for service in SERVICES:
         await stream.send(reflection_pb2.ServerReflectionRequest(file_containing_symbol=service))
         files = (await stream.receive()).file_descriptor_response.file_descriptor_proto
-        assert any(b"logd/v1/common.proto" in file for file in files)
+        # access.proto imports nothing.
+        needed = b"access.proto" if service == "logd.v1.Access" else b"common.proto"
+        assert any(b"logd/v1/" + needed in file for file in files)
     await stream.half_close()
     assert await stream.receive() is None
 
