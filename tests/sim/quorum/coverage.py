@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from tests.sim.raft.coverage import STATES as STATES_OF_THE_CORE
 
+OF_RIGHTS = ("write with a right acknowledged", "write without a right refused")
 STATES = (
+    *OF_RIGHTS,
     *STATES_OF_THE_CORE,
     # commands
     "command acknowledged",
@@ -70,4 +72,4 @@ OF_THE_CORE = (
 )
 
 
-RARE = frozenset(STATES_OF_THE_CORE).difference(OF_THE_CORE)
+RARE = frozenset(STATES_OF_THE_CORE).difference(OF_THE_CORE).union(OF_RIGHTS)

@@ -11,7 +11,9 @@ from logd_client.values import TopicInfo
 from logd_wire.errors import ErrorCode, LogdError, TopicExistsError, UnknownTopicError
 
 from logd.model.ids import NodeId
+from logd.node.caller import Caller
 from logd.testing.cluster import address_of
+from tests.sim.quorum.rights import OPERATOR
 from tests.sim.quorum.truth import MARK, Command, Kind
 
 if TYPE_CHECKING:
@@ -36,6 +38,7 @@ def connect(world: Simulation, name: str, *node_ids: int) -> AdminEngine:
     """An admin client that begins with these nodes."""
     addresses = tuple(address_of(node_id) for node_id in node_ids)
     config = ClusterConfig(bootstrap_servers=addresses, request_timeout_ms=PATIENCE_MS)
+    world.network.logins[name] = lambda peer: Caller(peer, OPERATOR)
     transport = world.network.transport(name)
     return AdminEngine(transport, world.client_clock, world.rng.child(f"client/{name}"), config)
 

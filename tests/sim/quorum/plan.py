@@ -30,6 +30,8 @@ FAULTS: Mapping[str, float] = {
 }
 #: What an operator does, likewise.
 DEMANDS: Mapping[str, float] = {"add": 2.5, "remove": 3.0, "replace": 4.0}
+#: No seed draws these; `--faults` has to name them.
+ON_REQUEST: Mapping[str, float] = {"rights": 0.7}
 SHARE = 0.4
 #: Of the mean time between two faults, where a seed has few kinds.
 FEW_PAUSE = 0.2
@@ -64,7 +66,7 @@ def draw_plan(rng: SimRng, faults: tuple[str, ...] = (), *, few: bool = False) -
     voters = rng.choice((1, 3, 3, 3, 3, 5))
     return Plan(
         voters=3 if faults else voters,
-        every={name: every[name] for name in faults or drawn},
+        every={name: {**every, **ON_REQUEST}[name] for name in faults or drawn},
         link=LinkProfile(
             delay_ms_mean=rng.choice((0.3, 0.3, 2.0, 15.0)),
             detect_ms_max=rng.choice((20.0, 200.0)),

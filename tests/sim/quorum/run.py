@@ -10,14 +10,14 @@ import sys
 
 from tests.sim.commands import Command
 from tests.sim.quorum.coverage import RARE, STATES
-from tests.sim.quorum.plan import DEMANDS, FAULTS
+from tests.sim.quorum.plan import DEMANDS, FAULTS, ON_REQUEST
 from tests.sim.quorum.simulation import run_seed
 
 COMMAND = Command(
     "tests.sim.quorum.run",
     __doc__,
     run_seed,
-    (*FAULTS, *DEMANDS),
+    (*FAULTS, *DEMANDS, *ON_REQUEST),
     STATES,
     RARE,
     {

@@ -31,6 +31,7 @@ from tests.sim.quorum.faults import Faults
 from tests.sim.quorum.load import Client, Operator
 from tests.sim.quorum.machine import Machine
 from tests.sim.quorum.plan import FAULTS, draw_plan
+from tests.sim.quorum.rights import Rights
 from tests.sim.quorum.truth import Truth
 from tests.sim.raft.disk import Disk
 from tests.sim.raft.oracle import Oracle, State
@@ -221,7 +222,12 @@ class Simulation:
         for node_id in self.first_ids:
             self.start_machine(node_id, self.first_ids)
         await self._until(self._is_settled, FOUNDING_S, "the cluster is founded")
-        tasks = [
+        tasks = []
+        if "rights" in self.plan.every:
+            rights = Rights(self)
+            await self._within(rights.enforce(), "rights are enforced")
+            tasks.append(self.loop.create_task(rights.operate(), name="rights"))
+        tasks += [
             self.loop.create_task(Client(self, f"c{n}", *self._some_nodes(n)).run(), name=f"c{n}")
             for n in range(self.plan.workers)
         ]

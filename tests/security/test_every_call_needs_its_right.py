@@ -1,0 +1,330 @@
+"""Each call of both ports: without a login, with every right but a needed one, and with those."""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import pkgutil
+from dataclasses import asdict
+from typing import NamedTuple
+
+import logd_proto.v1
+import pytest
+from logd_wire.errors import AuthenticationError
+
+from logd.kafka.apis import APIS
+from logd.kafka.codec import codec_of
+from logd.kafka.edge import Call, KafkaEdge, Session
+from logd.kafka.errors import Code
+from logd.kafka.primitives import Reader, Writer
+from logd.kafka.schema import SCHEMAS
+from logd.metadata import SetUser
+from logd.model.access import Permission
+from logd.node.logins.origin import Origin
+from logd.testing import run
+from tests.support.kafka import batch, fetching, producing
+from tests.support.rights import (
+    ANN,
+    NOBODY,
+    PASSWORD,
+    ROOT,
+    errors_in,
+    rpc,
+    rule,
+    secure,
+    services_of,
+)
+
+ID = bytes(range(16))
+LOGIN, SUPER = "", "a super user"
+EVERYTHING = ("ALL topic *", "ALL group *", "ALL cluster")
+
+
+class Row(NamedTuple):
+    rights: list
+    fields: dict
+    #: Errors that the request gets after it has been authorized.
+    then: set
+
+
+def needs(rights, /, *then, **fields):
+    return Row(rights.split(", ") if rights else [], fields, set(then))
+
+
+G, T = {"group_id": "g"}, {"topic_id": ID}
+COMMIT = {**G, "member_epoch": -1, "offsets": [T]}
+JOIN = {**G, "member_id": "m", "rebalance_timeout_ms": 60_000}
+CONSUMER = "READ group g, READ topic t"
+#: What follows a space tells several rows of one call apart.
+GRPC = {
+    "Log/Hello": needs(LOGIN),
+    "Log/GetMetadata": needs("DESCRIBE topic t", topics=["t"], allow_auto_create=True),
+    "Log/GetMetadata all": needs(LOGIN, all_topics=True),
+    "Log/GetMetadata new": needs(
+        "DESCRIBE topic u, CREATE topic u", topics=["u"], allow_auto_create=True
+    ),
+    "Log/Produce": needs(
+        "WRITE topic t",
+        batches=[{**T, "acks": 1, "leader_epoch": -1, "records": bytes(batch(b"v"))}],
+    ),
+    "Log/Append": needs("WRITE topic t", topic="t", records=[{}]),
+    "Log/Fetch": needs("READ topic t", add=[{**T, "leader_epoch": -1}], credit_bytes=999),
+    "Log/Read": needs("READ topic t", topic="t"),
+    "Log/ListOffsets": needs("DESCRIBE topic t", queries=[{"topic": "t", "latest": True}]),
+    "Log/InitProducerId": needs("WRITE topic *"),
+    "Admin/CreateTopic": needs("CREATE topic u", name="u"),
+    "Admin/DeleteTopic": needs("DELETE topic t", name="t"),
+    "Admin/TrimTopic": needs("DELETE topic t", name="t", partitions=[{}]),
+    "Admin/AlterTopic": needs("ALTER topic t", name="t"),
+    "Admin/AlterTopic settings": needs("ALTER_CONFIGS topic t", name="t", delete_config=["flush"]),
+    "Admin/AlterTopic both": needs(
+        "ALTER topic t, ALTER_CONFIGS topic t",
+        name="t",
+        partitions=2,
+        set_config={"flush": "batch"},
+    ),
+    "Admin/DescribeTopics": needs("DESCRIBE topic t", names=["t"]),
+    "Admin/CompactTopic": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
+    "Admin/TransferLeader": needs("ALTER cluster", name="t", node_id=1),
+    "Admin/ReassignPartitions": needs("ALTER cluster", partitions=[{"name": "t", "replicas": [1]}]),
+    "Admin/AddNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=7),
+    "Admin/RemoveNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=1),
+    "Admin/ReplaceNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=1),
+    "Admin/RaiseLevel": needs("ALTER cluster", level=9),
+    "Admin/DescribeCluster": needs("DESCRIBE cluster"),
+    "Admin/DescribeQuorum": needs("DESCRIBE cluster"),
+    "Admin/DescribeConfig": needs("DESCRIBE_CONFIGS cluster"),
+    "Admin/ReadRaftLog": needs(SUPER),
+    "Group/FindCoordinator": needs("DESCRIBE group g", **G),
+    "Group/Heartbeat": needs(CONSUMER, **JOIN, subscription={"topics": ["t"]}),
+    "Group/CommitOffsets": needs(CONSUMER, **COMMIT),
+    "Group/FetchOffsets": needs("DESCRIBE group g", **G, member_epoch=-1),
+    "Group/ListGroups": needs(LOGIN),
+    "Group/DescribeGroup": needs("DESCRIBE group g", **G),
+    "Group/GroupLag": needs("DESCRIBE group g", **G),
+    "Group/DeleteOffsets": needs(
+        "DELETE group g, READ topic t", **G, topics=[{**T, "partitions": [0]}]
+    ),
+    "Group/DeleteGroup": needs("DELETE group g", **G),
+    "Access/WhoAmI": needs(LOGIN),
+    "Access/ListUsers": needs("DESCRIBE cluster"),
+    "Access/SetUser": needs("ALTER cluster", name="bob", credentials=[asdict(PASSWORD[0])]),
+    "Access/SetUser super": needs(SUPER, name="bob", super_user=True),
+    "Access/RemoveUser": needs("ALTER cluster", name="bob"),
+    "Access/ListAcls": needs("DESCRIBE cluster"),
+    "Access/ChangeAcls": needs("ALTER cluster", added=[asdict(rule("READ topic x"))]),
+    "Access/CheckAccess": needs(
+        "DESCRIBE cluster", principal="User:bob", operation="ALTER", resource="CLUSTER"
+    ),
+    "Access/SetMode": needs(SUPER, mode="open"),
+    "Access/DescribeSecurity": needs("DESCRIBE cluster"),
+    "Access/ListDenials": needs("DESCRIBE cluster"),
+}
+
+PARTITION = [{"name": "t", "partitions": [{}]}]
+SETTINGS = [{"resource_type": 2, "resource_name": "t"}]
+FLUSH = [{**SETTINGS[0], "configs": [{"name": "flush", "value": "batch"}]}]
+ACL = {"operation": 3, "permission_type": 3}
+FILTER = {**ACL, "resource_type_filter": 2}
+KAFKA = {
+    "Metadata": needs("DESCRIBE topic t", topics=[{"name": "t"}]),
+    "DescribeCluster": needs(LOGIN),
+    "Produce": needs("WRITE topic t", **producing("t", batch(b"v"))),
+    "InitProducerId": needs("WRITE topic *"),
+    "Fetch": needs("READ topic t", **fetching(ID, 0)),
+    "ListOffsets": needs("DESCRIBE topic t", topics=PARTITION),
+    "OffsetForLeaderEpoch": needs("DESCRIBE topic t", topics=[{"topic": "t", "partitions": [{}]}]),
+    "DeleteRecords": needs("DELETE topic t", topics=PARTITION),
+    "CreateTopics": needs(
+        "CREATE topic u", topics=[{"name": "u", "num_partitions": 1, "replication_factor": 1}]
+    ),
+    "DeleteTopics": needs("DELETE topic t", topics=[{"name": "t"}]),
+    "DeleteTopics id": needs("DELETE topic t", topics=[T]),
+    "CreatePartitions": needs("ALTER topic t", topics=[{"name": "t", "count": 2}]),
+    "DescribeConfigs": needs("DESCRIBE_CONFIGS topic t", resources=SETTINGS),
+    "DescribeConfigs node": needs(
+        "DESCRIBE_CONFIGS cluster", resources=[{"resource_type": 4, "resource_name": "1"}]
+    ),
+    "AlterConfigs": needs("ALTER_CONFIGS topic t", resources=FLUSH),
+    "IncrementalAlterConfigs": needs("ALTER_CONFIGS topic t", resources=FLUSH),
+    "DescribeLogDirs": needs("DESCRIBE cluster", topics=None),
+    "ListPartitionReassignments": needs("DESCRIBE cluster"),
+    "AlterPartitionReassignments": needs(
+        "ALTER cluster", topics=[{"name": "t", "partitions": [{"replicas": [1]}]}]
+    ),
+    "ElectLeaders": needs("ALTER cluster", topic_partitions=None),
+    "FindCoordinator": needs("DESCRIBE group g", coordinator_keys=["g"]),
+    "JoinGroup": needs("READ group g", "INCONSISTENT_GROUP_PROTOCOL", **JOIN),
+    "SyncGroup": needs("READ group g", "UNKNOWN_MEMBER_ID", **G, member_id="m"),
+    "Heartbeat": needs("READ group g", "UNKNOWN_MEMBER_ID", **G, member_id="m"),
+    "LeaveGroup": needs("READ group g", "UNKNOWN_MEMBER_ID", **G, members=[{"member_id": "m"}]),
+    "ConsumerGroupHeartbeat": needs(CONSUMER, **JOIN, subscribed_topic_names=["t"]),
+    "ConsumerGroupDescribe": needs("DESCRIBE group g", "GROUP_ID_NOT_FOUND", group_ids=["g"]),
+    "OffsetCommit": needs(CONSUMER, **G, topics=PARTITION),
+    "OffsetFetch": needs(
+        "DESCRIBE group g, DESCRIBE topic t",
+        groups=[{**G, "topics": [{"name": "t", "partition_indexes": [0]}]}],
+    ),
+    "OffsetDelete": needs("DELETE group g, READ topic t", **G, topics=PARTITION),
+    "ListGroups": needs(LOGIN),
+    "DescribeGroups": needs("DESCRIBE group g", groups=["g"]),
+    "DeleteGroups": needs("DELETE group g", groups_names=["g"]),
+    "DescribeAcls": needs("DESCRIBE cluster", **FILTER),
+    "CreateAcls": needs(
+        "ALTER cluster",
+        creations=[
+            {**ACL, "resource_type": 2, "resource_name": "x", "principal": "User:bob", "host": "*"}
+        ],
+    ),
+    "DeleteAcls": needs("ALTER cluster", filters=[FILTER]),
+    "DescribeUserScramCredentials": needs("DESCRIBE cluster", users=None),
+    "AlterUserScramCredentials": needs(
+        "ALTER cluster", deletions=[{"name": "bob", "mechanism": 1}]
+    ),
+}
+BEFORE_THE_LOGIN = {"ApiVersions", "SaslHandshake", "SaslAuthenticate"}
+
+
+def test_every_call_has_a_row():
+    modules = pkgutil.iter_modules(logd_proto.v1.__path__, "logd_proto.v1.")
+    declared = {
+        f"{service.name}/{method.name}"
+        for module in modules
+        for service in importlib.import_module(module.name).DESCRIPTOR.services_by_name.values()
+        for method in service.methods
+        # It has its own listener, which requires a node's certificate.
+        if service.name != "Peer"
+    }
+    assert {name.split()[0] for name in GRPC} == declared
+    assert {name.split()[0] for name in KAFKA} == APIS.keys() - BEFORE_THE_LOGIN
+
+
+def over_the_wire(schema, part, fields):
+    version = schema.versions[-1]
+    codec, out = codec_of(schema, part, version), Writer(flexible=version in schema.flexible)
+    codec.write(out, fields)
+    return codec.read(Reader(b"".join(out.parts), flexible=out.flexible))
+
+
+async def kafka(cluster, caller, api, /, **fields):
+    edge, schema = KafkaEdge(services_of(cluster), cluster.clock, {1: "k:1"}), SCHEMAS[api]
+    session = Session(edge, Origin(caller.peer))
+    session.caller = caller
+    call = Call(edge, caller, session, schema.versions[-1], "test")
+    response = await APIS[api].handler(call, over_the_wire(schema, "request", fields))
+    return over_the_wire(
+        schema, "response", await response if asyncio.isfuture(response) else response
+    )
+
+
+def codes_in(value):
+    if isinstance(value, dict):
+        return {Code(value.get("error_code", 0)).name, *codes_in(list(value.values()))} - {"NONE"}
+    return set().union(*map(codes_in, value)) if isinstance(value, list) else set()
+
+
+async def prepare(cluster):
+    services = services_of(cluster)
+    await rpc(cluster, ROOT, "Admin/CreateTopic", name="t", partitions=1, **T)
+    await services.security.set_user(ROOT, SetUser("bob", PASSWORD))
+    await secure(cluster, *(rule(each, "*") for each in EVERYTHING))
+    await rpc(cluster, ROOT, "Log/Append", topic="t", records=[{}])
+
+
+async def prepare_group(cluster):
+    await services_of(cluster).groups.find(ROOT, "g")
+    await services_of(cluster).groups.wait_loaded("g")
+    assert not errors_in(await rpc(cluster, ROOT, "Group/CommitOffsets", **COMMIT))
+
+
+@pytest.mark.parametrize("name", [*GRPC, *KAFKA])
+def test_a_call_needs_its_rights_and_no_others(name):
+    row, method = (GRPC | KAFKA)[name], name.split()[0]
+
+    async def errors(cluster, caller):
+        if name in GRPC:
+            return errors_in(await rpc(cluster, caller, method, **row.fields))
+        try:
+            return codes_in(await kafka(cluster, caller, method, **row.fields))
+        except AuthenticationError:
+            return {"UNAUTHENTICATED"}
+
+    async def refusal(cluster, caller):
+        broker = cluster.process.node.broker
+        before = broker.image
+        [code] = await errors(cluster, caller)
+        assert broker.image is before
+        assert (await broker.list_offset(ID, 0, "latest"))[0] == 1
+        return code
+
+    async def scenario(cluster):
+        await prepare(cluster)
+        if "group" in str(row.rights):
+            await prepare_group(cluster)
+        code = await refusal(cluster, NOBODY)
+        assert code == "UNAUTHENTICATED" or code.endswith("_AUTHORIZATION_FAILED")
+        for right in row.rights:
+            lacking = ["IDEMPOTENT_WRITE cluster", *[right] * (right != SUPER)]
+            await secure(cluster, *EVERYTHING, *(rule(x, "ann", Permission.DENY) for x in lacking))
+            resource = "cluster" if name == "InitProducerId" else right.split()[1]
+            prefix = f"{resource.upper()}_" if name in KAFKA else ""
+            assert await refusal(cluster, ANN) == f"{prefix}AUTHORIZATION_FAILED", right
+        await secure(cluster, *(right for right in row.rights if right != SUPER))
+        ann = SetUser("ann", certificate=True, super_user=SUPER in row.rights)
+        await services_of(cluster).security.set_user(ROOT, ann)
+        assert await errors(cluster, ANN) == row.then
+
+    run(scenario, config={"auto.create.topics.enable": "true"})
+
+
+def test_a_forbidden_topic_looks_like_a_missing_one():
+    rows = {name: row for name, row in (GRPC | KAFKA).items() if "topic t" in str(row.rights)}
+    rows |= {name: GRPC[name] for name in ("Log/GetMetadata all", "Group/FetchOffsets")}
+    rows["Log/GetMetadata id"] = needs(LOGIN, topic_ids=[ID])
+    rows["Admin/DescribeTopics all"] = needs(LOGIN, include_internal=True)
+    rows["Group/GroupLag"] = GRPC["Group/GroupLag"]
+
+    async def answers(cluster):
+        found = {}
+        for name, row in rows.items():
+            call = rpc if "/" in name else kafka
+            found[name] = await call(cluster, ANN, name.split()[0], **row.fields)
+            if "GetMetadata" in name:
+                found[name].metadata_index = 0
+        return found
+
+    async def scenario(cluster):
+        await prepare(cluster)
+        await prepare_group(cluster)
+        # The member keeps the group alive without the offsets.
+        await rpc(cluster, ROOT, "Group/Heartbeat", **JOIN, subscription={"topics": ["t"]})
+        await secure(cluster, "ALL group g")
+        forbidden = await answers(cluster)
+        await services_of(cluster).topics.delete(ROOT, "t")
+        assert await answers(cluster) == forbidden
+
+    run(scenario)
+
+
+def test_kafka_clients_learn_their_authorized_operations():
+    async def scenario(cluster):
+        await prepare(cluster)
+        await prepare_group(cluster)
+        await secure(cluster, "WRITE topic t", "READ group g")
+        read, write, describe, idempotent_write = (1 << code for code in (3, 4, 8, 12))
+        told = await kafka(
+            cluster, ANN, "Metadata", topics=None, include_topic_authorized_operations=True
+        )
+        assert [each["topic_authorized_operations"] for each in told["topics"]] == [
+            write | describe
+        ]
+        told = await kafka(
+            cluster, ANN, "DescribeGroups", groups=["g"], include_authorized_operations=True
+        )
+        assert told["groups"][0]["authorized_operations"] == read | describe
+        told = await kafka(
+            cluster, ANN, "DescribeCluster", include_cluster_authorized_operations=True
+        )
+        assert told["cluster_authorized_operations"] == idempotent_write
+
+    run(scenario)
