@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, NoReturn, TypeVar
 
 from logd_wire import Receipt, Runs
@@ -53,6 +54,9 @@ class Front:
         )
         config = producer_config(cluster, **batching)
         transport = environment.secured_transport(security, cluster.bootstrap_servers)
+        is_secured = transport is not environment.transport
+        if is_secured and config.acks == 0:
+            config = replace(config, asks_for_right=True)
         self.config = config
         self._wall_ms = environment.clock.wall_ms
         self.partitioner = partitioner

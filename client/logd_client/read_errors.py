@@ -49,7 +49,11 @@ class AuthenticationError(AuthError, errors.AuthenticationError):
     """The login is not valid any more."""
 
 
-REFUSED_READS = {each.code: each for each in (AuthError, AuthenticationError)}
+class ConfigError(ReadError, errors.ConfigError):
+    """The client has no password that it may send to the partition's leader."""
+
+
+REFUSED_READS = {each.code: each for each in (AuthError, AuthenticationError, ConfigError)}
 
 # For code that needs both an error and its base.
 ReadDataLossError = DataLossError

@@ -22,11 +22,15 @@ def as_refusal_to(operation: str, topic: str, error: LogdError) -> LogdError:
     step = re.match("User:(.+) may not (DESCRIBE topic|IDEMPOTENT_WRITE) ", error.message)
     if step is None or not isinstance(error, AuthError):
         return error
-    role = "--producer" if operation == "WRITE" else "--consumer"
-    named = AuthError(
-        f"User:{step[1]} may not {operation} topic {topic}",
-        hint=f"an admin: `logd acl allow {shlex.join([step[1], role, topic])}`",
-        broker=error.broker,
-    )
-    named.__cause__ = error
+    named = forbidden(step[1], operation, topic)
+    named.broker, named.__cause__ = error.broker, error
     return named
+
+
+def forbidden(user: str, operation: str, topic: str) -> AuthError:
+    """`user` may not READ or WRITE `topic`."""
+    role = "--producer" if operation == "WRITE" else "--consumer"
+    return AuthError(
+        f"User:{user} may not {operation} topic {topic}",
+        hint=f"an admin: `logd acl allow {shlex.join([user, role, topic])}`",
+    )

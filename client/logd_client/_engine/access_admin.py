@@ -7,8 +7,9 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from logd_proto.v1 import access_pb2
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, LogdError
 
+from logd_client._core.refusals import forbidden
 from logd_client._engine.patient_calls import PatientCalls
 from logd_client._transport import methods
 from logd_client.access_values import (
@@ -79,6 +80,17 @@ class AccessAdmin:
         answer = await self._calls.read(methods.CHECK_ACCESS, request)
         rule = _value(Acl, answer.rule) if answer.HasField("rule") else None
         return _value(AccessDecision, answer, rule=rule)
+
+    async def require_write(self, topic: str) -> None:
+        """Raise AuthError if the cluster says that it refuses this client's records."""
+        try:
+            me = await self.whoami()
+            if me.mode != "enforced" or await self.check(me.principal, "WRITE", "TOPIC", topic):
+                return
+        except LogdError:
+            # An earlier release has no rights, and a node that is away proves nothing.
+            return
+        raise forbidden(me.principal.removeprefix("User:"), "WRITE", topic)
 
     async def set_mode(self, mode: str, *, force: bool) -> None:
         await self._change(methods.SET_MODE, access_pb2.SetModeRequest(mode=mode, force=force))

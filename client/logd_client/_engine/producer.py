@@ -27,7 +27,9 @@ from logd_client._core.losses import LossLog
 from logd_client._core.ports import FreeLock, OwnedLock
 from logd_client._core.refusals import as_refusal_to, is_refusal
 from logd_client._core.sender import Ack, Send, Sender
+from logd_client._engine.access_admin import AccessAdmin
 from logd_client._engine.cluster import Cluster, ClusterConfig
+from logd_client._engine.patient_calls import PatientCalls
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.produce_link import EncodeAhead, ProduceLink
 from logd_client._transport.api import Transport
@@ -51,6 +53,8 @@ class ProducerConfig:
     acks: int = -1
     idempotent: bool = True
     max_block_ms: float = 60_000.0
+    #: Ask for the right to write at the first use of a topic: with acks=0 no refusal is sent.
+    asks_for_right: bool = False
 
 
 class ProducerEngine:
@@ -311,6 +315,10 @@ class ProducerEngine:
             state = self.cluster.metadata.topic(name)
             error = state.error if state is not None else None
             if state is not None and error is None and state.partitions:
+                if self.config.asks_for_right:
+                    timeout_ms = self.config.cluster.request_timeout_ms
+                    calls = PatientCalls(self.cluster, self.clock, self._rng, timeout_ms)
+                    await AccessAdmin(calls).require_write(name)
                 return
             attempt += 1
             if isinstance(error, UnknownTopicError):
