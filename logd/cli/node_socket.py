@@ -58,8 +58,8 @@ def admin_for(invocation: Invocation, local: str | None) -> Admin:
 
     if local is None:
         return open_admin(invocation)
-    path = socket_path(invocation, local)
     start_time_limit(invocation)
+    path = socket_path(invocation, local)
     if invocation.verbose:
         invocation.say(f"connecting to {path} (flag --local)")
     address = "unix:" + quote(os.fsencode(path))
