@@ -124,4 +124,4 @@ def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
         await asyncio.sleep(3)
         assert (broker(cluster, 1).quorum.end_index, broker(cluster, 1).image.level) == (end, 6)
 
-    run(scenario, nodes=3, config={"listeners.kafka": "kafka:9092"})
+    run(scenario, nodes=3, config={"listeners.kafka": "kafka:9092", "security.insecure": "true"})
