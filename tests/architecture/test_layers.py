@@ -21,7 +21,7 @@ PACKAGES = [
     "logd/rpc",
     "logd/http",
     "logd/kafka",
-    "logd/node",
+    "logd/node/logins",
     "logd/runtime/cluster",
     "logd/runtime/groups",
     "logd/runtime/machines",

@@ -96,12 +96,11 @@ class Membership:
         self._leader_hint: Identified | None = None
         self._news = Signal()
         self._leaves = False
-        transport = ports.transport
         self.addresses = AddressBook(
             self._node_id,
             config.listeners.peer_advertised,
             config.cluster.peers,
-            transport.set_addresses if transport is not None else lambda _: None,
+            ports.transport.set_addresses if ports.transport is not None else lambda _: None,
         )
         self.metadata = MetadataDriver(
             machine=machine,
@@ -118,7 +117,7 @@ class Membership:
             open_store=self._open_store,
             machine=self.metadata,
             on_fatal=on_fatal,
-            transport=transport,
+            transport=ports.transport,
             address_of=self.addresses.of,
         )
         self._make_sessions()
@@ -128,7 +127,7 @@ class Membership:
             find=self._find_led,
             image=lambda: self.metadata.image,
             disk=ports.disk,
-            transport=transport,
+            transport=ports.transport,
             address_of=self.addresses.of,
         )
 
