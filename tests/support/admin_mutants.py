@@ -86,8 +86,8 @@ MUTANTS = (
     Mutant(
         "a-stop-cuts-answers-off",
         "http/connection",
-        "        if self._open and not self.busy:\n",
-        "        if self._open:\n",
+        "        elif not self.busy:\n",
+        "        else:\n",
         _PROTOCOL,
     ),
     Mutant(

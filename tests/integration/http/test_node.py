@@ -27,6 +27,7 @@ from logd.model.node_config import load_node_config
 from logd.node.node import Node
 from logd.observe import METRICS
 from tests.integration.http.conftest import Answer, Client
+from tests.support.certificates import Authority
 from tests.support.nodes import free_port
 from tests.support.rpc_server import eventually
 
@@ -221,7 +222,8 @@ async def test_failures_are_counted_by_method_and_code(tmp_path: Path) -> None:
 
 
 async def test_every_metric_of_the_catalogue_is_shown_and_no_other(tmp_path: Path) -> None:
-    async with node_on(tmp_path) as node:
+    tls = Authority(tmp_path / "certs").node().settings() | {"tls.listeners": "kafka"}
+    async with node_on(tmp_path / "data", **tls) as node:
         await create(node, "orders")
         await produce(node, "orders", 1)
         await consume(node, "orders", 1)
