@@ -75,6 +75,8 @@ class Connection:
         self._clock = session.edge.clock
         self._owed: deque[_Owed] = deque()
         self._owed_bytes = 0
+        #: Whether the client has sent batches or commits.
+        self._has_written = False
         self._client_id = ""
         self._stopping = False
         self._task: asyncio.Task[object] | None = None
@@ -103,6 +105,8 @@ class Connection:
         try:
             await self._answer_all()
             self._enter(Phase.SENDING)
+            if self._stopping and self._has_written:
+                await self.stream.linger()
             await self.stream.close()
         finally:
             self.stream.transport.abort()
@@ -205,6 +209,7 @@ class Connection:
         else:
             self._owed.append(_Owed(header, response, len(frame), begun_ns))
             self._owed_bytes += len(frame)
+            self._has_written = True
             response.add_done_callback(self._send_ready)
 
     # --- responses ---------------------------------------------------------------------------

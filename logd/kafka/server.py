@@ -28,6 +28,9 @@ PATIENCE_MS: Final = {Phase.IDLE: 600_000, Phase.RECEIVING: 30_000, Phase.SENDIN
 CONTENDED_PATIENCE_MS: Final = 2_000
 #: How long a connection may stay without a required login.
 LOGIN_PATIENCE_MS: Final = 10_000
+#: How long a client may delay a stop. The node hands its partitions over only afterwards.
+_STOP_PATIENCE_MS: Final = 200
+_STOP_SWEEP_S: Final = 0.05
 _SWEEP_MS: Final = 500
 _HANDSHAKE_S: Final = 10.0
 
@@ -92,7 +95,15 @@ class KafkaServer:
         self._sweeper.cancel()
         for connection in self._connections.values():
             connection.stop()
-        await asyncio.wait([self._sweeper, *self._connections], timeout=grace_s)
+        await asyncio.wait([self._sweeper])
+        now_ms = self._edge.clock.monotonic_ms
+        deadline_ms = now_ms() + grace_s * 1000
+        while self._connections and now_ms() < deadline_ms:
+            await asyncio.wait(self._connections, timeout=_STOP_SWEEP_S)
+            for each in list(self._connections.values()):
+                is_late = now_ms() - each.phase_since_ms > _STOP_PATIENCE_MS
+                if is_late and each.phase is not Phase.WORKING:
+                    each.abort()
         while self._connections:
             for task in self._connections:
                 task.cancel()

@@ -7,6 +7,7 @@ socket writes a large frame straight into the memory from which its batches go t
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 from typing import Final, cast
 
@@ -68,11 +69,29 @@ class Stream(asyncio.BufferedProtocol):
         """Send without waiting. Nothing happens if the connection is closed."""
         if not self.transport.is_closing():
             self.transport.writelines(parts)
+            if not self._congested and self.transport.get_write_buffer_size():
+                # Before Python 3.12.9 and 3.13.2, `writelines` does not check the limits.
+                self.transport.set_write_buffer_limits()
 
     async def drain(self) -> None:
         """Wait until the socket has taken nearly everything that was written."""
         while self._congested and not self._lost:
             await self._news()
+
+    async def linger(self) -> None:
+        """End the output, and discard input until the client ends.
+
+        A socket that is closed with unread input resets the connection. The client may then miss
+        its last responses, and send batches again that are stored.
+        """
+        if self.transport.is_closing() or not self.transport.can_write_eof():
+            return
+        self._ahead_max = SMALL_FRAME_BYTES
+        with contextlib.suppress(EOFError, OSError):
+            self.transport.write_eof()
+            while True:
+                self._received.clear()
+                await self._more()
 
     async def close(self) -> None:
         """Send what is left, then close."""

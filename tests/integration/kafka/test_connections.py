@@ -7,6 +7,8 @@ import struct
 import threading
 from contextlib import asynccontextmanager
 
+import pytest
+
 from logd.kafka.apis import APIS
 from logd.kafka.connection import OWED_MAX
 from tests.integration.kafka.test_records import fetched, produced
@@ -61,6 +63,30 @@ async def test_a_stop_answers_writes_and_ends_waiting_reads(kafka):
     assert produced(await writer.receive()) == [(0, 0)]
     await stopping
     assert await writer.is_closed()
+
+
+async def test_a_stop_does_not_reset_a_producer_that_still_sends(kafka):
+    client = await kafka.connect()
+    async with stalled_disk(kafka):
+        client.send("Produce", 9, **producing("t", batch(b"a")))
+        await eventually(lambda: kafka.node.broker.budgets["produce"].held > 0)
+        stopping = asyncio.create_task(kafka.server.stop(60))
+        client.send("Produce", 9, **producing("t", batch(LARGE)))
+    await stopping
+    assert produced(await client.receive()) == [(0, 0)]
+    assert await client.reader.read() == b""
+
+
+@pytest.mark.timeout(30)
+async def test_a_stop_does_not_wait_for_a_busy_consumer(kafka):
+    client, busy = await kafka.connect(), await kafka.connect_deaf()
+    await kafka.node.broker.create_topic("wide", partitions=9)
+    await client.call("Produce", 9, **producing("wide", *[batch(LARGE)] * 9))
+    busy.send("Fetch", 12, **fetching("wide", *[0] * 9))
+    budget = kafka.node.broker.budgets["fetch"]
+    await eventually(lambda: budget.held and not kafka.server.under_way)
+    await kafka.server.stop(3_600)
+    assert budget.held == 0
 
 
 async def test_unusable_bytes_are_refused_in_words(kafka, caplog):

@@ -1,0 +1,20 @@
+"""Back-pressure of a connection's output."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+
+from logd.kafka.stream import Stream
+
+
+async def test_output_that_nobody_reads_holds_up_drain():
+    stream = Stream(memoryview(bytearray(8)), lambda: None)
+    ours, theirs = socket.socketpair()
+    with theirs:
+        await asyncio.get_running_loop().connect_accepted_socket(lambda: stream, ours)
+        stream.write([b"head", bytes(8 << 20)])
+        draining = asyncio.create_task(stream.drain())
+        await asyncio.wait([draining], timeout=0)
+        assert not draining.done()
+    await draining
