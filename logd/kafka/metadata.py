@@ -63,11 +63,15 @@ async def describe_cluster(call: Call, request: Fields) -> Fields:
 
 
 def _cluster(call: Call, request: Fields, view: ClusterView) -> Fields:
-    brokers = {
-        node_id: endpoint
-        for node_id in sorted(view.image.nodes_in_service)
-        if (endpoint := call.edge.endpoint_of(view.image.nodes[node_id]))
-    }
+    brokers = {}
+    for node_id in sorted(view.image.nodes_in_service):
+        if endpoint := call.edge.endpoint_of(view.image.nodes[node_id]):
+            brokers[node_id] = endpoint
+        else:
+            call.edge.warn_once(
+                f"node {node_id} has no Kafka listener, so Kafka clients cannot use the partitions"
+                " that it leads: set listeners.kafka on every node"
+            )
     own_id = view.identity.node_id
     response: Fields = {
         "brokers": list(brokers.values()),

@@ -93,6 +93,9 @@ async def _find(call: Call, key_type: int, key: str) -> Fields:
     try:
         state = await services.groups.find(call.caller, key)
     except LogdError as error:
+        if isinstance(error, CoordinatorLoadingError):
+            # Nodes are missing, and clients retry without showing the message.
+            _warn(call, error)
         code = group_code(call, error)
         return refusal(
             Code.COORDINATOR_NOT_AVAILABLE if code is Code.NOT_COORDINATOR else code, error

@@ -12,9 +12,11 @@ from tests.support.rpc_server import eventually
 
 
 class KafkaCluster(Cluster):
+    without_kafka = ()
+
     def flags(self, number):
-        listeners = {"listeners.kafka": f"127.0.0.1:{free_port()}", "listeners.admin": ""}
-        return super().flags(number) | listeners
+        address = "" if number in self.without_kafka else f"127.0.0.1:{free_port()}"
+        return super().flags(number) | {"listeners.kafka": address, "listeners.admin": ""}
 
     async def call(self, number, api, version, /, **fields):
         client = await RawClient.connect(self.nodes[number].config.listeners.kafka)
@@ -94,3 +96,18 @@ async def test_a_stopped_node_is_not_listed_and_a_move_from_it_waits(cluster):
     assert (moving["adding_replicas"], moving["removing_replicas"]) == ([other], [gone])
     assert await cluster.move(other, None) == Code.NONE
     assert await cluster.move(other, None) == Code.NO_REASSIGNMENT_IN_PROGRESS
+
+
+async def test_the_log_says_why_clients_of_an_incomplete_cluster_wait(cluster, caplog):
+    cluster.without_kafka = (2,)
+    await cluster.stop(2)
+    await cluster.until(lambda image: 2 not in image.nodes_in_service)
+    response = await cluster.call(1, "FindCoordinator", 0, key="g")
+    assert response["error_code"] == Code.COORDINATOR_NOT_AVAILABLE
+    assert "groups are kept by 3 nodes, and 2 are in service" in caplog.text
+
+    await cluster.start(2)
+    await cluster.until(lambda image: 2 in image.nodes_in_service)
+    response = await cluster.call(1, "Metadata", 12, topics=None)
+    assert [each["node_id"] for each in response["brokers"]] == [1, 3]
+    assert "node 2 has no Kafka listener" in caplog.text
