@@ -62,6 +62,7 @@ COMMIT_TIMEOUT_MS: Final = 500
 #: How long `wait_loaded` waits, and how often it looks.
 LOAD_WAIT_MS: Final = 1_000
 _LOAD_POLL_MS: Final = 10
+_MISSING_NAMES_MAX: Final = 10_000
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
     # A decision about a large group is one batch.
@@ -114,6 +115,8 @@ class GroupCoordinator:
         self._drivers: Drivers[GroupDriver] = Drivers("groups", clock, spawn)
         self._coordinators = Coordinators(_TOPIC, self._drivers, config, metadata, rng)
         self._topics: Topics = {}
+        #: Names that `topics_with` has awaited in vain since the topics last changed.
+        self._missing: set[str] = set()
         self._seen = ClusterImage()
         self._topics_changed = Signal()
         self.watch = GroupWatch(
@@ -152,6 +155,7 @@ class GroupCoordinator:
         topics = _topics_of(image)
         if topics != self._topics or not same_rights:
             self._topics = topics
+            self._missing.clear()
             for driver in self._drivers.running.values():
                 driver.topics_changed()
             self._topics_changed.set()
@@ -201,11 +205,16 @@ class GroupCoordinator:
         )
 
     async def topics_with(self, names: Collection[str]) -> Topics:
-        """All topics, after a short wait for those of `names` that this node does not know."""
+        """All topics, after a short wait for those of `names` that this node does not know.
+
+        A missing name is awaited only once, because heartbeats queue behind a member's commits.
+        """
         deadline_ms = self._clock.monotonic_ms() + COMMIT_TIMEOUT_MS
-        while self._clock.monotonic_ms() < deadline_ms and any(
-            name not in self._topics for name in names
-        ):
+        while unknown := {name for name in names if name not in self._topics} - self._missing:
+            if self._clock.monotonic_ms() >= deadline_ms:
+                if len(self._missing) + len(unknown) <= _MISSING_NAMES_MAX:
+                    self._missing |= unknown
+                break
             await wait_until(self._topics_changed.next, deadline_ms, self._clock)
         return self._topics
 

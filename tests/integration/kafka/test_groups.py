@@ -220,3 +220,16 @@ async def test_refusals_have_the_codes_that_clients_act_on(kafka):
     ):
         assert (await client.call("JoinGroup", 9, **JOIN | fields))["error_code"] == code
     assert await commit(client, 1, generation_id=3) == [Code.UNKNOWN_MEMBER_ID]
+
+
+@pytest.mark.timeout(30)
+async def test_commits_for_a_deleted_topic_do_not_hold_up_the_heartbeat(kafka, client):
+    me = await member(client)
+    await kafka.node.broker.delete_topic("t")
+    for offset in range(200):
+        client.send("OffsetCommit", 9, **committing(offset, **me))
+    for _ in range(200):
+        assert column(await client.receive()) == [Code.UNKNOWN_TOPIC_OR_PARTITION]
+    assert (await client.call("Heartbeat", 4, **me))["error_code"] == 0
+    await kafka.node.broker.create_topic("t")
+    assert await commit(client, 0, **me) == [0]
