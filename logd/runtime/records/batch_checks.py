@@ -28,6 +28,12 @@ def check_batch(
     except LogdError as error:
         error.message = f"batch for {name}: {error.message}"
         raise
+    check_timestamps(name, config, header, now_ms)
+    return header
+
+
+def check_timestamps(name: str, config: TopicConfig, header: BatchHeader, now_ms: int) -> None:
+    """Raise InvalidRecordError for a batch from too far in the future."""
     latest_ms = now_ms + config.message_timestamp_after_max_ms
     if (newest_ms := max(header.base_timestamp, header.max_timestamp)) > latest_ms:
         raise InvalidRecordError(
@@ -36,7 +42,6 @@ def check_batch(
             code=ErrorCode.INVALID_TIMESTAMP,
             hint="check the producer's clock; message.timestamp.after.max.ms sets the bound",
         )
-    return header
 
 
 def check_records(name: str, config: TopicConfig, batch: Buffer) -> None:

@@ -33,6 +33,10 @@ class WrittenLog(Protocol):
         """Refuse a batch for what its records are; on the writer. Raises LogdError."""
         ...
 
+    def check_timestamps(self, header: BatchHeader) -> None:
+        """Refuse a batch for its corrected header; on the writer. Raises LogdError."""
+        ...
+
     def settle(self, queued: QueuedAppend, appended: Appended) -> None:
         """Answer the caller of `append`, now or later; called on the loop once the batch is as
         durable here as the topic promises."""
@@ -68,6 +72,7 @@ class QueuedAppend:
         self.target.check_records(self.batch)
         if self.header.max_timestamp < self.header.base_timestamp:
             self.batch, self.header = with_max_timestamp(self.batch, self.header)
+            self.target.check_timestamps(self.header)
 
 
 @dataclass(slots=True)

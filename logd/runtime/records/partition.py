@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from logd_wire import BatchHeader
 from logd_wire.errors import DataLossError, LogdError, NotEnoughReplicasError, NotLeaderError
 from logd_wire.records import Buffer
 
@@ -39,7 +40,7 @@ from logd.replication import (
     TrimHolds,
 )
 from logd.runtime.records.acknowledgements import Acknowledgements
-from logd.runtime.records.batch_checks import check_batch, check_records
+from logd.runtime.records.batch_checks import check_batch, check_records, check_timestamps
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import QueuedAppend, WriteListener
 from logd.runtime.records.outcomes import ProduceOutcome
@@ -468,8 +469,10 @@ class Partition:
         raise other_epoch(self.name, self.leader_epoch, leader_epoch)
 
     def check_records(self, batch: Buffer) -> None:
-        """Decode a batch where the topic wants that."""
         check_records(self.name, self.config, batch)
+
+    def check_timestamps(self, header: BatchHeader) -> None:
+        check_timestamps(self.name, self.config, header, self._context.latest_ms())
 
     def written(self) -> None:
         if self._leader is not None and len(self.state.replicas) > 1:

@@ -84,8 +84,9 @@ async def test_a_largest_timestamp_below_the_base_is_corrected(kafka, stated):
     topics = [{"name": "t", "partitions": [{"timestamp": 1100}]}]
     response = await client.call("ListOffsets", 7, topics=topics)
     assert response["topics"][0]["partitions"][0]["offset"] == 1
-    future = batch_of([(0,)], base_timestamp=2**60, max_timestamp=stated)
-    assert await produce(client, "t", future) == Code.INVALID_TIMESTAMP
+    for base, delta in ((2**60, 0), (1000, 2**60)):
+        future = batch_of([(0,), (delta,)], base_timestamp=base, max_timestamp=stated)
+        assert await produce(client, "t", future) == Code.INVALID_TIMESTAMP
 
 
 def read_with_confluent(address, count):
