@@ -89,8 +89,11 @@ class Client:
         self.codecs = CODECS[:2] if name == "kafkajs" else CODECS
         self.deletes_groups = name != "aiokafka"
 
-    def ask(self, command):
+    def tell(self, command):
         print(command, file=self._process.stdin, flush=True)
+
+    def ask(self, command):
+        self.tell(command)
         ready, _, _ = select.select([self._process.stdout], [], [], PATIENCE_S)
         assert ready, f"{self.name} hangs in: {command}"
         reply = self._process.stdout.readline()
@@ -109,10 +112,12 @@ class Client:
 
 
 @contextmanager
-def running(name, address):
+def running(name, address, stderr=None, **variables):
     command = [*(LIGHT | HEAVY)[name](), address]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(command, cwd=ROOT, env=environment(), text=True, **pipes) as process:
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": stderr}
+    with subprocess.Popen(
+        command, cwd=ROOT, env=environment(**variables), text=True, **pipes
+    ) as process:
         try:
             yield Client(name, address, process)
         finally:

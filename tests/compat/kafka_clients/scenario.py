@@ -18,6 +18,8 @@ and prints one line: the result, `ok`, or `error` with Kafka's code or the libra
     transact ID                            starts a transactional producer
 
 A record is `partition,timestamp,key,value,header`. One that was read has `@offset` appended.
+With CLIENT_CA, CLIENT_MECHANISM, CLIENT_USER and CLIENT_PASSWORD in the environment, the programs
+of tests/security/test_real_clients.py use SASL over TLS.
 """
 
 from __future__ import annotations

@@ -93,6 +93,15 @@ public class Client {
     static Map<String, Object> settings(Map<String, Object> own) {
         var all = new HashMap<>(own);
         all.put("bootstrap.servers", address);
+        var env = System.getenv();
+        if (env.containsKey("CLIENT_PATIENCE_MS")) all.put("max.block.ms", env.get("CLIENT_PATIENCE_MS"));
+        if (!env.getOrDefault("CLIENT_CA", "").isEmpty()) {
+            var mechanism = env.get("CLIENT_MECHANISM");
+            var login = "org.apache.kafka.common.security.%sLoginModule required username='%s' password='%s';".formatted(
+                mechanism.equals("PLAIN") ? "plain.Plain" : "scram.Scram", env.get("CLIENT_USER"), env.get("CLIENT_PASSWORD"));
+            all.putAll(Map.of("security.protocol", "SASL_SSL", "sasl.mechanism", mechanism, "sasl.jaas.config", login,
+                "ssl.truststore.type", "PEM", "ssl.truststore.location", env.get("CLIENT_CA")));
+        }
         return all;
     }
 

@@ -1,9 +1,12 @@
 // The commands of ../scenario.py with kafkajs. Argument: the address.
+import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import kafkajs from 'kafkajs';
 
 const { Kafka, CompressionTypes, ConfigResourceTypes, Partitioners } = kafkajs;
+const { CLIENT_CA, CLIENT_MECHANISM: mechanism, CLIENT_USER: username, CLIENT_PASSWORD: password } = process.env;
 const kafka = new Kafka({
+  ...(CLIENT_CA && { ssl: { ca: readFileSync(CLIENT_CA) }, sasl: { mechanism, username, password } }),
   brokers: process.argv[2].split(','),
   logCreator: () => ({ log }) => console.error(log.message, log.error ?? ''),
 });

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import ssl
 import sys
 import threading
 from itertools import chain
@@ -24,6 +26,14 @@ class Aiokafka(Program):
     def __init__(self, address):
         super().__init__()
         self.common = {"bootstrap_servers": address}
+        if ca := os.environ.get("CLIENT_CA"):
+            self.common |= {
+                "security_protocol": "SASL_SSL",
+                "ssl_context": ssl.create_default_context(cafile=ca),
+                "sasl_mechanism": os.environ["CLIENT_MECHANISM"],
+                "sasl_plain_username": os.environ["CLIENT_USER"],
+                "sasl_plain_password": os.environ["CLIENT_PASSWORD"],
+            }
         self.reading = self.common | {
             "auto_offset_reset": "earliest",
             "enable_auto_commit": False,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from contextlib import closing
 from types import SimpleNamespace
@@ -29,6 +30,14 @@ class Confluent(Program):
     def __init__(self, protocol, address):
         super().__init__()
         self.common = {"bootstrap.servers": address}
+        if ca := os.environ.get("CLIENT_CA"):
+            self.common |= {
+                "security.protocol": "SASL_SSL",
+                "ssl.ca.location": ca,
+                "sasl.mechanism": os.environ["CLIENT_MECHANISM"],
+                "sasl.username": os.environ["CLIENT_USER"],
+                "sasl.password": os.environ["CLIENT_PASSWORD"],
+            }
         self.reading = self.common | {
             "group.protocol": protocol,
             "auto.offset.reset": "earliest",
