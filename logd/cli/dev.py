@@ -28,11 +28,15 @@ $XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). What was written is there ag
 the ports after those. Kafka clients use the ports from 9092 on, which move with --base-port and
 give way to other programs; logd dev status shows them.
 
+--secure makes certificates, the super user admin and the profile dev, which is in use until `down`.
+The cluster stays secured until it is deleted.
+
 \b
 Examples:
   logd dev up
   echo hello | logd produce greetings && logd consume greetings -e
   logd dev up --nodes 5 --base-port 17171
+  logd dev up --secure && logd whoami
   logd dev kill 2 && logd cluster nodes
 """
 
@@ -56,6 +60,9 @@ def up(
             help="First of the ports; 7171 unless the cluster exists.",
         ),
     ] = None,
+    secure: Annotated[
+        bool, typer.Option("--secure", help="With TLS and logins; needs the extra logd[tls].")
+    ] = False,
 ) -> None:
     from logd.cli.connect import start_time_limit
     from logd.cli.local import cluster, layout
@@ -64,7 +71,7 @@ def up(
     start_time_limit(invocation)
     folder = layout.state_folder(invocation.environ)
     with layout.locked(folder):
-        chosen = _chosen(layout.load(folder), nodes, base_port, invocation)
+        chosen = _chosen(layout.load(folder), nodes, base_port, invocation, secure=secure)
         cluster.up(chosen, invocation.environ, invocation.say)
     addresses = ",".join(node.address for node in chosen.nodes)
     if chosen.base_port != layout.BASE_PORT_DEFAULT:
@@ -73,17 +80,26 @@ def up(
 
 
 def _chosen(
-    existing: LocalCluster | None, nodes: int | None, base_port: int | None, invocation: Invocation
+    existing: LocalCluster | None,
+    nodes: int | None,
+    base_port: int | None,
+    invocation: Invocation,
+    *,
+    secure: bool,
 ) -> LocalCluster:
     """The cluster that exists, or a new one; raises UsageProblem when other things are asked of
     the one that exists."""
     from logd.cli.local import layout
+    from logd.cli.tls import require_extra
 
     if existing is None:
+        if secure:
+            require_extra()
         made = layout.LocalCluster(
             layout.state_folder(invocation.environ),
             layout.BASE_PORT_DEFAULT if base_port is None else base_port,
             layout.NODES_DEFAULT if nodes is None else nodes,
+            secure=secure,
         )
         if made.last_port > layout.PORT_MAX:
             raise UsageProblem(
@@ -92,6 +108,11 @@ def _chosen(
                 f"and {layout.PORT_MAX} is the last one"
             )
         return made
+    if secure and not existing.secure:
+        raise UsageProblem(
+            f"--secure: the cluster in {existing.folder} was made without it "
+            "(leave the option out, or delete the cluster: logd dev down --delete)"
+        )
     for option, asked, has in (
         ("--nodes", nodes, existing.count),
         ("--base-port", base_port, existing.base_port),
@@ -121,7 +142,7 @@ def down(
     ] = False,
 ) -> None:
     from logd.cli.connect import start_time_limit
-    from logd.cli.local import cluster, layout
+    from logd.cli.local import cluster, credentials, layout
     from logd.cli.topic import confirm
 
     invocation = invocation_of(ctx)
@@ -138,6 +159,7 @@ def down(
             invocation.say("no node runs")
         else:
             cluster.down(existing, invocation.say)
+            credentials.leave_profile(existing, invocation.environ, invocation.say, delete=delete)
         if delete:
             layout.delete(folder)
             invocation.say(f"deleted what was in {folder}")

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
+from typing import TYPE_CHECKING
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
 from logd.cli.local import layout, processes
 from logd.cli.local.layout import LocalCluster, LocalNode
+
+if TYPE_CHECKING:
+    from logd_client import Admin
 
 #: How long nodes may take until they serve, and until they have stopped.
 UP_SECONDS = 60.0
@@ -57,6 +62,8 @@ def up(cluster: LocalCluster, environ: Mapping[str, str], say: Say) -> None:
     does not come up, ConfigError when a port is taken."""
     idle = [node for node in cluster.nodes if not runs(node)]
     _check_ports(cluster, idle)
+    if cluster.secure:
+        _prepare_login(cluster, environ, say)
     layout.save(_with_kafka_ports(cluster, idle, say))
     with _naming_what_runs_on(cluster, say):
         for node in idle:
@@ -65,7 +72,16 @@ def up(cluster: LocalCluster, environ: Mapping[str, str], say: Say) -> None:
             say(f"starting {_names(idle)} in {cluster.folder}")
         else:
             say(f"{_names(cluster.nodes)} run already")
-        _wait_in_service(cluster.nodes, cluster.nodes)
+        _wait_in_service(cluster, cluster.nodes, cluster.nodes)
+
+
+def _prepare_login(cluster: LocalCluster, environ: Mapping[str, str], say: Say) -> None:
+    from logd.cli.local import credentials
+
+    credentials.check_profile(cluster, environ)
+    if is_new := layout.load(cluster.folder) is None:
+        credentials.create(cluster)
+    credentials.use_profile(cluster, environ, say, is_new=is_new)
 
 
 @contextlib.contextmanager
@@ -112,6 +128,8 @@ def start(cluster: LocalCluster, node: LocalNode, environ: Mapping[str, str], sa
         say(f"node {node.id} runs already")
     else:
         _check_ports(cluster, [node])
+        if cluster.secure and not any(map(runs, cluster.nodes)):
+            _prepare_login(cluster, environ, say)
         layout.save(_with_kafka_ports(cluster, [node], say))
         processes.start(node.config, node.log, environ)
         say(f"starting node {node.id}")
@@ -124,7 +142,7 @@ def start(cluster: LocalCluster, node: LocalNode, environ: Mapping[str, str], sa
         )
         return
     with _naming_what_runs_on(cluster, say):
-        _wait_in_service([node], running)
+        _wait_in_service(cluster, [node], running)
     say(f"node {node.id} is in service")
 
 
@@ -143,6 +161,7 @@ def _check_ports(cluster: LocalCluster, idle: Sequence[LocalNode]) -> None:
     listed = ", ".join(map(str, sorted(busy)))
     ports, are = ("port", "is") if len(busy) == 1 else ("ports", "are")
     elsewhere = f"logd dev up --base-port {27171 if cluster.base_port == 17171 else 17171}"
+    elsewhere += " --secure" if cluster.secure else ""
     if layout.load(cluster.folder) is None:
         advice = f"other ones: {elsewhere}"
     else:
@@ -173,7 +192,9 @@ def _with_kafka_ports(cluster: LocalCluster, idle: Sequence[LocalNode], say: Say
         say(
             f"no Kafka listener on {_names(without)} before a restart: logd dev down && logd dev up"
         )
-    return LocalCluster(cluster.folder, cluster.base_port, cluster.count, tuple(ports.values()))
+    return LocalCluster(
+        cluster.folder, cluster.base_port, cluster.count, tuple(ports.values()), cluster.secure
+    )
 
 
 def _can_be_bound(port: int) -> bool:
@@ -187,12 +208,14 @@ def _can_be_bound(port: int) -> bool:
         return True
 
 
-def _wait_in_service(asked: Sequence[LocalNode], wanted: Sequence[LocalNode]) -> None:
+def _wait_in_service(
+    cluster: LocalCluster, asked: Sequence[LocalNode], wanted: Sequence[LocalNode]
+) -> None:
     """Wait until each of `asked` says that a controller leads and all of `wanted` are in service:
     from then on writes succeed."""
     deadline, ids = time.monotonic() + UP_SECONDS, {node.id for node in wanted}
     for node in asked:
-        last = _in_service(node, ids)
+        last = _in_service(cluster, node, ids)
         while last is not None:
             for each in asked:
                 _check_alive(each)
@@ -202,19 +225,15 @@ def _wait_in_service(asked: Sequence[LocalNode], wanted: Sequence[LocalNode]) ->
                     hint=f"see {node.log}",
                 )
             time.sleep(_LOOK_SECONDS)
-            last = _in_service(node, ids)
+            last = _in_service(cluster, node, ids)
 
 
-def _in_service(node: LocalNode, ids: set[int]) -> str | None:
+def _in_service(cluster: LocalCluster, node: LocalNode, ids: set[int]) -> str | None:
     """None when the node is, and knows all of these to be; otherwise what is missing."""
-    from logd_client import Admin
-
     if not _answers(node):
         return f"{node.address} does not answer"
     try:
-        with Admin(
-            node.address, request_timeout_ms=_ASK_MS, security_protocol="PLAINTEXT"
-        ) as admin:
+        with _admin(cluster, node) as admin:
             found = admin.describe_cluster()
     except LogdError as error:
         return str(error)
@@ -224,6 +243,30 @@ def _in_service(node: LocalNode, ids: set[int]) -> str | None:
     if missing:
         return f"not in service yet: {', '.join(map(str, sorted(missing)))}"
     return None
+
+
+def _admin(cluster: LocalCluster, node: LocalNode) -> Admin:
+    from urllib.parse import quote
+
+    from logd_client import Admin
+
+    from logd.cli.local.credentials import ADMIN
+    from logd.cli.passwords import read_password
+
+    if not cluster.secure:
+        return Admin(node.address, request_timeout_ms=_ASK_MS, security_protocol="PLAINTEXT")
+    # The socket file works after a change of the password too. A long path rules it out.
+    if (local := node.data_dir / "local.sock").is_socket():
+        address = "unix:" + quote(os.fsencode(local))
+        return Admin(address, request_timeout_ms=_ASK_MS, security_protocol="PLAINTEXT")
+    return Admin(
+        node.address,
+        request_timeout_ms=_ASK_MS,
+        security_protocol="SASL_SSL",
+        ssl_cafile=str(cluster.ca),
+        sasl_plain_username=ADMIN,
+        sasl_plain_password=read_password(str(cluster.password_file)),
+    )
 
 
 def _check_alive(node: LocalNode) -> None:

@@ -23,6 +23,8 @@ NODES_DEFAULT = 3
 NODES_MAX = 9
 PORT_MAX = 65535
 _VERSION = 1
+#: Of a secured cluster, which earlier releases would start without TLS.
+_VERSION_SECURE = 2
 
 
 @dataclass(frozen=True)
@@ -58,16 +60,20 @@ class LocalNode:
         return self.port, self.peer_port, self.admin_port
 
     @property
+    def name(self) -> str:
+        return f"node-{self.id}"
+
+    @property
     def data_dir(self) -> Path:
-        return self.folder / f"node-{self.id}"
+        return self.folder / self.name
 
     @property
     def config(self) -> Path:
-        return self.folder / f"node-{self.id}.toml"
+        return self.folder / f"{self.name}.toml"
 
     @property
     def log(self) -> Path:
-        return self.folder / f"node-{self.id}.log"
+        return self.folder / f"{self.name}.log"
 
 
 @dataclass(frozen=True)
@@ -80,6 +86,16 @@ class LocalCluster:
     count: int
     #: Of each node, chosen when it is started.
     kafka_ports: tuple[int, ...] = ()
+    #: With TLS and logins.
+    secure: bool = False
+
+    @property
+    def ca(self) -> Path:
+        return self.folder / "certs" / "ca.pem"
+
+    @property
+    def password_file(self) -> Path:
+        return self.folder / "admin-password"
 
     @property
     def nodes(self) -> list[LocalNode]:
@@ -131,9 +147,10 @@ def load(folder: Path) -> LocalCluster | None:
         return None
     except (ValueError, KeyError, TypeError) as error:
         raise ConfigError(f"{path} cannot be understood: {error!r}", hint=_DELETE) from None
-    if version != _VERSION or not isinstance(base, int) or not isinstance(count, int):
+    known = version in (_VERSION, _VERSION_SECURE)
+    if not known or not isinstance(base, int) or not isinstance(count, int):
         raise ConfigError(f"{path} was written by another version of logd", hint=_DELETE)
-    return LocalCluster(folder, base, count, kafka_ports)
+    return LocalCluster(folder, base, count, kafka_ports, secure=version == _VERSION_SECURE)
 
 
 _DELETE = "to begin anew: logd dev down --delete"
@@ -145,7 +162,7 @@ def save(cluster: LocalCluster) -> None:
     for node in cluster.nodes:
         node.config.write_text(_config_text(cluster, node), encoding="utf-8")
     document = {
-        "version": _VERSION,
+        "version": _VERSION_SECURE if cluster.secure else _VERSION,
         "base_port": cluster.base_port,
         "nodes": cluster.count,
         "kafka_ports": cluster.kafka_ports,
@@ -167,7 +184,7 @@ def _config_text(cluster: LocalCluster, node: LocalNode) -> str:
 
 [node]
 id = {node.id}
-data_dir = {json.dumps(str(node.data_dir))}
+data_dir = {_quoted(node.data_dir)}
 
 [listeners]
 grpc = "{node.address}"
@@ -177,7 +194,23 @@ admin = "{node.admin_address}"
 
 [cluster]
 peers = [{peers}]
+{_security_text(cluster, node) if cluster.secure else ""}"""
+
+
+def _security_text(cluster: LocalCluster, node: LocalNode) -> str:
+    return f"""
+[tls]
+cert = {_quoted(cluster.ca.with_name(f"{node.name}.pem"))}
+key = {_quoted(cluster.ca.with_name(f"{node.name}.key"))}
+ca = {_quoted(cluster.ca)}
+
+[security]
+admin_password_file = {_quoted(cluster.password_file)}
 """
+
+
+def _quoted(path: Path) -> str:
+    return json.dumps(str(path), ensure_ascii=False)
 
 
 def delete(folder: Path) -> None:
