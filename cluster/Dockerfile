@@ -18,7 +18,7 @@ WORKDIR /source
 RUN python3 -m venv /opt/logd
 COPY . .
 RUN /opt/logd/bin/python -m pip install --no-cache-dir --disable-pip-version-check \
-        $PIP_OPTIONS -c constraints.txt '.[fast]'
+        $PIP_OPTIONS -c constraints.txt '.[fast,tls]'
 
 FROM ${BASE}
 COPY --from=build /opt/logd /opt/logd

@@ -4,8 +4,8 @@
 #
 # Clients on this machine connect to localhost:17171,localhost:17172,localhost:17173, containers of
 # the network to node1:7171,node2:7171,node3:7171. Kafka clients use localhost:19092 to 19094, or
-# node1:9092 to node3:9092. Only this machine is let in: nothing is encrypted and nobody is asked
-# who they are yet.
+# node1:9092 to node3:9092. The cluster is open, so its ports are published on loopback only.
+# docker-compose.secure.yml has TLS and logins.
 
 x-node: &node
   image: ${LOGD_IMAGE:-logd:local}

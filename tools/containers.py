@@ -108,6 +108,7 @@ def _requirements() -> list[str]:
         *document["build-system"]["requires"],
         *document["project"]["dependencies"],
         *document["project"]["optional-dependencies"]["fast"],
+        *document["project"]["optional-dependencies"]["tls"],
     ]
 
 

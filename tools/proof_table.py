@@ -280,6 +280,18 @@ PROOFS: tuple[Proof, ...] = (
         "test_upgrade.py",
     ),
     of_nodes(
+        "securing",
+        "three open nodes secured under load: no send fails, nothing is lost; the slowest send of "
+        "each step beside that of plain rolling restarts",
+        "test_securing.py",
+    ),
+    Proof(
+        "secured-clients",
+        "Kafka's clients, grpcurl and openssl with the right login and with each mistake; the "
+        "commands of docs/securing.md on the secured compose file's services, as plain processes",
+        tests("tests/security/test_real_clients.py", "tests/security/test_secure_compose.py"),
+    ),
+    of_nodes(
         "kafka-failover",
         "leader and coordinator killed 20 times under Kafka clients: nothing lost or doubled, no "
         "rebalance; a member of each library follows a failover",

@@ -29,14 +29,14 @@ class KeyedLoad:
         self.delivered: list[Placed] = []
         self.failed: list[LogdError | None] = []
         self.slowest_send_s = 0.0
-        self._bootstrap = bootstrap
+        self._as_producer = self._as_consumer = self._as_admin = {"bootstrap_servers": bootstrap}
         self._stop_producing, self._stop_consuming = threading.Event(), threading.Event()
         self._clients: list[Future[int] | Future[None]] = []
 
     @contextmanager
     def running(self) -> Iterator[None]:
         """Create the topic and run the clients; at the end, check every record."""
-        with Admin(self._bootstrap) as admin:
+        with Admin(**self._as_admin) as admin:
             admin.create_topic(TOPIC, partitions=PARTITIONS, replication_factor=3)
         with ThreadPoolExecutor(PRODUCERS + MEMBERS) as pool:
             producers = [pool.submit(self._produce, number) for number in range(PRODUCERS)]
@@ -54,6 +54,10 @@ class KeyedLoad:
         self._raise_failures()
         assert set(self.delivered) == set(self.acknowledged)
 
+    def reconnect(self, *, producer, consumer, admin) -> None:
+        """Close each client, and continue with a new one that has these options."""
+        self._as_producer, self._as_consumer, self._as_admin = producer, consumer, admin
+
     def wait_for_progress(self) -> None:
         """Wait until 2 000 more records are acknowledged, and the group has read as many."""
         wanted = len(self.acknowledged) + 2_000
@@ -70,7 +74,8 @@ class KeyedLoad:
                 client.result()
 
     def _check_log(self) -> None:
-        found = read_all(self._bootstrap, TOPIC, PARTITIONS)
+        options = dict(self._as_admin)
+        found = read_all(options.pop("bootstrap_servers"), TOPIC, PARTITIONS, **options)
         stored = [
             (each.partition, each.offset, each.key, each.value)
             for records in found.values()
@@ -83,15 +88,20 @@ class KeyedLoad:
             assert number < KEYS or last[key] == (partition, number - KEYS), f"order of {key!r}"
             last[key] = partition, number
         ends = {place: len(records) for place, records in found.items()}
-        with Admin(self._bootstrap) as admin:
+        with Admin(**self._as_admin) as admin:
             wait_for(
                 "the group has committed everything", lambda: admin.group_offsets(GROUP) == ends
             )
 
     def _produce(self, number: int) -> int:
         sent = 0
-        with Producer(self._bootstrap) as producer:
-            while not self._stop_producing.wait(0.02):
+        while not self._stop_producing.is_set():
+            sent = self._produce_with(self._as_producer, number, sent)
+        return sent
+
+    def _produce_with(self, options, number: int, sent: int) -> int:
+        with Producer(**options) as producer:
+            while options is self._as_producer and not self._stop_producing.wait(0.02):
                 for _ in range(20):
                     key, value = b"%d-%d" % (number, sent % KEYS), value_of(number, sent)
                     done = partial(self._on_delivery, key, value, time.monotonic())
@@ -114,10 +124,12 @@ class KeyedLoad:
             self.slowest_send_s = max(self.slowest_send_s, time.monotonic() - sent_s)
 
     def _consume(self) -> None:
-        with Consumer(
-            TOPIC, bootstrap_servers=self._bootstrap, group_id=GROUP, auto_offset_reset="earliest"
-        ) as consumer:
-            while not self._stop_consuming.is_set():
+        while not self._stop_consuming.is_set():
+            self._consume_with(self._as_consumer)
+
+    def _consume_with(self, options) -> None:
+        with Consumer(TOPIC, group_id=GROUP, auto_offset_reset="earliest", **options) as consumer:
+            while options is self._as_consumer and not self._stop_consuming.is_set():
                 for records in consumer.getmany(timeout=0.2).values():
                     self.delivered.extend(
                         [(each.partition, each.offset, each.key, each.value) for each in records]

@@ -130,12 +130,12 @@ class Load:
 
 
 def read_all(
-    address: str, topic: str, partitions: int
+    address: str, topic: str, partitions: int, **options: str
 ) -> dict[TopicPartition, list[Record[bytes, bytes]]]:
     """Every record of the topic, by partition, from the start to the end as of now."""
     places = [TopicPartition(topic, number) for number in range(partitions)]
     found: dict[TopicPartition, list[Record[bytes, bytes]]] = {place: [] for place in places}
-    with Consumer(bootstrap_servers=address) as consumer:
+    with Consumer(bootstrap_servers=address, **options) as consumer:
         consumer.assign(places)
         ends = consumer.end_offsets(places)
         consumer.seek_to_beginning(*places)
