@@ -167,6 +167,8 @@ class DeleteTopic(Command[TopicImage]):
     name: str
     #: Empty: the command is not to be sent twice.
     request_id: bytes = b""
+    #: The id that the topic must have; empty: any. Older controllers ignore it.
+    topic_id: bytes = b""
 
     @property
     def repeatable(self) -> bool:

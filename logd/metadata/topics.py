@@ -152,6 +152,8 @@ def delete_topic(image: ClusterImage, command: DeleteTopic) -> Outcome[TopicImag
         if done is not None:
             return Outcome((), TopicImage(done.topic_id, command.name, (), ()))
     topic = _topic(image, command.name)
+    if command.topic_id not in {b"", topic.topic_id}:
+        raise UnknownTopicError(f"the name {topic.name} belongs to a new topic", retriable=False)
     check_not_internal(topic.name, "deleted")
     return Outcome((TopicDeleted(topic.topic_id, command.request_id),), topic)
 

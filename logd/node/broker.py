@@ -368,12 +368,14 @@ class Broker:
         )
         return await self._submit_topic(command)
 
-    async def delete_topic(self, name: str, *, request_id: bytes = b"") -> TopicId:
+    async def delete_topic(
+        self, name: str, *, request_id: bytes = b"", topic_id: bytes = b""
+    ) -> TopicId:
         """Delete a topic; returns the id that it had.
 
         `request_id`: drawn by whoever may ask again; then it is found that it was done before.
         """
-        command = DeleteTopic(name, request_id or self._rng.randbytes(16))
+        command = DeleteTopic(name, request_id or self._rng.randbytes(16), topic_id)
         return (await self._submit_topic(command)).topic_id
 
     async def alter_topic(

@@ -185,9 +185,10 @@ class TopicService:
     async def delete_by_id(self, caller: Caller, topic_id: bytes) -> str:
         """Delete a topic; returns its name."""
         name = self._access.topic(caller, Operation.DELETE, topic_id).name
+        # An older controller does not check the id itself.
         if (await self._as_decided(name)).topic_id != topic_id:
             raise UnknownTopicError(f"topic {name} was deleted, and created again with another id")
-        await self._broker.delete_topic(name)
+        await self._broker.delete_topic(name, topic_id=topic_id)
         return name
 
     async def grow(self, caller: Caller, name: str, total: int, *, validate_only: bool) -> None:

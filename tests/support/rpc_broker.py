@@ -347,8 +347,10 @@ class FakeBroker:
         topic: TopicImage = self._submit(command)
         return topic
 
-    async def delete_topic(self, name: str, *, request_id: bytes = b"") -> TopicId:
-        topic: TopicImage = self._submit(DeleteTopic(name, request_id))
+    async def delete_topic(
+        self, name: str, *, request_id: bytes = b"", topic_id: bytes = b""
+    ) -> TopicId:
+        topic: TopicImage = self._submit(DeleteTopic(name, request_id, topic_id))
         return topic.topic_id
 
     async def alter_topic(

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from logd.kafka.errors import Code
+from logd.node.caller import Caller
 from tests.support.kafka import batch, producing
 
 TOPIC, BROKER = 2, 4
@@ -65,6 +68,17 @@ async def test_a_topic_is_planned_created_and_deleted(kafka, client):
         [result] = (await client.call("DeleteTopics", version, **fields))["responses"]
         assert (result["name"], result["error_code"]) == expected
     assert not kafka.node.broker.image.topics
+
+
+async def test_a_deletion_by_id_spares_a_topic_that_takes_the_name_meanwhile(kafka):
+    broker = kafka.node.broker
+    *_, created = await asyncio.gather(
+        kafka.node.services.topics.delete_by_id(Caller("test"), broker.image.topic_ids["t"]),
+        broker.delete_topic("t"),
+        broker.create_topic("t"),
+        return_exceptions=True,
+    )
+    assert broker.image.topic_ids == {"t": created.topic_id}
 
 
 async def test_a_bad_topic_is_refused_in_words(kafka, client):
