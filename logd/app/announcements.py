@@ -88,6 +88,19 @@ def warn_of_exposure(config: NodeConfig, name: str, listen: str) -> None:
     )
 
 
+def warn_of_open_mode(config: NodeConfig, mode: Mode) -> None:
+    """Warn if others are served without a login. TLS alone does not prevent that."""
+    listens = (config.listeners.grpc, config.listeners.outside, config.listeners.admin)
+    reachable = [each for each in listens if each and not is_loopback(each)]
+    if reachable and mode is not Mode.ENFORCED and not config.security.insecure:
+        _logger.warning(
+            "the cluster is open to whoever can connect to %s (mode %s): run `logd user add admin"
+            " --super --local DATA_DIR`, then `logd security enforce`; see docs/security.md",
+            ", ".join(reachable),
+            mode,
+        )
+
+
 async def warn_of_open_peer_port(node: Node) -> None:
     """Run until cancelled where a plaintext peer port could bypass logins and rights."""
     config = node.config
