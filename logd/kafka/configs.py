@@ -95,6 +95,7 @@ async def _alter(
             set_config=values,
             delete_config=deleted,
             validate_only=request["validate_only"],
+            about_settings=True,
         )
         return {}
 

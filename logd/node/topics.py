@@ -226,11 +226,16 @@ class TopicService:
         partitions: int = 0,
         validate_only: bool = False,
         request_id: bytes = b"",
+        about_settings: bool = False,
     ) -> TopicImage:
-        """Change settings and add partitions, all or nothing."""
-        if set_config or delete_config:
+        """Change settings and add partitions, all or nothing.
+
+        A request that changes nothing needs ALTER, or ALTER_CONFIGS if it is `about_settings`.
+        """
+        about_settings = about_settings or bool(set_config or delete_config)
+        if about_settings:
             self._access.check_topic(caller, Operation.ALTER_CONFIGS, name)
-        if partitions or not (set_config or delete_config):
+        if partitions or not about_settings:
             self._access.check_topic(caller, Operation.ALTER, name)
         _check_partitions(partitions, self._broker.config.limits.partitions_per_topic)
         _check_config(set_config)

@@ -328,3 +328,15 @@ def test_kafka_clients_learn_their_authorized_operations():
         assert told["cluster_authorized_operations"] == idempotent_write
 
     run(scenario)
+
+
+def test_an_ignored_setting_needs_no_other_right_than_a_kept_one():
+    async def scenario(cluster):
+        await prepare(cluster)
+        ignored = [FLUSH[0] | {"configs": [{"name": "preallocate", "value": "true"}]}]
+        for right, codes in (("ALTER_CONFIGS", set()), ("READ", {"TOPIC_AUTHORIZATION_FAILED"})):
+            await secure(cluster, f"{right} topic t")
+            told = await kafka(cluster, ANN, "IncrementalAlterConfigs", resources=ignored)
+            assert codes_in(told) == codes
+
+    run(scenario)
