@@ -34,12 +34,24 @@ from logd.testing.network import FOREVER, SimTransport
 from logd.testing.rng import SimRng
 
 Text = bytes | str
-MemoryDelivery = AsyncDelivery
 
 
 def to_bytes(value: Text | None) -> bytes | None:
     """Text is UTF-8; None stays null."""
     return value.encode() if isinstance(value, str) else value
+
+
+class _WithEngineArgument(type):
+    """The compiled base takes arguments in `__new__`, the pure one in `__init__`."""
+
+    def __call__(cls, engine: object, batch: object, index: int, timestamp_ms: int) -> Any:
+        return super().__call__(batch, index, timestamp_ms)
+
+
+class MemoryDelivery(AsyncDelivery, metaclass=_WithEngineArgument):
+    """What `send` returns: await it for the outcome."""
+
+    __slots__ = ()
 
 
 class MemoryProducer(aio.Producer[Any, Any]):
@@ -59,7 +71,9 @@ class MemoryProducer(aio.Producer[Any, Any]):
     ) -> AsyncDelivery:
         # The compiled path of `send` reads the machine's clock.
         stamp = self.engine.clock.wall_ms() if timestamp is None else timestamp
-        return await super().send(topic, value, timestamp=stamp, **fields)
+        sent = await super().send(topic, value, timestamp=stamp, **fields)
+        place = (sent._batch, sent._index, sent._timestamp_ms)
+        return MemoryDelivery(self.engine, *place)  # type: ignore[call-arg, arg-type]
 
     async def flush(self, timeout: float | None = None) -> None:
         if not self.engine.closed:

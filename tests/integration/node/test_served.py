@@ -141,3 +141,20 @@ with logd.testing.serve() as node:
     pid, folder = done.stdout.split()
     wait_for("the node has ended", lambda: not runs(int(pid)))
     assert not Path(folder).exists()
+
+
+def test_a_program_may_import_logd_before_it_runs_pytest(tmp_path):
+    # pytest makes this call for the package of every installed plugin.
+    program = (
+        "import logd, pytest\n"
+        "class Plugin:\n"
+        "    def pytest_cmdline_main(self):\n"
+        "        pytest.register_assert_rewrite('logd')\n"
+        "        return 0\n"
+        "raise SystemExit(pytest.main(['-W', 'error'], [Plugin()]))"
+    )
+    without_others = environment() | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    done = subprocess.run(
+        [sys.executable, "-c", program], cwd=tmp_path, env=without_others, check=False, timeout=60
+    )
+    assert done.returncode == 0

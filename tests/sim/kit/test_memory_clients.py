@@ -12,6 +12,7 @@ from logd_client._core.fetcher import HEAVY_BATCH_BYTES
 from logd_wire.errors import ConfigError
 
 from logd.testing import run
+from logd.testing.clients import MemoryDelivery
 from tests.architecture.sources import ROOT
 
 TP = TopicPartition("t", 0)
@@ -154,5 +155,16 @@ def test_shorthands_of_the_admin():
         assert [each.name for each in topics] == ["t"]
         assert len((await admin.read_raft_log(1, 1, None)).entries) == 1
         assert await admin.groups.list_groups() == []
+
+    run(scenario)
+
+
+def test_a_delivery_can_be_made_for_a_send_of_the_engine():
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        producer = cluster.producer()
+        assert isinstance(await producer.send("t", "a"), MemoryDelivery)
+        sent = await producer.engine.send("t", b"b", key=None, partition=0, timestamp_ms=7)
+        assert (await MemoryDelivery(producer.engine, *sent, timestamp_ms=7)).offset == 1
 
     run(scenario)
