@@ -167,6 +167,15 @@ PROOFS: tuple[Proof, ...] = (
     ),
     *of_few_kinds("tests.sim.quorum.run", 2_000, 200, "quorum"),
     Proof(
+        "rights",
+        "an operator changes rights during crashes and cuts, 200 seeds: nodes decide alike, and a "
+        "revoked right ends on every node",
+        (
+            *(sys.executable, "-m", "tests.sim.quorum.run", "--processes", "2"),
+            *("--seeds", "0:200", "--faults", "rights,reset,cut,one_way,crash"),
+        ),
+    ),
+    Proof(
         "raft-small",
         "every history of three voters with a few elections, proposals and crashes, breadth first, "
         "a million states of each scope",

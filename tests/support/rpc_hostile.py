@@ -25,6 +25,7 @@ from tests.support.rpc_attacks import (
     transport_cases,
 )
 from tests.support.rpc_forge import field, many, nested_groups
+from tests.support.rpc_hostile_access import ACCESS_UNARY, faulty_access
 from tests.support.rpc_hostile_groups import GROUP_UNARY, faulty_groups
 from tests.support.rpc_server import ADMIN, LOG, call
 
@@ -49,6 +50,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "ReplaceNode": admin_pb2.ReplaceNodeRequest,
     ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest,
     **GROUP_UNARY,
+    **ACCESS_UNARY,
 }
 #: Methods that take more values than others.
 _ROOMY: Final = {"Append", "CommitOffsets"}
@@ -316,6 +318,7 @@ def unary_cases() -> Iterable[Case]:
         *_admin_numbers(),
         *_texts(),
         *faulty_groups(),
+        *faulty_access(),
     )
     for name, method, request, code in faulty:
         short = method.rpartition("/")[2]
