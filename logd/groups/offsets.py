@@ -143,7 +143,7 @@ class Committer:
         ):
             raise InvalidRequestError("a commit names a partition twice")
         if request.member_id:
-            check_member(group, request.member_id, request.member_epoch)
+            check_member(group, request.member_id, self._judged_epoch(group, request))
         elif group is not None and group.kept:
             raise GroupNotEmptyError(
                 f"group {request.group_id!r} has {group.members_in_words}",
@@ -154,6 +154,23 @@ class Committer:
             raise InvalidRequestError(
                 f"member epoch {request.member_epoch} without a member", hint="say -1"
             )
+
+    def _judged_epoch(self, group: Group | None, request: Commit) -> int:
+        """The epoch that a member's commit counts for.
+
+        A Kafka client's last commit may cross a heartbeat, and is not retried. It counts for the
+        current epoch if the member holds its partitions and no later epoch has committed them.
+        """
+        epoch, stored = request.member_epoch, self._offsets.of(request.group_id)
+        current = None if group is None else group.current.get(request.member_id)
+        if not request.as_given or group is None or current is None or epoch >= current.epoch:
+            return epoch
+        for each in request.offsets:
+            partition = TopicPartitionId(each.topic_id, each.partition)
+            is_outdated = partition in stored and stored[partition].member_epoch > epoch
+            if is_outdated or group.owners.get(partition) != request.member_id:
+                return epoch
+        return current.epoch
 
     def _refusal(
         self, group: Group | None, request: Commit, asked: OffsetToCommit, ends: Ends

@@ -233,3 +233,24 @@ async def test_commits_for_a_deleted_topic_do_not_hold_up_the_heartbeat(kafka, c
     assert (await client.call("Heartbeat", 4, **me))["error_code"] == 0
     await kafka.node.broker.create_topic("t")
     assert await commit(client, 0, **me) == [0]
+
+
+async def test_a_commit_that_crosses_a_heartbeat_counts_for_held_partitions(kafka, client):
+    await kafka.node.broker.create_topic("u")
+    first = await client.call("ConsumerGroupHeartbeat", 1, **MODERN, member_id="a")
+    await kafka.node.broker.alter_topic("t", set_config={}, delete_config=(), partitions=4)
+    old = new = first["member_epoch"]
+    while new == old:
+        said = MODERN | {"member_id": "a", "member_epoch": old}
+        new = (await client.call("ConsumerGroupHeartbeat", 1, **said))["member_epoch"]
+    for offset, epoch, topic, code in (
+        (1, old, "t", Code.NONE),
+        (2, old, "t", Code.NONE),
+        (3, old, "u", Code.STALE_MEMBER_EPOCH),
+        (4, new + 1, "t", Code.FENCED_MEMBER_EPOCH),
+        (5, new, "t", Code.NONE),
+        (2, old, "t", Code.STALE_MEMBER_EPOCH),
+    ):
+        fields = {"member_id": "a", "generation_id": epoch, "to": [(topic, 0)]}
+        assert await commit(client, offset, **fields) == [code]
+    assert await committed(client) == [5]
