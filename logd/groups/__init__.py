@@ -24,6 +24,7 @@ Commits. A member's commit counts in its newest epoch alone, which ends with wha
 that has given a partition up cannot commit it once another one has it. Within an epoch commits may
 be counted (`Commit.sequence`), so that a late one takes nothing back. While a group has no members
 anybody may commit.
+A Kafka member may name an earlier epoch for partitions that it holds (`Committer._judged_epoch`).
 
 A group has either such members or those of Kafka's classic protocol, which `classic` describes.
 """
