@@ -39,4 +39,4 @@ def check_found(
         check=False,
     )
     assert run.returncode == 1, f"not found with {arguments}:\n{run.stdout}{run.stderr}"
-    assert re.search(found_as, run.stdout), run.stdout
+    assert re.search(found_as, run.stdout), run.stdout + run.stderr

@@ -14,7 +14,7 @@ import pytest
 from tests.support.samples import sampled
 from tests.support.sim_planting import check_found, plant_in_copy
 
-COPIED = ("tests/sim", "tests/__init__.py")
+COPIED = ("tests/sim", "tests/support", "tests/__init__.py")
 
 pytestmark = pytest.mark.slow
 
