@@ -106,7 +106,7 @@ _EVERYDAY = Group(
     "everyday",
     "Everyday, one node",
     SERVERS_SHIPPED,
-    ("logd-each", "logd-aio", "logd-bulk", "confluent-each", *_SAME_CLIENT, "aiokafka"),
+    ("logd-each", "logd-aio", "logd-bulk", "confluent-each", *_SAME_CLIENT, "aiokafka", *_BASELINE),
     durability="default",
     size=events.VALUE_BYTES_MEAN,
     key_bytes=events.KEY_BYTES,
