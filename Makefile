@@ -74,7 +74,7 @@ layers: $(DEV) ## who may import whom
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
 
-bench: $(DEV) ## this project beside its peers, which it installs for itself, in about 45 minutes
+bench: $(DEV) ## this project beside its peers, which it installs for itself, in about an hour
 	$(BIN)/python -m bench
 
 bench-full: $(DEV) ## the same with every setting, for about two hours, and what grows with size
