@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-import warnings
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -17,6 +16,8 @@ from aiokafka.record.default_records import (
 )
 from hypothesis import given
 from hypothesis import strategies as st
+from kafka.partitioner.default import murmur2 as kafka_python_murmur2
+from kafka.record import default_records as kafka_python
 from logd_wire import (
     BatchBuilder,
     Compression,
@@ -27,12 +28,6 @@ from logd_wire import (
     stamp,
     verify_produced_batch,
 )
-
-with warnings.catch_warnings():
-    # kafka-python calls what Python 3.11 deprecates, while it is imported.
-    warnings.simplefilter("ignore", DeprecationWarning)
-    kafka_python = importlib.import_module("kafka.record.default_records")
-    kafka_python_murmur2 = importlib.import_module("kafka.partitioner.default").murmur2
 
 HAS_LZ4 = importlib.util.find_spec("lz4") is not None
 
