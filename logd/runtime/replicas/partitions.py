@@ -31,8 +31,8 @@ from logd.runtime.records.refusals import not_led_here, not_open_yet
 from logd.runtime.replicas.partition_stats import PartitionStats, stats_of
 from logd.runtime.replicas.queue_needs import FindNeeded, QueueNeeds
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
+from logd.runtime.replicas.ticks import Ticks
 from logd.runtime.replicas.trimming import trim
-from logd.runtime.signal import Signal
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import (
     DataDirectory,
@@ -51,9 +51,6 @@ _logger = logging.getLogger("logd.partitions")
 
 #: Logs that are opened side by side.
 OPENING_MAX = 64
-#: How often leaders look for followers out of time, and for how many without a pause for requests.
-TICK_MS = 250
-TICK_PORTION = 500
 #: On a disk so full that not even a name can be changed, a deletion is tried again so much later.
 DELETE_RETRY_MS = 5_000
 
@@ -104,8 +101,7 @@ class Partitions:
         self._fetcher: ReplicaFetcher | None = None
         self._high_watermarks = HighWatermarkCheckpoint(directory.files, driver, clock)
         self._nodes: dict[NodeId, int] = {}
-        #: A partition is led or copied otherwise than before.
-        self._changed = Signal()
+        self._ticks = Ticks(clock)
         self._config_of: tuple[TopicImage, TopicConfig] | None = None
         #: The newest image: a log that took long to open is led as it says.
         self._newest = ClusterImage()
@@ -205,7 +201,7 @@ class Partitions:
         if own_id not in state.replicas:
             self._left[found.id] = None
         found.follow(state, self._nodes, min_isr)
-        self._changed.set()
+        self._ticks.watch(found)
         if self._fetcher is None:
             return
         if LogEnd(own_id) in state.cut_short:
@@ -340,6 +336,7 @@ class Partitions:
 
     async def _close(self, found: Partition) -> None:
         self._traffic.leave(found.topic, found.traffic)
+        self._ticks.forget(found)
         if self._fetcher is not None:
             self._fetcher.stop(found.id)
         await self._driver.call(partial(found.log.close, clean=False), found, sync=True)
@@ -442,24 +439,8 @@ class Partitions:
 
     def start(self) -> None:
         """Begin what goes on in the background while the node serves."""
-        self._spawn(self._tick_loop(), "replicas")
+        self._spawn(self._ticks.run(self._fetcher), "replicas")
         self._spawn(self._high_watermarks.run(self.all), "high watermarks")
-
-    async def _tick_loop(self) -> None:
-        while True:
-            changed = self._changed.next
-            if not any(map(_needs_ticks, self._partitions.values())):
-                await changed.wait()
-            await self._clock.sleep_ms(TICK_MS)
-            every = self.all()
-            for first in range(0, len(every), TICK_PORTION):
-                if first:
-                    await self._clock.sleep_ms(0)
-                now_ms = self._clock.monotonic_ms()
-                for found in every[first : first + TICK_PORTION]:
-                    found.tick(now_ms)
-                    if self._fetcher is not None and found.must_report:
-                        self._fetcher.repair(found.id)
 
     async def close_all(self) -> None:
         """Sync and close every log, with everything that a fast start needs."""
@@ -467,13 +448,10 @@ class Partitions:
             await self._fetcher.close()
         await self._high_watermarks.store(self.all())
         partitions = self.all()
+        for found in partitions:
+            self._ticks.forget(found)
         # Queued together, so that they share rounds.
         call = self._driver.call
         await asyncio.gather(*(call(lambda: None, found, sync=True) for found in partitions))
         await asyncio.gather(*(call(partial(found.log.close, clean=True)) for found in partitions))
         self._partitions.clear()
-
-
-def _needs_ticks(found: Partition) -> bool:
-    """Whether time alone changes anything: for the only replica, which leads, it does not."""
-    return len(found.state.replicas) > 1 or found.may_begin_to_lead(found.leader_epoch)

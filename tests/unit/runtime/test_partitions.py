@@ -11,13 +11,9 @@ import pytest
 
 from logd.metadata import ClusterImage, MetadataSettings, PartitionImage, TopicImage
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.runtime.replicas.partitions import TICK_MS, TICK_PORTION, Partitions
+from logd.runtime.replicas.partitions import Partitions
 from logd.storage.memory_files import MemoryFiles
 from tests.unit.metadata.samples import create, machine_with_nodes
-
-
-class Enough(Exception):
-    """Ends a loop that has no end."""
 
 
 class Counted(tuple[PartitionImage, ...]):
@@ -28,21 +24,6 @@ class Counted(tuple[PartitionImage, ...]):
     def __iter__(self) -> Iterator[PartitionImage]:
         self.passes += 1
         return super().__iter__()
-
-
-class CountingClock:
-    """Counts the pauses of a loop, and ends it at its second round."""
-
-    def __init__(self) -> None:
-        self.pauses: list[float] = []
-
-    def monotonic_ms(self) -> int:
-        return len(self.pauses)
-
-    async def sleep_ms(self, milliseconds: float) -> None:
-        self.pauses.append(milliseconds)
-        if self.pauses.count(TICK_MS) == 2:
-            raise Enough
 
 
 class Looking(Partitions):
@@ -57,7 +38,7 @@ class Looking(Partitions):
         self.looks += 1
 
 
-def partitions(clock: Any = None, **defaults: str) -> Looking:
+def partitions(**defaults: str) -> Looking:
     files = SimpleNamespace(files=MemoryFiles())
     rest: Any = None
     return Looking(
@@ -68,7 +49,7 @@ def partitions(clock: Any = None, **defaults: str) -> Looking:
         ledger=rest,
         driver=rest,
         disk=rest,
-        clock=clock,
+        clock=rest,
         steady=rest,
         spawn=rest,
         traffic=rest,
@@ -124,29 +105,6 @@ def test_leaders_and_followers_sync_alike(of_controller: str | None, replicas: i
     made = create(machine, "t", replication_factor=replicas)
     for own in ({}, {"flush": "batch"}, {"flush": "none"}):
         assert str(partitions(**own).topic_config(made).flush) == (of_controller or "batch")
-
-
-@pytest.mark.parametrize(("count", "pauses"), [(3, 0), (TICK_PORTION, 0), (TICK_PORTION + 1, 1)])
-async def test_others_have_their_turn_while_many_partitions_look_at_the_clock(
-    count: int, pauses: int
-) -> None:
-    clock, ticks = CountingClock(), [0] * count
-    owner = partitions(clock)
-
-    class Ticking:
-        state = SimpleNamespace(replicas=(1, 2))
-
-        def __init__(self, number: int) -> None:
-            self._number = number
-
-        def tick(self, now_ms: int) -> None:
-            ticks[self._number] += 1
-
-    owner._partitions = {number: Ticking(number) for number in range(count)}  # type: ignore[misc]
-    with pytest.raises(Enough):
-        await owner._tick_loop()
-    assert ticks == [1] * count
-    assert clock.pauses == [TICK_MS, *[0] * pauses, TICK_MS]
 
 
 class Following:
