@@ -56,10 +56,13 @@ class Fleet:
         start, parts = SYSTEMS[setup.system]
         for part in parts:
             install.ensure(part)
-        if setup.system == "baseline":
+        if setup.system.startswith("baseline"):
             assert self._baseline is not None
             python = interpreters.of_checkout(self._baseline)
-            running.address = start_logd(running.processes, setup.durability, setup.nodes, python)
+            kafka = setup.system == "baseline-kafka"
+            running.address = start_logd(
+                running.processes, setup.durability, setup.nodes, python, kafka=kafka
+            )
             running.python = interpreters.driving_checkout(self._baseline)
         else:
             running.address = start(running.processes, setup.durability, setup.nodes)

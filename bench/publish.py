@@ -1,10 +1,10 @@
 """Writes a session's results into docs/performance.md, its chart, and the README.
 
-    python -m bench.publish [--jobs | --amqp] [FOLDER ...]
+    python -m bench.publish [--jobs | --amqp | --steady] [FOLDER ...]
 
 A group in a later folder replaces the same group of an earlier one as a whole, so every ratio
-comes from one session. `--jobs` and `--amqp` write the results of `python -m bench.jobs` and
-`python -m bench.amqp` instead.
+comes from one session. `--jobs`, `--amqp` and `--steady` write the results of
+`python -m bench.jobs`, `bench.amqp` and `bench.steady` instead.
 """
 
 from __future__ import annotations
@@ -19,6 +19,9 @@ from bench.amqp import tables as amqp_tables
 from bench.figures import Document, by_name, load
 from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
+from bench.steady import tables as steady_tables
+
+_PARTS = {"jobs": jobs_tables, "amqp": amqp_tables, "steady": steady_tables}
 
 
 def filled(page: str, name: str, text: str) -> str:
@@ -47,7 +50,7 @@ def publish(documents: Sequence[Document], root: Path) -> None:
 
 def publish_part(name: str, folder: Path, root: Path) -> str:
     """Returns the table of goals. Raises ValueError, and then has written nothing."""
-    tables = {"jobs": jobs_tables, "amqp": amqp_tables}[name]
+    tables = _PARTS[name]
     if not (folder / tables.FILE).exists():
         raise ValueError(f"{folder} holds no results of python -m bench.{name}")
     document = json.loads((folder / tables.FILE).read_text())
@@ -64,7 +67,7 @@ def main() -> None:
     )
     parser.add_argument("folders", nargs="*", type=Path, default=[ROOT / "bench" / "results"])
     parts = parser.add_mutually_exclusive_group()
-    for name in ("jobs", "amqp"):
+    for name in _PARTS:
         parts.add_argument(
             f"--{name}", dest="part", action="store_const", const=name, help="of the last folder"
         )

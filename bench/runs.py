@@ -42,10 +42,10 @@ class Running:
 class Worker:
     """One client process, in a process group of its own."""
 
-    def __init__(self, python: Interpreter, lane: Lane, task: Task) -> None:
+    def __init__(self, python: Interpreter, driver: str, task: Task) -> None:
         self._errors = tempfile.TemporaryFile("w+", errors="replace")  # noqa: SIM115
         self._process = subprocess.Popen(
-            python.command(f"bench.drivers.{lane.driver}", task.to_json()),
+            python.command(f"bench.drivers.{driver}", task.to_json()),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._errors,
@@ -130,8 +130,9 @@ def _run_together(
     with ExitStack() as stack:
         workers = []
         for task in tasks:
-            workers.append(stack.enter_context(closing(Worker(running.python, lane, task))))
-            workers[-1].line()
+            worker = stack.enter_context(closing(Worker(running.python, lane.driver, task)))
+            worker.line()
+            workers.append(worker)
         before = _server_cpu(running)
         for worker in reversed(workers):
             worker.go()

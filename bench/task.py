@@ -53,6 +53,8 @@ class Task:
     everyday: bool = False
     #: Another consumer reads the topic after this one.
     keep_topic: bool = False
+    #: Settings of a topic that the worker creates.
+    config: dict[str, str] = field(default_factory=dict)
 
     @property
     def group_id(self) -> str:
@@ -97,6 +99,8 @@ class Outcome:
     #: Resident memory before the client was made, and at its highest.
     start_bytes: int = 0
     peak_bytes: int = 0
+    #: How long after they were due a steady producer handed its records to the client.
+    lateness_ms: dict[str, float] = field(default_factory=dict)
 
     @property
     def seconds(self) -> float:

@@ -24,7 +24,8 @@ def create_topic(task: Task) -> None:
     admin = _admin(task)
     while len(admin.list_topics(timeout=_READY_SECONDS).brokers) < task.replicas:
         time.sleep(0.1)
-    admin.create_topics([NewTopic(task.topic, task.partitions, task.replicas)])[task.topic].result()
+    topic = NewTopic(task.topic, task.partitions, task.replicas, config=task.config)
+    admin.create_topics([topic])[task.topic].result()
     for _ in until(_READY_SECONDS):
         time.sleep(0.05)
         try:

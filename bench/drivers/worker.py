@@ -34,6 +34,7 @@ class Measure:
         self.task = task
         self.versions = {name: metadata.version(name) for name in packages}
         self.latency = Histogram()
+        self.lateness = Histogram()
         self.warm_records = 0
         self._start_ns = 0
         self._cpu = 0.0
@@ -73,6 +74,7 @@ class Measure:
             settings=self._settings,
             start_bytes=self._start_bytes,
             peak_bytes=memory_bytes("VmHWM"),
+            lateness_ms=self.lateness.summary_ms(),
         )
         print(outcome.to_json(), flush=True)
         sys.stdin.read()

@@ -69,6 +69,7 @@ def start_logd(
     for port in ports[:nodes]:
         processes.wait_for_port(port)
         _wait_in_service(processes, f"{HOST}:{port}", nodes, login)
+    processes.grpc_address = ",".join(f"{HOST}:{port}" for port in ports[:nodes])
     if amqp:
         return ",".join(f"{HOST}:{ports[n]}:{for_clients[n]}" for n in range(nodes))
     return ",".join(f"{HOST}:{port}" for port in for_clients)
@@ -255,6 +256,7 @@ def _start_rabbitmq_node(processes: Processes, number: int, names: int) -> str:
 SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]] = {
     "logd": (start_logd, ()),
     "baseline": (start_logd, ()),
+    "baseline-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "logd-tls": (partial(start_logd, secured=True), ()),
     "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "logd-amqp": (partial(start_logd, amqp=True), ("clients",)),

@@ -44,6 +44,9 @@ class Processes:
         self.folder = folder
         #: What the server was told besides its addresses and folders, for the report.
         self.settings: dict[str, object] = {}
+        #: Where logd's own client connects, whichever listener is measured.
+        self.grpc_address = ""
+        self._starts: list[tuple[str, Sequence[str], Mapping[str, str] | None]] = []
         self._running: list[tuple[subprocess.Popen[bytes], Path]] = []
 
     def start(
@@ -62,6 +65,13 @@ class Processes:
                 start_new_session=True,
             )
         self._running.append((process, log))
+        self._starts.append((name, command, environment))
+
+    def start_again(self) -> None:
+        """Start all as before, on the same ports and data. They have ended."""
+        starts, self._starts, self._running = self._starts, [], []
+        for start in starts:
+            self.start(*start)
 
     def wait_for_port(self, port: int) -> None:
         """Return when something listens there; raises ServerError when nothing does."""
@@ -72,7 +82,7 @@ class Processes:
             self.check()
             if time.monotonic() > deadline:
                 raise ServerError(f"nothing listens on port {port}: {self._last_words()}")
-            time.sleep(0.1)
+            time.sleep(0.02)
 
     def check(self) -> None:
         """Raises ServerError when one has ended."""

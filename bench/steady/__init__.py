@@ -1,0 +1,1 @@
+"""A moderate, steady load that spreads over many partitions or queues."""

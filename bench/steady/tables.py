@@ -1,0 +1,137 @@
+"""The results of `python -m bench.steady` as Markdown. Every figure is the median of the rounds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import product
+from typing import NamedTuple
+
+from bench.figures import Document, medians
+from bench.markdown import framed, spaced, table
+from bench.steady.cells import LANES, Cell
+
+FILE = "steady.json"
+#: A JVM whose compiler threads use more is not warm.
+COMPILING_CORES = 0.2
+
+_Figures = dict[str, float]
+
+
+class Goal(NamedTuple):
+    """A bound on one figure of a run, as a multiple of the same figure of another run."""
+
+    title: str
+    figure: str
+    ours: tuple[Cell, str]
+    theirs: tuple[Cell, str]
+    bound: float
+    #: The bound is on the difference, in seconds.
+    additive: bool = False
+
+
+def _goals() -> Iterator[Goal]:
+    def beside(title: str, figure: str, cell: Cell, peer: str, bound: float) -> Iterator[Goal]:
+        for lane in ("logd", "confluent"):
+            yield Goal(title, figure, (cell, lane), (cell, peer), bound)
+
+    for count in (10, 100, 1_000):
+        cell = Cell("ack", 1, count)
+        yield from beside("median wait, times Kafka's", "producer.p50", cell, "kafka", 2)
+        yield from beside("p99 wait, times Kafka's", "producer.p99", cell, "kafka", 3)
+    for count, (share, word) in product((100, 1_000), (("p50", "median"), ("p99", "p99"))):
+        title = f"{word} wait, times synced Kafka's"
+        yield from beside(title, f"producer.{share}", Cell("ack", 1, count), "kafka-sync", 0.5)
+    for count in (100, 1_000):
+        title = "median to a group, times Kafka's"
+        yield from beside(title, "consumer.p50", Cell("group", 1, count), "kafka", 2)
+    title = "three nodes: median wait, times Kafka's"
+    yield from beside(title, "producer.p50", Cell("ack", 3, 100), "kafka", 3)
+    for lane in ("logd", "confluent"):
+        many, few = ((Cell("ack", 1, count), lane) for count in (1_000, 10))
+        yield Goal("node's CPU, times that at 10 partitions", "server", many, few, 2)
+    for count in (100, 1_000):
+        ours, theirs = ((Cell("restart", 1, count), lane) for lane in ("logd", "baseline"))
+        title = "start after `kill -9`, seconds more than the baseline"
+        yield Goal(title, "start", ours, theirs, 2, additive=True)
+
+
+GOALS = tuple(_goals())
+
+
+def goals(document: Document) -> str:
+    """Those that were measured."""
+    runs, rows = medians(document), []
+    for goal in GOALS:
+        ours, theirs = (runs.get(cell.run_name(lane)) for cell, lane in (goal.ours, goal.theirs))
+        if ours and theirs and theirs[goal.figure]:
+            mine, other = ours[goal.figure], theirs[goal.figure]
+            value = (mine - other) / 1e3 if goal.additive else mine / other
+            cell, lane = goal.ours
+            about = [goal.title, LANES[lane].label, spaced(cell.partitions), f"≤ {goal.bound:g}"]
+            verdict = "met" if value <= goal.bound else "MISSED"
+            rows.append([*about, f"{value:.2f}{_mark(theirs)}", verdict])
+    return table(["Goal", "lane", "partitions", "bound", "measured", "verdict"], rows, labels=2)
+
+
+def _mark(found: _Figures) -> str:
+    return " ‡" * (found.get("compiler", 0) > COMPILING_CORES)
+
+
+def _ms(value: float) -> str:
+    return f"{value:.1f}" if value < 100 else spaced(value)
+
+
+def _waits(who: str) -> Callable[[_Figures], str]:
+    return lambda found: f"**{_ms(found[f'{who}.p50'])}**; {_ms(found[f'{who}.p99'])}{_mark(found)}"
+
+
+def _cores(*names: str) -> Callable[[_Figures], str]:
+    return lambda found: " + ".join(f"{found[name]:.2f}" for name in names)
+
+
+_ALL_CORES = _cores("producer", "server", "consumer")
+#: The workload, the title, and the text of a lane's figures.
+_TABLES: Sequence[tuple[str, str, Callable[[_Figures], str]]] = (
+    ("ack", "Wait for the acknowledgement, ms", _waits("producer")),
+    ("ack", "Producer + server CPU, cores", _cores("producer", "server")),
+    ("group", "From the producer to a group, ms", _waits("consumer")),
+    ("group", "Producer + server + consumer CPU, cores", _ALL_CORES),
+    ("lone", "A lone record to a group, median ms", lambda f: _ms(f["consumer.p50"]) + _mark(f)),
+    ("jobs", "Wait of a job's `send`, ms", _waits("producer")),
+    ("jobs", "From `send` to the handler, ms", _waits("consumer")),
+    ("jobs", "Sender + server + worker CPU, cores", _ALL_CORES),
+    ("idle-partitions", "CPU of all idle nodes, cores", lambda found: f"{found['server']:.3f}"),
+    ("idle-queues", "CPU of all idle nodes, cores", lambda found: f"{found['server']:.3f}"),
+    ("restart", "Serving again after `kill -9`, s", lambda found: f"{found['start'] / 1e3:.2f}"),
+)
+
+
+def _table(
+    runs: dict[str, _Figures], kind: str, title: str, text: Callable[[_Figures], str]
+) -> str:
+    cells: dict[Cell, dict[str, _Figures]] = {}
+    for name, found in runs.items():
+        its_kind, nodes, partitions, lane = name.split()
+        if its_kind == kind:
+            cells.setdefault(Cell(kind, int(nodes), int(partitions)), {})[lane] = found
+    lanes = [lane for lane in LANES if any(lane in found for found in cells.values())]
+    timed, rows = "ms" in title, []
+    for cell, row in sorted(cells.items()):
+        unit = ("queue" if cell.has_queues else "partition") + "s" * (cell.partitions > 1)
+        size = f"{cell.nodes} node{'s' * (cell.nodes > 1)}, {spaced(cell.partitions)} {unit}"
+        steal = [f"{max(found['steal'] for found in row.values()):.1f}"] if timed else []
+        rows.append([size, *(text(row[lane]) if lane in row else "" for lane in lanes), *steal])
+    return table([title, *(LANES[lane].label for lane in lanes), *["steal time, %"] * timed], rows)
+
+
+def results(document: Document) -> str:
+    runs, load = medians(document), document["load"]
+    settings = "".join(f", `{name}={value}`" for name, value in load["config"].items())
+    about = (
+        f"{spaced(load['rate'])} records or {spaced(load['job_rate'])} jobs a second of "
+        f"{spaced(load['size'])} B{settings}, in rounds of {load['seconds']:g} s. "
+        "Two times are the **median** and p99."
+    )
+    tables = [_table(runs, *each) for each in _TABLES]
+    note = "‡ The JVM was still compiling." * ("‡" in "".join(tables))
+    return framed(document, about, *tables, note)
