@@ -116,6 +116,10 @@ class Rig:
         """Start the server and create the topic. A new JVM gets uncounted rounds until it has
         compiled this work and needs no less CPU for it."""
         task, server = self._task(cell, lane), self.server(cell, lane)
+        if cell.kind == "idle-partitions":
+            # A partition that has never held a record may cost less than one that has.
+            self._run(cell, lane, replace(task, seconds=0.1, warm_seconds=0), read=False)
+            server.processes.settle()
         if lane.server != "kafka" or server.warm_ups:
             return
         rounds = server.warm_ups["steady"] = []
@@ -178,6 +182,8 @@ class Rig:
             waits = outcome.latency.summary_ms()
             figures |= {f"{who}.{share}": waits[share] for share in ("p50", "p99")}
             figures[who] = outcome.cpu_seconds / outcome.seconds
+        ours = sum(figures[who] for who in ("server", *outcomes))
+        figures["others"] = max(figures.pop("machine") - ours, 0)
         late = outcomes["producer"].lateness_ms
         return figures | {f"late.{share}": late[share] for share in ("p50", "p99")}
 
@@ -199,13 +205,15 @@ class Rig:
                 "server": (processes.cpu_seconds() - cpu) / seconds,
                 "compiler": (processes.compiler_seconds() - compiler) / seconds,
                 "steal": steal.percent(),
+                "machine": steal.busy_seconds() / seconds,
             }
 
         return used
 
     def _restart(self, cell: Cell, lane: Lane, task: Task) -> Figures:
         """From the start of killed nodes until every partition has acknowledged a record."""
-        task = replace(task, seconds=self._load.restart_mib * 2**20 / task.size / task.rate)
+        seconds = self._load.restart_mib * 2**20 / task.size / task.rate
+        task = replace(task, seconds=max(seconds, 0.1))
         processes = self.server(cell, lane).processes
         wanted = _stored(task) + warm_count(task) + paced_count(task) + task.partitions
         self._run(cell, lane, task, read=False)

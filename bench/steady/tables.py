@@ -13,6 +13,12 @@ from bench.steady.cells import LANES, Cell
 FILE = "steady.json"
 #: A JVM whose compiler threads use more is not warm.
 COMPILING_CORES = 0.2
+#: A run beside which other processes use more is disturbed.
+_OTHER_CORES = 0.4
+_NOTES = {
+    "‡": "‡ The JVM was still compiling.",
+    "§": f"§ Other processes used more than {_OTHER_CORES} cores.",
+}
 
 _Figures = dict[str, float]
 
@@ -69,12 +75,14 @@ def goals(document: Document) -> str:
             cell, lane = goal.ours
             about = [goal.title, LANES[lane].label, spaced(cell.partitions), f"≤ {goal.bound:g}"]
             verdict = "met" if value <= goal.bound else "MISSED"
-            rows.append([*about, f"{value:.2f}{_mark(theirs)}", verdict])
+            rows.append([*about, f"{value:.2f}{_mark(ours, theirs)}", verdict])
     return table(["Goal", "lane", "partitions", "bound", "measured", "verdict"], rows, labels=2)
 
 
-def _mark(found: _Figures) -> str:
-    return " ‡" * (found.get("compiler", 0) > COMPILING_CORES)
+def _mark(*runs: _Figures) -> str:
+    compiling = any(found.get("compiler", 0) > COMPILING_CORES for found in runs)
+    disturbed = any(found.get("others", 0) > _OTHER_CORES for found in runs)
+    return " ‡" * compiling + " §" * disturbed
 
 
 def _ms(value: float) -> str:
@@ -133,5 +141,14 @@ def results(document: Document) -> str:
         "Two times are the **median** and p99."
     )
     tables = [_table(runs, *each) for each in _TABLES]
-    note = "‡ The JVM was still compiling." * ("‡" in "".join(tables))
-    return framed(document, about, *tables, note)
+    notes = [note for mark, note in _NOTES.items() if mark in "".join(tables)]
+    restarts = {name: each for name, each in document["runs"].items() if name.startswith("restart")}
+    if rounds := min(map(len, restarts.values()), default=0):
+        about += (
+            f"\nA restart follows {load['restart_mib']:g} MiB of values, "
+            f"in {rounds} round{'s' * (rounds > 1)}."
+        )
+    if late := [found["late.p50"] for found in runs.values() if "late.p50" in found]:
+        about += f"\nThe median record or job is sent {min(late):.2f} to {max(late):.2f} ms late."
+    others = {name: each for name, each in document["runs"].items() if name not in restarts}
+    return framed({**document, "runs": others or restarts}, about, *tables, *notes)
