@@ -18,7 +18,7 @@ from logd.kafka import (
     users,
 )
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, Call, FramesApi
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
 
@@ -43,7 +43,7 @@ async def api_versions(call: Call, request: Fields) -> Fields:
     }
 
 
-APIS: Final[dict[str, Api]] = {
+APIS: Final[dict[str, Api | FramesApi]] = {
     "ApiVersions": Api(api_versions),
     **login.APIS,
     **metadata.APIS,

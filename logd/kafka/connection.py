@@ -3,7 +3,7 @@
     IDLE -> RECEIVING -> WORKING -> SENDING -> IDLE
 
 A request starts when those before it are answered, as on Kafka. The exception is a run of requests
-of one API whose handler returns a future: the batches of consecutive Produce requests share syncs.
+of one API whose responses wait in the outbox: consecutive Produce requests share syncs.
 Nothing is read while the connection waits for memory or for the client to take its responses.
 """
 
@@ -13,9 +13,9 @@ import asyncio
 import contextlib
 import mmap
 import re
-from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
+from functools import partial
 from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthenticationError, LogdError
@@ -25,18 +25,24 @@ from logd_wire.records import Buffer
 from logd.kafka import framing, login
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, Pending, Session
+from logd.kafka.edge import Api, Call, FramesApi, Pending, Session
 from logd.kafka.errors import Code
 from logd.kafka.framing import Header
+from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.primitives import INT32
+from logd.kafka.schema import Schema
 from logd.kafka.stream import SMALL_FRAME_BYTES, Stream
 from logd.model.node_config import LimitsSection
 from logd.node.incidents import presentable
 
-OWED_MAX: Final = 100
+#: Batches without a response. librdkafka sends a request for each batch, and a round
+#: of the writer holds no more of them than this.
+OWED_MAX: Final = 5_000
+#: A commit may name many partitions, so it counts as this many batches.
+_LATER_WEIGHT: Final = 50
 #: A large frame is received in steps of this size. One holds a request of the clients' default.
 _STEP_BYTES: Final = MIB + SMALL_FRAME_BYTES
-#: Other connections get a turn after so many requests, which may all have arrived at once.
+#: Other connections get a turn after so many requests or runs, which may all have arrived at once.
 _REQUESTS_PER_TURN: Final = 16
 
 
@@ -52,17 +58,32 @@ class Phase(Enum):
 class Shared(NamedTuple):
     """What the connections of a listener have in common."""
 
-    apis: Mapping[str, Api]
+    apis: Mapping[str, Api | FramesApi]
     limits: LimitsSection
     arrivals: Arrivals
     buffer: memoryview
 
 
-class _Owed(NamedTuple):
-    header: Header
-    response: Pending
-    frame_bytes: int
-    begun_ns: int
+class _Later(Owed):
+    """The response of a handler that has returned a future."""
+
+    __slots__ = ("_encode", "_pending")
+
+    def __init__(
+        self, pending: Pending, encode: Callable[[Fields], list[Buffer]], size: int, outbox: Outbox
+    ) -> None:
+        super().__init__(size, 1)
+        self.weight = _LATER_WEIGHT
+        self._pending = pending
+        self._encode = encode
+        pending.add_done_callback(partial(self._complete, outbox))
+
+    def _complete(self, outbox: Outbox, _: Pending) -> None:
+        self.missing = 0
+        outbox.wake()
+
+    def frame(self) -> bytes:
+        return b"".join(self._encode(self._pending.result()))
 
 
 class Connection:
@@ -73,11 +94,9 @@ class Connection:
         self.stream = Stream(shared.buffer, self._cancel_waiting_handler)
         self._shared = shared
         self._clock = session.edge.clock
-        self._owed: deque[_Owed] = deque()
-        self._owed_bytes = 0
-        #: Whether the client has sent batches or commits.
-        self._has_written = False
-        self._client_id = ""
+        self._outbox = Outbox(self._clock, self.stream.write, self.abort)
+        #: The API of the latest request whose response went to the outbox: batches or commits.
+        self._written: Schema | None = None
         self._stopping = False
         self._task: asyncio.Task[object] | None = None
         self._handler_waits = False
@@ -87,7 +106,7 @@ class Connection:
     @property
     def under_way(self) -> int:
         """Requests without a response."""
-        return len(self._owed) + (self.phase is Phase.WORKING)
+        return len(self._outbox) + (self.phase is Phase.WORKING)
 
     async def run(self) -> None:
         """Serve until the client ends, sends something unusable, or `stop` is called."""
@@ -105,11 +124,12 @@ class Connection:
         try:
             await self._answer_all()
             self._enter(Phase.SENDING)
-            if self._stopping and self._has_written:
+            if self._stopping and self._written is not None:
                 await self.stream.linger()
             await self.stream.close()
         finally:
             self.stream.transport.abort()
+            self._outbox.close()
             self.session.close()
 
     def stop(self) -> None:
@@ -137,7 +157,7 @@ class Connection:
     def _log(self, why: LogdError) -> None:
         session, peer = self.session, self.session.caller.peer
         client = " ".join(
-            filter(None, (self._client_id, session.software, session.software_version))
+            filter(None, (session.client_id, session.software, session.software_version))
         )
         named = f" ({client[:200]!a})" if client else ""
         subject = (peer.rpartition(":")[0], re.sub(r"-?\d+", "", why.message))
@@ -146,22 +166,22 @@ class Connection:
     # --- requests ----------------------------------------------------------------------------
 
     async def _serve_one(self) -> None:
-        stream, limits = self.stream, self._shared.limits
+        stream, limits, outbox = self.stream, self._shared.limits, self._outbox
         self._enter(Phase.IDLE)
         size = framing.frame_size(await stream.peek(INT32.size), limits.kafka_frame_bytes)
         self._enter(Phase.RECEIVING)
         schema = framing.schema_of(await stream.peek(framing.PREFIX.size))
         login.admit(self.session, schema.name, size)
-        if self._owed and self._owed[-1].header.schema is not schema:
+        if schema is not self._written:
             await self._answer_all()
         try:
-            await self._handle(await self._receive(size))
+            await self._handle(schema, await self._receive(size))
             # A frame stays in memory as long as any of its batches does.
             while (
-                len(self._owed) >= OWED_MAX
-                or self._owed_bytes > limits.produce_bytes_per_connection
+                outbox.weight >= OWED_MAX
+                or outbox.frame_bytes > limits.produce_bytes_per_connection
             ):
-                await self._answer_oldest()
+                await outbox.progress()
             self._shared.arrivals.release(self)
             self._enter(Phase.SENDING)
             await stream.drain()
@@ -186,12 +206,22 @@ class Connection:
             await self.stream.read_into(frame[at : at + _STEP_BYTES])
         return frame
 
-    async def _handle(self, frame: Buffer) -> None:
+    async def _handle(self, schema: Schema, frame: Buffer) -> None:
         self._enter(Phase.WORKING)
+        api = self._shared.apis[schema.name]
+        if isinstance(api, Api):
+            await self._call(api, frame)
+            return
+        self._written = schema
+        room = OWED_MAX - self._outbox.weight - 1
+        alike = self.stream.read_alike(frame, room, self._shared.limits.kafka_frame_bytes)
+        await api.handler(self.session, [frame, *alike], self._outbox)
+
+    async def _call(self, api: Api, frame: Buffer) -> None:
         begun_ns = self._clock.monotonic_ns()
         header, request = framing.decode_request(frame)
-        self._client_id = header.client_id
-        api, session = self._shared.apis[header.schema.name], self.session
+        session = self.session
+        session.client_id = header.client_id
         if api.waits and (self.stream.ended or self._stopping):
             raise EOFError
         call = Call(session.edge, session.caller, session, header.version, header.client_id)
@@ -205,45 +235,29 @@ class Connection:
                 # The response may be a refusal that a new login would not get.
                 login.check_login(session)
             await self._answer_all()
-            self._send(header, response, begun_ns)
+            self.stream.write(self._encode(header, begun_ns, response))
         else:
-            self._owed.append(_Owed(header, response, len(frame), begun_ns))
-            self._owed_bytes += len(frame)
-            self._has_written = True
-            response.add_done_callback(self._send_ready)
+            self._written = header.schema
+            encode = partial(self._encode, header, begun_ns)
+            self._outbox.add(_Later(response, encode, len(frame), self._outbox))
 
     # --- responses ---------------------------------------------------------------------------
 
     async def _answer_all(self) -> None:
-        while self._owed:
-            await self._answer_oldest()
+        if self._outbox:
+            self._enter(Phase.WORKING)
+            await self._outbox.drain()
 
-    async def _answer_oldest(self) -> None:
-        self._enter(Phase.WORKING)
-        await asyncio.wait([self._owed[0].response])
-        self._send_ready()
-
-    def _send_ready(self, _: object = None) -> None:
-        while self._owed and self._owed[0].response.done():
-            header, pending, frame_bytes, begun_ns = self._owed.popleft()
-            self._owed_bytes -= frame_bytes
-            try:
-                if (response := pending.result()) is not None:
-                    self._send(header, response, begun_ns)
-            except asyncio.CancelledError:
-                self.abort()
-            except Exception as error:
-                self.abort(presentable(error, f"Kafka's {header.schema.name}"))
-
-    def _send(self, header: Header, response: Fields, begun_ns: int) -> None:
-        self.stream.write(framing.encode_response(header, response))
-        if not self._shared.apis[header.schema.name].meters_itself:
-            meter = self.session.edge.requests.of(f"kafka.{header.schema.name}")
-            duration_ns = self._clock.monotonic_ns() - begun_ns
-            if code := response.get("error_code"):
-                meter.failed(Code(code).name, duration_ns)
-            else:
-                meter.succeeded(duration_ns)
+    def _encode(self, header: Header, begun_ns: int, response: Fields) -> list[Buffer]:
+        """Also counts the request's outcome."""
+        parts = framing.encode_response(header, response)
+        meter = self.session.edge.requests.of(f"kafka.{header.schema.name}")
+        duration_ns = self._clock.monotonic_ns() - begun_ns
+        if code := response.get("error_code"):
+            meter.failed(Code(code).name, duration_ns)
+        else:
+            meter.succeeded(duration_ns)
+        return parts
 
 
 def _allocate(size: int) -> memoryview:

@@ -8,7 +8,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
+from logd_wire.records import Buffer
+
 from logd.kafka.codec import Fields
+from logd.kafka.outbox import Outbox
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
 from logd.node.caller import Caller
@@ -78,6 +81,8 @@ class Session:
     #: The client library, as it names itself in ApiVersions.
     software: str = ""
     software_version: str = ""
+    #: As in the latest request.
+    client_id: str = ""
     #: Called once the current response is sent or the connection is gone.
     after_response: Callable[[], None] | None = None
     _state: dict[object, Any] = field(default_factory=dict)
@@ -116,8 +121,8 @@ class Call(NamedTuple):
     client_id: str
 
 
-#: A response that is not ready yet; None means that the client expects none.
-Pending = asyncio.Future[Fields | None]
+#: A response that is not ready yet.
+Pending = asyncio.Future[Fields]
 
 
 class Api(NamedTuple):
@@ -130,5 +135,12 @@ class Api(NamedTuple):
     handler: Callable[[Call, Fields], Awaitable[Fields | Pending]]
     #: The handler may wait long, and is cancelled when the client leaves or the node stops.
     waits: bool = False
-    #: The handler counts its own outcomes in `KafkaEdge.requests`.
-    meters_itself: bool = False
+
+
+class FramesApi(NamedTuple):
+    """An API whose handler gets all requests that have arrived together, as frames.
+
+    It adds a response for each to the outbox, and counts its outcomes in `KafkaEdge.requests`.
+    """
+
+    handler: Callable[[Session, list[Buffer], Outbox], Awaitable[None]]

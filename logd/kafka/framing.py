@@ -18,7 +18,7 @@ from logd.kafka.schema import SCHEMAS, Schema
 #: The first bytes of a request tell whether the rest is worth receiving.
 PREFIX: Final = Struct(">ihh")
 _FIXED_HEADER: Final = Struct(">ihhi")
-_SIZE_MIN: Final = 10
+FRAME_BYTES_MIN: Final = 10
 _BY_KEY: Final = {schema.key: schema for schema in SCHEMAS.values()}
 _API_VERSIONS: Final = SCHEMAS["ApiVersions"]
 _FOREIGN: Final = {
@@ -26,6 +26,8 @@ _FOREIGN: Final = {
     (b"PRI ",): ("gRPC", "logd's own client and CLI connect to listeners.grpc"),
     (b"GET ", b"HEAD", b"POST", b"PUT "): ("HTTP", "health and metrics are at listeners.admin"),
 }
+#: Read as a size, none of these beginnings is smaller.
+_FOREIGN_SIZE_MIN: Final = 1 << 24
 
 
 class Header(NamedTuple):
@@ -39,13 +41,15 @@ class Header(NamedTuple):
 
 def frame_size(start: bytes, size_max: int) -> int:
     """The bytes of a frame with its size field, from the first four. Raises MalformedError."""
-    for beginnings, (protocol, hint) in _FOREIGN.items():
-        if start.startswith(beginnings):
-            raise MalformedError(f"the client speaks {protocol}, not Kafka's protocol", hint=hint)
     size: int = INT32.unpack_from(start)[0]
-    if not _SIZE_MIN <= size <= size_max:
+    if size >= _FOREIGN_SIZE_MIN:
+        for beginnings, (protocol, hint) in _FOREIGN.items():
+            if start.startswith(beginnings):
+                message = f"the client speaks {protocol}, not Kafka's protocol"
+                raise MalformedError(message, hint=hint)
+    if not FRAME_BYTES_MIN <= size <= size_max:
         raise MalformedError(
-            f"a frame announces {size} bytes; a Kafka request has {_SIZE_MIN} to {size_max}",
+            f"a frame announces {size} bytes; a Kafka request has {FRAME_BYTES_MIN} to {size_max}",
             hint="limits.kafka_frame_bytes sets the limit",
         )
     return INT32.size + size

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from struct import Struct
 from typing import Any, Final
 
@@ -16,7 +17,8 @@ STRING_BYTES_MAX: Final = 2**15 - 1
 #: of hundreds, so the size of the frame alone bounds neither memory nor time.
 ELEMENTS_MAX: Final = 100_000
 #: A smaller value is cheaper to copy than to pass to the socket as a buffer of its own.
-_COPIED_BYTES_MAX: Final = 16 * KIB
+COPIED_BYTES_MAX: Final = 16 * KIB
+_ONE_BYTE: Final = tuple(bytes([value]) for value in range(0x80))
 
 
 class MalformedError(InvalidRequestError):
@@ -35,28 +37,54 @@ class Reader:
         #: Whether lengths are varints.
         self.flexible = flexible
 
+    def _beyond_end(self, size: int) -> MalformedError:
+        return MalformedError(f"a field of {size} bytes at byte {self._at} exceeds the frame")
+
     def take(self, size: int) -> memoryview:
         at = self._at
-        self._at = end = at + size
-        if end > len(self._data):
-            raise MalformedError(f"a field of {size} bytes at byte {at} exceeds the frame")
+        if (end := at + size) > len(self._data):
+            raise self._beyond_end(size)
+        self._at = end
         return self._data[at:end]
 
+    def peek(self, size: int) -> memoryview:
+        """The next `size` bytes, or all that are left."""
+        return self._data[self._at : self._at + size]
+
     def unpack(self, layout: Struct) -> tuple[Any, ...]:
-        return layout.unpack(self.take(layout.size))
+        try:
+            values = layout.unpack_from(self._data, self._at)
+        except struct.error:
+            raise self._beyond_end(layout.size) from None
+        self._at += layout.size
+        return values
 
     def varint(self) -> int:
-        value = 0
-        for shift in (0, 7, 14, 21, 28):
-            byte = self.take(1)[0]
-            value |= (byte & 0x7F) << shift
-            if byte < 0x80:
+        try:
+            value = self._data[self._at]
+            self._at += 1
+            if value < 0x80:
                 return value
+            value &= 0x7F
+            for shift in (7, 14, 21, 28):
+                byte = self._data[self._at]
+                self._at += 1
+                value |= (byte & 0x7F) << shift
+                if byte < 0x80:
+                    return value
+        except IndexError:
+            raise self._beyond_end(1) from None
         raise MalformedError(f"the varint before byte {self._at} has more than 5 bytes")
 
     def length(self, layout: Struct) -> int:
         """The length of a string, of bytes or of an array; negative for null."""
         return self.varint() - 1 if self.flexible else self.unpack(layout)[0]
+
+    def array(self, name: str) -> range:
+        """The elements of an array that may not be null."""
+        if (count := self.length(INT32)) < 0:
+            raise MalformedError(f"the field {name} is null")
+        return self.elements(count)
 
     def elements(self, count: int) -> range:
         """Count `count` elements against the message's limit."""
@@ -82,6 +110,18 @@ class Reader:
         return {self.varint(): self.take(self.varint()) for _ in self.elements(count)}
 
 
+def encoded_length(layout: Struct, value: int, flexible: bool) -> bytes:
+    """The length of a string, of bytes or of an array; -1 for null."""
+    if not flexible:
+        return layout.pack(value)
+    value += 1
+    encoded = b""
+    while value > 0x7F:
+        encoded += (value & 0x7F | 0x80).to_bytes()
+        value >>= 7
+    return encoded + _ONE_BYTE[value]
+
+
 class Writer:
     """Collects a message as a list of buffers. Small values go to `tail`, the last one."""
 
@@ -99,14 +139,10 @@ class Writer:
         self.tail.append(value)
 
     def length(self, layout: Struct, value: int) -> None:
-        """The length of a string, of bytes or of an array; -1 for null."""
-        if self.flexible:
-            self.varint(value + 1)
-        else:
-            self.tail += layout.pack(value)
+        self.tail += encoded_length(layout, value, self.flexible)
 
     def put(self, data: Buffer) -> None:
-        if len(data) <= _COPIED_BYTES_MAX:
+        if len(data) <= COPIED_BYTES_MAX:
             self.tail += data
         else:
             self.tail = bytearray()

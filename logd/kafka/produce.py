@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
-import itertools
+from collections.abc import Awaitable
 from struct import Struct
-from typing import Final
+from typing import Final, cast
 
 from logd_wire.errors import AuthError, ErrorCode, LogdError, NotLeaderError
+from logd_wire.records import Buffer
 
+from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, Pending, Session
+from logd.kafka.edge import Api, Call, FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code, code_of, message_of, no_transactions
 from logd.kafka.leaders import name_leader
+from logd.kafka.outbox import Outbox, Owed
+from logd.kafka.produce_codec import PRODUCE, Request, read_request, write_success
 from logd.node import limits
 from logd.node.checks import ACKS, check_count
 from logd.node.writer import Batch, Result
+from logd.runtime.records.outcomes import ProduceOutcome
 
 #: Kafka does not count its own write against `timeout_ms`, so a sync always gets this long.
 _TIMEOUT_MS_MIN: Final = 1_000
@@ -29,112 +33,149 @@ _FIRST_VERSION_WITH_INVALID_RECORD: Final = 8
 _Sequence = tuple[str, int, int, int]
 
 
-class _Response:
-    """Collects the results of one request, until all are there or its time is over."""
+class _Response(Owed):
+    """Collects the results of one request, whose batches have the ids from `first_id` on."""
 
-    def __init__(self, call: Call, request: Fields, count: int) -> None:
-        loop = asyncio.get_running_loop()
-        self.future: Pending = loop.create_future()
-        self.fields: Fields = {"responses": []}
-        self._call = call
-        self._acks = request["acks"]
-        self._missing = count
-        timeout_ms = max(request["timeout_ms"], _TIMEOUT_MS_MIN) if count else 0
-        self._timer = loop.call_later(timeout_ms / 1000, self._finish)
+    __slots__ = ("_edge", "_request", "failure", "first_id", "results")
 
-    def settle(self, answer: Fields, result: Result) -> None:
-        if self.future.done():
-            return
-        if not isinstance(result, LogdError):
-            answer["error_code"] = 0
-            answer["base_offset"] = result.base_offset
-            answer["log_start_offset"] = result.log_start_offset
-        elif self._acks:
+    def __init__(self, edge: KafkaEdge, request: Request, size: int, first_id: int) -> None:
+        count, timeout_ms = len(request.batches), max(request.timeout_ms, _TIMEOUT_MS_MIN)
+        super().__init__(size, count, edge.clock.monotonic_ms() + timeout_ms)
+        self._edge = edge
+        self._request = request
+        self.first_id = first_id
+        self.results: list[Result | None] = [None] * count
+        self.failure: LogdError | None = None
+
+    def frame(self) -> bytes:
+        request = self._request
+        if not request.acks:
+            if self.failure is not None:
+                # With acks=0, only a closed connection makes the client refresh its metadata.
+                raise self.failure
+            return b""
+        if self.failure is None and not self.missing:
+            return write_success(request, cast("list[ProduceOutcome]", self.results))
+        results = iter(self.results)
+        fields: Fields = {"responses": []}
+        for name, partitions in request.topics:
+            answers = [self._answer(index, next(results), fields) for index in partitions]
+            fields["responses"].append({"name": name, "partition_responses": answers})
+        header = framing.Header(PRODUCE, request.version, request.correlation_id, "")
+        return b"".join(framing.encode_response(header, fields))
+
+    def _answer(self, index: int, result: Result | None, response: Fields) -> Fields:
+        answer: Fields = {"index": index, "base_offset": -1}
+        if result is None:
+            answer["error_code"] = Code.REQUEST_TIMED_OUT
+        elif isinstance(result, LogdError):
             answer["error_code"] = self._code(result)
             answer["error_message"] = message_of(result)
-            name_leader(self._call.edge, result, answer, self.fields)
+            name_leader(self._edge, result, answer, response)
         else:
-            # With acks=0, only a closed connection makes the client refresh its metadata.
-            self._timer.cancel()
-            self.future.set_exception(result)
-            return
-        self._missing -= 1
-        if not self._missing:
-            self._finish()
+            answer["base_offset"] = result.base_offset
+            answer["log_start_offset"] = result.log_start_offset
+        return answer
 
     def _code(self, error: LogdError) -> Code:
-        code = code_of(error) if self._acks in ACKS else Code.INVALID_REQUIRED_ACKS
-        if code is Code.INVALID_RECORD and self._call.version < _FIRST_VERSION_WITH_INVALID_RECORD:
+        request = self._request
+        code = code_of(error) if request.acks in ACKS else Code.INVALID_REQUIRED_ACKS
+        if code is Code.INVALID_RECORD and request.version < _FIRST_VERSION_WITH_INVALID_RECORD:
             return Code.INVALID_REQUEST
         return code
-
-    def _finish(self) -> None:
-        self._timer.cancel()
-        self.future.set_result(self.fields if self._acks else None)
 
 
 class _Producing:
     """The write path of one connection.
 
     A partition takes any sequence from a producer that it does not know. If it refused the first
-    batch and took the second, the retry of the first would be out of order for ever. So a request
-    with a first batch is finished before the next one starts, and its refusal extends to the
-    batches that the client has sent behind it.
+    batch and took the second, the retry of the first would be out of order for ever. So the next
+    batch for that partition waits for the result of the first, and a refusal of the first extends
+    to the batches that the client has sent behind it.
     """
 
+    _outbox: Outbox
+
     def __init__(self, session: Session) -> None:
-        edge = session.edge
-        self._clock = edge.clock
+        self._edge = edge = session.edge
         self._writer = edge.services.records.writer(
             session.caller,
-            lambda batch, result: self._settle(batch.id, result),
+            self._settle,
             meter=edge.requests.of("kafka.Produce"),
             where="Kafka's Produce",
         )
-        self._ids = itertools.count()
-        self._open: dict[int, tuple[_Response, Fields]] = {}
+        self._next_id = 0
+        self._open: dict[int, _Response] = {}
+        #: First batches without a result: by their id, and the latest of each sequence.
         self._firsts: dict[int, _Sequence] = {}
+        self._beginning: dict[_Sequence, int] = {}
         self._gaps: set[_Sequence] = set()
         self._gaps_until_ms = 0
 
-    async def produce(self, call: Call, request: Fields) -> Pending:
-        count = sum(len(topic["partition_data"]) for topic in request["topic_data"])
-        check_count("batches", count, limits.PRODUCE_BATCHES_MAX)
-        if self._gaps and self._clock.monotonic_ms() > self._gaps_until_ms:
+    async def produce(self, session: Session, frames: list[Buffer], outbox: Outbox) -> None:
+        self._outbox = outbox
+        if self._gaps and self._edge.clock.monotonic_ms() > self._gaps_until_ms:
             self._gaps.clear()
-        response = _Response(call, request, count)
-        batches = []
-        for topic in request["topic_data"]:
-            name, topic_id = topic["name"], b""
-            answers: list[Fields] = []
-            response.fields["responses"].append({"name": name, "partition_responses": answers})
-            for given in topic["partition_data"]:
-                index, records = given["index"], given["records"] or b""
-                batch = Batch(next(self._ids), topic_id, index, -1, request["acks"], records)
-                answer = {"index": index, "error_code": Code.REQUEST_TIMED_OUT, "base_offset": -1}
-                answers.append(answer)
-                self._open[batch.id] = response, answer
+        batches: list[Batch] = []
+        topic_ids: dict[str, bytes] = {}
+        try:
+            for frame in frames:
+                request = read_request(frame)
+                session.client_id = request.client_id
+                check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
+                if self._beginning and self._follows_first(request):
+                    before, batches, topic_ids = batches, [], {}
+                    await self._writer.write(before)
+                    await outbox.drain()
+                self._accept(request, len(frame), topic_ids, batches)
+        except LogdError:
+            # The requests before an unusable one are served.
+            await self._writer.write(batches)
+            raise
+        await self._writer.write(batches)
+
+    def _follows_first(self, request: Request) -> bool:
+        records = iter(request.batches)
+        return any(
+            (name, index, *_producer_of(next(records))[:2]) in self._beginning
+            for name, partitions in request.topics
+            for index in partitions
+        )
+
+    def _accept(
+        self, request: Request, size: int, topic_ids: dict[str, bytes], batches: list[Batch]
+    ) -> None:
+        """Owe the response, and add those batches that are not refused at once."""
+        response = _Response(self._edge, request, size, self._next_id)
+        self._outbox.add(response)
+        records = iter(request.batches)
+        for name, partitions in request.topics:
+            for index in partitions:
+                batch = Batch(self._next_id, b"", index, -1, request.acks, next(records))
+                self._next_id += 1
+                self._open[batch.id] = response
                 try:
-                    self._check(name, batch, request["transactional_id"])
-                    batch.topic_id = topic_id = topic_id or self._writer.topic_id(name)
+                    if request.is_transactional:
+                        raise no_transactions()
+                    self._check_sequence(name, batch)
+                    if name not in topic_ids:
+                        topic_ids[name] = self._writer.topic_id(name)
                 except LogdError as error:
                     self._writer.refuse(batch, error.with_traceback(None))
                 else:
+                    batch.topic_id = topic_ids[name]
                     batches.append(batch)
-        await self._writer.write(batches)
-        if self._firsts:
-            await asyncio.wait([response.future])
-        return response.future
+        # The broker decides how long the bytes stay.
+        request.batches.clear()
 
-    def _check(self, name: str, batch: Batch, transactional_id: str | None) -> None:
-        if transactional_id:
-            raise no_transactions()
-        if len(batch.records) < _PRODUCER.size:
+    def _check_sequence(self, name: str, batch: Batch) -> None:
+        producer_id, epoch, number = _producer_of(batch.records)
+        if producer_id < 0:
             return
-        producer_id, epoch, number = _PRODUCER.unpack_from(batch.records)
         sequence = (name, batch.partition, producer_id, epoch)
-        if number == 0 and producer_id >= 0:
+        if number == 0:
             self._firsts[batch.id] = sequence
+            self._beginning[sequence] = batch.id
             self._gaps.discard(sequence)
         elif sequence in self._gaps:
             raise NotLeaderError(
@@ -142,13 +183,24 @@ class _Producing:
                 hint="send that one again, then this one",
             )
 
-    def _settle(self, batch_id: int, result: Result) -> None:
-        sequence = self._firsts.pop(batch_id, None)
-        if sequence and _is_passing(result) and len(self._gaps) < limits.PRODUCE_BATCHES_MAX:
-            self._gaps.add(sequence)
-            self._gaps_until_ms = self._clock.monotonic_ms() + _GAP_MS
-        response, answer = self._open.pop(batch_id)
-        response.settle(answer, result)
+    def _settle(self, batch: Batch, result: Result) -> None:
+        if self._firsts and (sequence := self._firsts.pop(batch.id, None)):
+            if self._beginning.get(sequence) == batch.id:
+                del self._beginning[sequence]
+            if _is_passing(result) and len(self._gaps) < limits.PRODUCE_BATCHES_MAX:
+                self._gaps.add(sequence)
+                self._gaps_until_ms = self._edge.clock.monotonic_ms() + _GAP_MS
+        response = self._open.pop(batch.id)
+        response.results[batch.id - response.first_id] = result
+        if isinstance(result, LogdError):
+            response.failure = result
+        response.missing -= 1
+        if not response.missing:
+            self._outbox.wake()
+
+
+def _producer_of(records: Buffer) -> tuple[int, ...]:
+    return _PRODUCER.unpack_from(records) if len(records) >= _PRODUCER.size else (-1, -1, -1)
 
 
 def _is_passing(result: Result) -> bool:
@@ -158,8 +210,8 @@ def _is_passing(result: Result) -> bool:
     )
 
 
-async def produce(call: Call, request: Fields) -> Pending:
-    return await call.session.state(_Producing).produce(call, request)
+def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Awaitable[None]:
+    return session.state(_Producing).produce(session, frames, outbox)
 
 
 async def init_producer_id(call: Call, request: Fields) -> Fields:
@@ -177,4 +229,7 @@ async def init_producer_id(call: Call, request: Fields) -> Fields:
     return {"producer_id": producer_id, "producer_epoch": epoch}
 
 
-APIS: Final = {"Produce": Api(produce, meters_itself=True), "InitProducerId": Api(init_producer_id)}
+APIS: Final[dict[str, Api | FramesApi]] = {
+    "Produce": FramesApi(produce),
+    "InitProducerId": Api(init_producer_id),
+}

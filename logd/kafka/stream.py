@@ -14,7 +14,8 @@ from typing import Final, cast
 from logd_wire.limits import KIB
 from logd_wire.records import Buffer
 
-from logd.kafka.framing import PREFIX
+from logd.kafka.framing import FRAME_BYTES_MIN, PREFIX
+from logd.kafka.primitives import INT32
 
 SMALL_FRAME_BYTES: Final = 32 * KIB
 
@@ -47,9 +48,26 @@ class Stream(asyncio.BufferedProtocol):
     async def read(self, size: int) -> bytes:
         """The next `size` bytes, SMALL_FRAME_BYTES at most."""
         self._ahead_max = SMALL_FRAME_BYTES
-        data = await self.peek(size)
+        while len(self._received) < size:
+            await self._more()
+        data = bytes(self._received[:size])
         del self._received[:size]
         return data
+
+    def read_alike(self, frame: Buffer, count_max: int, size_max: int) -> list[Buffer]:
+        """The frames with the API and version of `frame` that follow it and are here in full."""
+        received, kind = self._received, bytes(frame[INT32.size : PREFIX.size])
+        frames: list[Buffer] = []
+        at = 0
+        while len(frames) < count_max and received.startswith(kind, at + INT32.size):
+            size = INT32.unpack_from(received, at)[0]
+            end = at + INT32.size + size
+            if not FRAME_BYTES_MIN <= size <= size_max or end > len(received):
+                break
+            frames.append(bytes(received[at:end]))
+            at = end
+        del received[:at]
+        return frames
 
     async def read_into(self, target: memoryview) -> None:
         """Fill `target`."""

@@ -14,15 +14,16 @@ from logd_wire.errors import AuthenticationError, AuthError
 
 from logd.kafka.apis import APIS
 from logd.kafka.codec import codec_of
-from logd.kafka.edge import Call, KafkaEdge, Session
+from logd.kafka.edge import Call, FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code
+from logd.kafka.outbox import Outbox
 from logd.kafka.primitives import Reader, Writer
 from logd.kafka.schema import SCHEMAS
 from logd.metadata import SetUser
 from logd.model.access import Permission
 from logd.node.logins.origin import Origin
 from logd.testing import run
-from tests.support.kafka import batch, fetching, producing
+from tests.support.kafka import batch, fetching, frame, producing
 from tests.support.rights import (
     ANN,
     NOBODY,
@@ -224,6 +225,14 @@ async def kafka(cluster, caller, api, /, **fields):
     edge, schema = KafkaEdge(services_of(cluster), cluster.clock, {1: "k:1"}), SCHEMAS[api]
     session = Session(edge, Origin(caller.peer))
     session.caller = caller
+    if isinstance(APIS[api], FramesApi):
+        sent = []
+        outbox = Outbox(cluster.clock, sent.extend, sent.append)
+        await APIS[api].handler(session, [frame(api, schema.versions[-1], **fields)], outbox)
+        await outbox.drain()
+        outbox.close()
+        body = Reader(b"".join(sent)[9:], flexible=True)
+        return codec_of(schema, "response", schema.versions[-1]).read(body)
     call = Call(edge, caller, session, schema.versions[-1], "test")
     response = await APIS[api].handler(call, over_the_wire(schema, "request", fields))
     return over_the_wire(

@@ -81,7 +81,7 @@ async def commit(call: Call, request: Fields) -> Fields | Pending:
     except LogdError as error:
         return _refused_commit(call, request, error)
 
-    async def respond() -> Fields | None:
+    async def respond() -> Fields:
         try:
             outcomes = dict(zip(offsets, await stored, strict=True))
         except LogdError as error:

@@ -11,6 +11,7 @@ import pytest
 
 from logd.kafka.apis import APIS
 from logd.kafka.connection import OWED_MAX
+from logd.kafka.stream import Stream
 from tests.integration.kafka.test_records import fetched, produced
 from tests.support.kafka import batch, fetching, frame, kafka_node, producing
 from tests.support.rpc_server import eventually
@@ -46,9 +47,54 @@ async def test_produce_requests_overlap_and_are_answered_in_order(kafka):
 
 async def test_a_produce_request_times_out(kafka):
     client = await kafka.connect()
+    # The timer of this request is still set when the next one needs an earlier one.
+    await client.call("Produce", 9, **producing("t", batch(b"a")) | {"timeout_ms": 2**31 - 1})
     async with stalled_disk(kafka):
-        request = producing("t", batch(b"a")) | {"timeout_ms": 1}
-        assert produced(await client.call("Produce", 9, **request)) == [(7, -1)]
+        for timeout_ms in (1, 1_100):
+            client.send("Produce", 9, **producing("t", batch(b"a")) | {"timeout_ms": timeout_ms})
+        assert [produced(await client.receive()) for _ in range(2)] == [[(7, -1)]] * 2
+    assert produced(await client.call("Produce", 9, **producing("t", batch(b"a")))) == [(0, 3)]
+
+
+async def test_requests_that_arrive_together_are_answered_in_few_writes(kafka, monkeypatch):
+    writes, write = [], Stream.write
+    monkeypatch.setattr(Stream, "write", lambda *args: (writes.append(1), write(*args)))
+    client = await kafka.connect()
+    async with stalled_disk(kafka):
+        for version in [9] * 100 + [3] * 100:
+            client.send("Produce", version, **producing("t", batch(b"a")))
+        await eventually(lambda: kafka.server.under_way == 200)
+    for offset in range(200):
+        assert produced(await client.receive()) == [(0, offset)]
+    assert len(writes) < 10
+
+
+async def test_a_first_batch_holds_up_only_its_successor(kafka):
+    def request(partition, sequence):
+        records = batch(b"a", producer_id=7, producer_epoch=0, base_sequence=sequence)
+        fields = producing("t", records)
+        fields["topic_data"][0]["partition_data"][0]["index"] = partition
+        return fields
+
+    client, budget = await kafka.connect(), kafka.node.broker.budgets["produce"]
+    async with stalled_disk(kafka):
+        for partition, sequence in [(0, 0), (1, 0), (2, 0), (0, 1)]:
+            client.send("Produce", 9, **request(partition, sequence))
+        await eventually(lambda: kafka.server.under_way == 4)
+        assert budget.held == 3 * len(batch(b"a"))
+    assert [produced(await client.receive()) for _ in range(4)] == [[(0, 0)]] * 3 + [[(0, 1)]]
+
+
+@pytest.mark.parametrize("size", [10, 9, 2_000])
+async def test_requests_before_an_unusable_one_are_answered(tmp_path, size):
+    async with kafka_node(tmp_path, {"limits.kafka_frame_bytes": "1KiB"}) as kafka:
+        await kafka.node.broker.create_topic("t", partitions=1)
+        client = await kafka.connect()
+        good = frame("Produce", 9, **producing("t", batch(b"a")))
+        client.writer.write(good + struct.pack(">i", size) + good[4:].ljust(size, b"\0")[:size])
+        client.expect("Produce", 9)
+        assert produced(await client.receive()) == [(0, 0)]
+        assert await client.is_closed()
 
 
 async def test_a_stop_answers_writes_and_ends_waiting_reads(kafka):

@@ -1,0 +1,91 @@
+"""The specialised codec of Produce agrees with the tables."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from logd.kafka.framing import decode_request, encode_response
+from logd.kafka.primitives import MalformedError
+from logd.kafka.produce_codec import PRODUCE, read_request, write_success
+from logd.runtime.records.outcomes import ProduceOutcome
+from tests.support.kafka import frame
+
+
+def random_frame(rng, version):
+    def partition():
+        records = rng.choice([None, b"", rng.randbytes(5), rng.randbytes(200), bytes(17_000)])
+        return {"index": rng.randrange(-2, 2**31), "records": records}
+
+    def topic():
+        count = rng.choice([0, 1, 1, 3, 130])
+        name = "é" * rng.choice([0, 1, 100])
+        return {"name": name, "partition_data": [partition() for _ in range(count)]}
+
+    return frame(
+        "Produce",
+        version,
+        rng.randrange(-5, 2**31),
+        transactional_id=rng.choice([None, "", "x"]),
+        acks=rng.randrange(-1, 3),
+        timeout_ms=rng.randrange(2**31),
+        topic_data=[topic() for _ in range(rng.randrange(3))],
+    )
+
+
+def by_tables(data):
+    header, fields = decode_request(data)
+    topics = fields["topic_data"]
+    return (
+        *header[1:],
+        bool(fields["transactional_id"]),
+        fields["acks"],
+        fields["timeout_ms"],
+        [(topic["name"], [each["index"] for each in topic["partition_data"]]) for topic in topics],
+        [each["records"] or b"" for topic in topics for each in topic["partition_data"]],
+    )
+
+
+def outcome_of(read, data):
+    try:
+        return read(data)
+    except MalformedError:
+        return "refused"
+
+
+@pytest.mark.parametrize("version", PRODUCE.versions)
+def test_requests_are_read_or_refused_alike(version):
+    rng, refused = random.Random(version), 0
+    for _ in range(20):
+        data = random_frame(rng, version)
+        assert read_request(data) == by_tables(data)
+        for _ in range(10):
+            damaged = bytearray(data[: rng.choice([len(data), rng.randrange(14, len(data))])])
+            at = rng.randrange(8, min(len(damaged), rng.choice([40, len(data)])))
+            damaged[at] = rng.choice([0, 1, 2, 0x7F, 0x80, 0xFF])
+            expected = outcome_of(by_tables, damaged)
+            assert outcome_of(read_request, damaged) == expected
+            refused += expected == "refused"
+    assert 0 < refused < 200
+
+
+@pytest.mark.parametrize("version", PRODUCE.versions)
+def test_responses_have_the_same_bytes(version):
+    rng = random.Random(version)
+    for _ in range(10):
+        data = random_frame(rng, version)
+        request, outcomes, topics = read_request(data), [], []
+        for name, partitions in request.topics:
+            topics.append({"name": name, "partition_responses": (answers := [])})
+            for index in partitions:
+                base, start = rng.randrange(2**63), rng.randrange(2**63)
+                outcomes.append(ProduceOutcome(base, 1, 2, True, 3, start, False))
+                answers.append({"index": index, "base_offset": base, "log_start_offset": start})
+        expected = encode_response(decode_request(data)[0], {"responses": topics})
+        assert write_success(request, outcomes) == b"".join(expected)
+
+
+def test_large_batches_are_not_copied():
+    data = frame("Produce", 9, topic_data=[{"partition_data": [{"records": bytes(100_000)}]}])
+    assert read_request(data).batches[0].obj is data
