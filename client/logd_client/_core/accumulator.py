@@ -1,10 +1,9 @@
 """Where records wait for their batch to be sent.
 
 Most records go straight into an open batch, by the intake of their topic. Those that it declines
-are appended here, under a lock. The I/O thread takes batches out. The rule of when an open batch is
-closed (adaptive linger): when it is full; when nothing of its partition is in flight and the node
-is not busy; when somebody waits for it; when it is `linger_ms` old; when the buffer is full. While
-two batches of its partition are in flight, only a full one is closed.
+are appended here, under a lock. The I/O thread takes batches out. An open batch is closed when it
+is full, when its node's `Linger` lets it go, when somebody waits for it, or when the buffer is
+full. While two batches of its partition are in flight, only a full one is closed.
 """
 
 from __future__ import annotations
@@ -132,7 +131,10 @@ class Accumulator:
             self._order += 1
             target.open = batch
             self.by_age.append(batch)
-            self.attend(target)
+            if target.linger is not None and target.linger.holds:
+                self.work[target] = None
+            else:
+                self.attend(target)
         topic.intake.put(builder, batch, target.partition, batch.calls)
         return batch, index
 
@@ -181,6 +183,11 @@ class Accumulator:
 
     def close(self, queue: PartitionQueue) -> None:
         """Move the open batch of `queue` to those that can be sent."""
+        self.seal(queue)
+        self.attend(queue)
+
+    def seal(self, queue: PartitionQueue) -> None:
+        """As `close`, for the I/O thread while it looks at `queue`."""
         batch = queue.open
         assert batch is not None and batch.builder is not None
         batch.count = batch.builder.close()
@@ -191,7 +198,6 @@ class Accumulator:
         queue.closed.append(batch)
         if queue.topic.sticky is queue and queue.topic.partitions > 1:
             self._move_sticky(queue.topic)
-        self.attend(queue)
 
     def shut(self) -> list[ProducerBatch]:
         """Take no more records; return every batch that is not done, oldest first."""
@@ -229,12 +235,11 @@ class Accumulator:
 
     # ---- the I/O thread ----------------------------------------------------------------------
 
-    def take_work(self) -> list[PartitionQueue]:
+    def take_work(self) -> dict[PartitionQueue, None]:
         """Return the queues to look at and clear the list; takes the lock."""
         with self.lock:
             self._woken = False
-            found = list(self.work)
-            self.work.clear()
+            found, self.work = self.work, {}
             by_age = self.by_age
             while by_age and by_age[0].done:
                 by_age.popleft()

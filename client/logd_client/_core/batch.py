@@ -12,6 +12,7 @@ from logd_wire.checksum import crc32c
 from logd_wire.errors import LogdError
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
+from logd_client._core.linger import Linger
 from logd_client._core.ports import Lock, OwnedLock
 from logd_client.values import RecordMetadata
 
@@ -191,6 +192,7 @@ class PartitionQueue:
         "in_flight",
         "last_ack_ms",
         "leader_epoch",
+        "linger",
         "needs_new_identity",
         "next_sequence",
         "open",
@@ -206,6 +208,8 @@ class PartitionQueue:
         self.partition = partition
         self.open: ProducerBatch | None = None
         self.urgent = False
+        #: That of the node which led the partition when it was looked at last.
+        self.linger: Linger | None = None
         self.closed: deque[ProducerBatch] = deque()
         self.in_flight: list[ProducerBatch] = []
         self.blocked_until_ms = 0.0

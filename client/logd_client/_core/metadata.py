@@ -16,6 +16,7 @@ others. So:
 from __future__ import annotations
 
 from dataclasses import field
+from typing import NamedTuple
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
@@ -23,8 +24,7 @@ from logd_wire.errors import LogdError
 from logd_client.values import NodeInfo
 
 
-@dataclass(frozen=True, slots=True)
-class Leader:
+class Leader(NamedTuple):
     """Where to send what concerns one partition."""
 
     topic_id: bytes

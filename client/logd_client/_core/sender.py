@@ -18,10 +18,10 @@ Order and exactly-once within a partition rest on these rules:
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from logd_wire.deferred import dataclass
 from logd_wire.errors import (
     ErrorCode,
     LogdError,
@@ -33,13 +33,12 @@ from logd_client._core.accumulator import Accumulator
 from logd_client._core.backoff import Backoff, RetryBudget
 from logd_client._core.batch import PartitionQueue, ProducerBatch
 from logd_client._core.dividing import divide
+from logd_client._core.linger import Linger
 from logd_client._core.losses import expired, refused_after_silence
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import Rng
 from logd_client._core.refusals import as_refusal_to, is_refusal
 
-#: Batches in flight to one node above which an idle partition lingers like a busy one.
-EAGER_BATCHES_MAX: Final = 8
 #: Without an acknowledgement for so long the leader may have forgotten our producer id.
 WINDOW_TRUST_MS: Final = 60_000.0
 SEQUENCE_MASK: Final = 0x7FFFFFFF
@@ -77,8 +76,7 @@ class Send(NamedTuple):
     batch: ProducerBatch
 
 
-@dataclass(frozen=True, slots=True)
-class Ack:
+class Ack(NamedTuple):
     """What the leader answered for one batch."""
 
     base_offset: int
@@ -115,10 +113,10 @@ class Sender:
         self._budget = RetryBudget()
         self._linger_ms = accumulator.config.linger_ms
         self._look: dict[PartitionQueue, None] = {}
-        self._lingering: dict[PartitionQueue, None] = {}
+        #: By the address of the node.
+        self._lingers: defaultdict[str, Linger] = defaultdict(Linger)
         self._blocked: dict[PartitionQueue, None] = {}
         self._waiting_identity: dict[PartitionQueue, None] = {}
-        self._node_in_flight: dict[str, int] = {}
         self._identity: tuple[int, int] | None = None
         #: A producer id is needed: obtain one and call `on_identity`.
         self.wants_identity = False
@@ -130,47 +128,32 @@ class Sender:
     def drain(self, now_ms: float) -> list[Send]:
         """Return what is to be sent now; the batches count as in flight from here on."""
         self._expire(now_ms)
-        look = dict.fromkeys(self._accumulator.take_work())
-        look.update(self._look)
-        self._look.clear()
-        self._due(look, now_ms)
+        look, self._look = self._look, {}
+        # Before the work is taken: a caller who finds that nothing holds wakes this thread.
+        for linger in self._lingers.values():
+            look.update(linger.end_if_over(now_ms))
+        look.update(self._accumulator.take_work())
+        for queue in [each for each in self._blocked if each.blocked_until_ms <= now_ms]:
+            del self._blocked[queue]
+            look[queue] = None
         sends: list[Send] = []
         for queue in look:
             self._drain_queue(queue, now_ms, sends)
+        for linger in self._lingers.values():
+            if linger.awaited and self._linger_ms:
+                linger.begin(now_ms + self._linger_ms)
         return sends
 
     def next_deadline_ms(self) -> float | None:
         """When `drain` must run next if nothing happens before; None: no need."""
-        deadlines = [queue.blocked_until_ms for queue in self._blocked]
-        for queue in self._lingering:
-            batch = queue.open
-            if batch is not None:
-                deadlines.append(batch.created_ms + self._linger_ms)
-                break
+        deadlines = [linger.until_ms for linger in self._lingers.values() if linger.holds]
+        deadlines += [queue.blocked_until_ms for queue in self._blocked]
         by_age = self._accumulator.by_age
         if by_age:
             deadlines.append(by_age[0].deadline_ms)
         return min(deadlines, default=None)
 
-    def _due(self, look: dict[PartitionQueue, None], now_ms: float) -> None:
-        """Add the queues whose wait is over."""
-        for queue in [each for each in self._blocked if each.blocked_until_ms <= now_ms]:
-            del self._blocked[queue]
-            look[queue] = None
-        over: list[PartitionQueue] = []
-        for queue in self._lingering:
-            batch = queue.open
-            if batch is not None and batch.created_ms + self._linger_ms > now_ms:
-                break
-            over.append(queue)
-        for queue in over:
-            del self._lingering[queue]
-            look[queue] = None
-
     def _drain_queue(self, queue: PartitionQueue, now_ms: float, sends: list[Send]) -> None:
-        # If it lingers still, it does so behind those that were looked at before: `_due` stops at
-        # the first whose time has not come.
-        self._lingering.pop(queue, None)
         if queue.blocked_until_ms > now_ms:
             self._blocked[queue] = None
             return
@@ -179,20 +162,23 @@ class Sender:
         leader = self._leader(queue, now_ms)
         if leader is None:
             return
+        linger = queue.linger = self._lingers[leader.address]
         in_flight = queue.in_flight
         window = self._window(queue, now_ms)
-        while queue.has_room(window, self._accumulator.config.alone_bytes):
-            batch = self._next(queue, leader, now_ms)
+        holds = linger.holds
+        while not in_flight or queue.has_room(window, self._accumulator.config.alone_bytes):
+            batch = self._next(queue, linger, now_ms, holds=holds)
             if batch is None or not self._identify(queue, batch):
                 return
             queue.closed.popleft()
             in_flight.append(batch)
-            batch.address = leader.address
-            batch.topic_id = leader.topic_id
-            batch.leader_epoch = leader.epoch
-            counts = self._node_in_flight
-            counts[leader.address] = counts.get(leader.address, 0) + 1
+            batch.topic_id, _, batch.leader_epoch, batch.address = leader
+            linger.awaited.add(batch)
             sends.append(Send(leader, batch))
+            if not queue.closed and queue.open is None:
+                return
+            # What follows a full batch is about to fill too.
+            holds = True
 
     def _window(self, queue: PartitionQueue, now_ms: float) -> int:
         if not self._idempotent:
@@ -218,7 +204,9 @@ class Sender:
             queue.window = 1
         return leader
 
-    def _next(self, queue: PartitionQueue, leader: Leader, now_ms: float) -> ProducerBatch | None:
+    def _next(
+        self, queue: PartitionQueue, linger: Linger, now_ms: float, *, holds: bool
+    ) -> ProducerBatch | None:
         accumulator, closed = self._accumulator, queue.closed
         # A caller may fill and close a batch, and open the next one, between two looks without it.
         with accumulator.lock:
@@ -229,22 +217,12 @@ class Sender:
             batch = queue.open
             if batch is None:
                 return None
-            if not self._lingers(queue, batch, leader, now_ms):
-                accumulator.close(queue)
-                accumulator.work.pop(queue, None)
+            due_ms = batch.created_ms + self._linger_ms
+            if not holds or due_ms <= now_ms or queue.urgent or accumulator.space_waiters:
+                accumulator.seal(queue)
                 return batch
-        self._lingering[queue] = None
+        linger.gather(queue, due_ms)
         return None
-
-    def _lingers(
-        self, queue: PartitionQueue, batch: ProducerBatch, leader: Leader, now_ms: float
-    ) -> bool:
-        if queue.urgent or self._accumulator.space_waiters:
-            return False
-        if batch.created_ms + self._linger_ms <= now_ms:
-            return False
-        idle = not queue.in_flight
-        return not (idle and self._node_in_flight.get(leader.address, 0) < EAGER_BATCHES_MAX)
 
     # ---- producer ids ------------------------------------------------------------------------
 
@@ -297,6 +275,8 @@ class Sender:
         """The leader has the batch (or nobody is asked: acks=0)."""
         queue = self._leave_flight(batch)
         queue.widen(now_ms)
+        if queue.closed or queue.open is not None:
+            self._look[queue] = None
         self._budget.success()
         if not batch.done:
             batch.base_offset = ack.base_offset
@@ -311,6 +291,7 @@ class Sender:
     ) -> None:
         """The batch was refused, or its fate is unknown. `sent`: it may have reached a node."""
         queue = self._leave_flight(batch)
+        self._look[queue] = None
         if sent and error.retriable and error.code not in _NOT_APPENDED:
             batch.maybe_appended = True
         if batch.done:
@@ -402,8 +383,7 @@ class Sender:
     def _leave_flight(self, batch: ProducerBatch) -> PartitionQueue:
         queue = batch.queue
         queue.in_flight.remove(batch)
-        self._node_in_flight[batch.address] -= 1
-        self._look[queue] = None
+        self._lingers[batch.address].awaited.discard(batch)
         return queue
 
     def _fail(self, queue: PartitionQueue, batch: ProducerBatch, error: LogdError) -> None:

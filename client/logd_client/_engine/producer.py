@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 import logging
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import field
 from functools import partial
@@ -37,9 +38,9 @@ from logd_client._transport.methods import INIT_PRODUCER_ID
 
 logger = logging.getLogger("logd.client.producer")
 
-#: A clock may tick more coarsely than the loop: after a shorter wait it could stand where it stood,
-#: and a deadline just ahead would be waited for in no time, again and again.
-TIMER_MS_MIN = 0.05
+#: uvloop's timers tick in milliseconds, and a clock may too: a deadline just ahead would be waited
+#: for in no time, again and again.
+TIMER_MS_MIN = 1.0
 #: A topic that gets no record during so many refreshes of the metadata may be forgotten.
 IDLE_REFRESHES = 4
 
@@ -101,6 +102,7 @@ class ProducerEngine:
         self._backoff = Backoff()
         self._links: dict[str, ProduceLink] = {}
         self._timer: asyncio.TimerHandle | None = None
+        self._timer_ms = math.inf
         self._pump_due = False
         self._metadata_task: asyncio.Task[None] | None = None
         self._identity_task: asyncio.Task[None] | None = None
@@ -170,15 +172,20 @@ class ProducerEngine:
         return leader is not None and leader.address != address
 
     def _set_timer(self, now_ms: float) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        deadlines = [self.sender.next_deadline_ms()]
-        deadlines += [link.suspect_at_ms for link in self._links.values()]
-        deadline_ms = min((each for each in deadlines if each is not None), default=None)
-        if deadline_ms is not None and not self.closed:
+        """A timer that comes too early stays: most deadlines are gone before their time."""
+        deadlines = [link.suspect_at_ms for link in self._links.values()]
+        deadlines.append(self.sender.next_deadline_ms())
+        deadline_ms = min([each for each in deadlines if each is not None], default=math.inf)
+        if deadline_ms < self._timer_ms and not self.closed:
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer_ms = deadline_ms
             delay_ms = max(TIMER_MS_MIN, deadline_ms - now_ms)
-            self._timer = self._loop.call_later(delay_ms / 1000, self._pump)
+            self._timer = self._loop.call_later(delay_ms / 1000, self._on_timer)
+
+    def _on_timer(self) -> None:
+        self._timer, self._timer_ms = None, math.inf
+        self._pump()
 
     def _on_result(self, batch: ProducerBatch, answer: Ack | LogdError, sent: bool) -> None:
         now_ms = self.clock.monotonic_ms()
