@@ -212,10 +212,8 @@ class Broker:
         (the leader; 0 likewise, and nobody is told).
         """
         try:
-            found = self.writable(TopicPartitionId(TopicId(topic_id), partition))
-            if found.config.queue is not None:
-                return self.queues.produce(found, records, leader_epoch=leader_epoch, acks=acks)
-            return found.append(records, leader_epoch=leader_epoch, acks=acks)
+            self.check_writable()
+            return self.append(topic_id, partition, records, leader_epoch, acks)
         except LogdError as error:
             future = asyncio.get_running_loop().create_future()
             future.set_exception(error)
@@ -223,9 +221,24 @@ class Broker:
 
     def writable(self, key: TopicPartitionId) -> Partition:
         """The partition, if this node takes writes for it."""
+        self.check_writable()
+        return self._partitions.find(key, -1, self.image)
+
+    def check_writable(self) -> None:
+        """Raise LogdError unless this node takes writes. It holds until the caller waits."""
         self.check_running()
         self._check_serving()
-        return self._partitions.find(key, -1, self.image)
+
+    def append(
+        self, topic_id: bytes, partition: int, records: Buffer, leader_epoch: int, acks: int
+    ) -> asyncio.Future[ProduceOutcome]:
+        """As `produce`, after `check_writable`; what is refused at once is raised."""
+        key = TopicPartitionId(TopicId(topic_id), partition)
+        found = self._partitions.copy_of(key, self._metadata.image)
+        if found.config.queue is None:
+            return found.append(records, leader_epoch=leader_epoch, acks=acks)
+        found.check_readable()
+        return self.queues.produce(found, records, leader_epoch=leader_epoch, acks=acks)
 
     def fetch_session(self, peer: str) -> FetchSession:
         """The reading state of one new stream from `peer`."""

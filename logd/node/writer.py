@@ -1,6 +1,6 @@
 """The write path of one stream or connection.
 
-    request -> checks -> budget -> broker.produce -> ... -> result -> response
+    request -> checks -> budget -> broker.append -> ... -> result -> response
 
 A request's bytes are on the connection's account from before the next one is read until the
 broker has let go of them, whatever becomes of the stream: a client that leaves gives back nothing
@@ -19,6 +19,7 @@ from logd_wire.errors import (
     LogdError,
     OutcomeUnknownError,
 )
+from logd_wire.limits import BATCH_BYTES_MAX, BATCH_HEADER_BYTES, PARTITIONS_PER_TOPIC_MAX
 from logd_wire.records import Buffer
 
 from logd.model.access import Operation
@@ -26,6 +27,8 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
+    ACKS,
+    INT32_MAX,
     check_acks,
     check_batch_size,
     check_leader_epoch,
@@ -89,19 +92,27 @@ class Writer:
 
     async def wait_for_room(self) -> None:
         """Wait while the budget is used up; an edge calls this before it reads a request."""
-        await self._budget.acquire(1)
+        if not self._budget.try_acquire(1):
+            await self._budget.acquire(1)
         self._budget.release(1)
 
     async def write(self, batches: Iterable[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
         self._follow_rights()
         accepted = [batch for batch in batches if self._passes(batch)]
-        size = sum(len(batch.records) for batch in accepted)
+        size = sum([len(batch.records) for batch in accepted])
         await self._budget.acquire(size)
         if self._follow_rights():
             accepted = [batch for batch in accepted if self._passes(batch)]
             self._budget.release(size - sum(len(batch.records) for batch in accepted))
         begun_ns = self._now_ns()
+        try:
+            self._broker.check_writable()
+        except LogdError as error:
+            for batch in accepted:
+                size, batch.records = len(batch.records), b""
+                self._failed(batch, size, begun_ns, error)
+            return
         for batch in accepted:
             self._produce(batch, begun_ns)
 
@@ -114,6 +125,15 @@ class Writer:
         return True
 
     def _passes(self, batch: Batch) -> bool:
+        # `_check` without its calls, which say what is wrong.
+        if (
+            self._authorized.get(batch.topic_id)
+            and 0 <= batch.partition < PARTITIONS_PER_TOPIC_MAX
+            and -1 <= batch.leader_epoch <= INT32_MAX
+            and batch.acks in ACKS
+            and BATCH_HEADER_BYTES <= len(batch.records) <= BATCH_BYTES_MAX
+        ):
+            return True
         try:
             self._check(batch)
         except Exception as error:
@@ -153,38 +173,35 @@ class Writer:
         records, batch.records = batch.records, b""
         size = len(records)
         try:
-            outcome = self._broker.produce(
-                batch.topic_id,
-                batch.partition,
-                records,
-                leader_epoch=batch.leader_epoch,
-                acks=batch.acks,
+            outcome = self._broker.append(
+                batch.topic_id, batch.partition, records, batch.leader_epoch, batch.acks
             )
         except Exception as error:
-            self._budget.release(size)
-            self.refuse(batch, error)
+            self._failed(batch, size, begun_ns, error)
             return
         outcome.add_done_callback(partial(self._done, batch, size, begun_ns))
 
     def _done(
         self, batch: Batch, size: int, begun_ns: int, outcome: asyncio.Future[ProduceOutcome]
     ) -> None:
+        error = _given_up() if outcome.cancelled() else outcome.exception()
+        if error is not None:
+            self._failed(batch, size, begun_ns, error)
+            return
         self._budget.release(size)
-        # Looked at in any case, so that asyncio does not complain of one that nobody is told.
-        failure = _failure(outcome, self._where)
-        if failure is None:
-            self._meter.succeeded(self._now_ns() - begun_ns)
-            self._answer(batch, outcome.result())
-        else:
-            self._meter.failed(failure.code.name, self._now_ns() - begun_ns)
-            self._answer(batch, failure)
+        self._meter.succeeded(self._now_ns() - begun_ns)
+        self._answer(batch, outcome.result())
+
+    def _failed(self, batch: Batch, size: int, begun_ns: int, error: BaseException) -> None:
+        self._budget.release(size)
+        # An answer may wait for long, and the frames of its trace hold the records.
+        failure = presentable(error, self._where).with_traceback(None)
+        self._meter.failed(failure.code.name, self._now_ns() - begun_ns)
+        self._answer(batch, failure)
 
 
-def _failure(outcome: asyncio.Future[ProduceOutcome], where: str) -> LogdError | None:
-    if outcome.cancelled():
-        return OutcomeUnknownError(
-            "the node gave the batch up before it knew its fate",
-            hint="send it again; a producer id makes that safe",
-        )
-    error = outcome.exception()
-    return None if error is None else presentable(error, where)
+def _given_up() -> OutcomeUnknownError:
+    return OutcomeUnknownError(
+        "the node gave the batch up before it knew its fate",
+        hint="send it again; a producer id makes that safe",
+    )

@@ -16,7 +16,6 @@ from logd.node.writer import Batch, Result
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
-from logd.runtime.records.outcomes import ProduceOutcome
 
 METHOD: Final = "/logd.v1.Log/Produce"
 
@@ -116,21 +115,19 @@ def _response(ready: list[tuple[int, Result]]) -> log_pb2.ProduceResponse:
     for batch_id, result in ready:
         if isinstance(result, LogdError):
             add(id=batch_id, error=to_proto(result))
-        else:
-            _fill(add(id=batch_id), result)
+            continue
+        add(
+            id=batch_id,
+            base_offset=result.base_offset,
+            leader_epoch=result.leader_epoch,
+            append_time_ms=result.append_time_ms,
+            synced=result.synced,
+            replicas=result.replicas,
+            log_start_offset=result.log_start_offset,
+            duplicate=result.duplicate,
+            deduplicated=result.deduplicated,
+        )
     return response
-
-
-def _fill(result: log_pb2.ProduceResult, outcome: ProduceOutcome) -> None:
-    result.base_offset = outcome.base_offset
-    result.leader_epoch = outcome.leader_epoch
-    result.append_time_ms = outcome.append_time_ms
-    result.synced = outcome.synced
-    result.replicas = outcome.replicas
-    result.log_start_offset = outcome.log_start_offset
-    result.duplicate = outcome.duplicate
-    if outcome.deduplicated:
-        result.deduplicated.update(outcome.deduplicated)
 
 
 class ProduceHandlers:

@@ -265,6 +265,14 @@ class FakeBroker:
             future.set_result(outcome)
         return future
 
+    def check_writable(self) -> None:
+        self._fail("check_writable")
+
+    def append(
+        self, topic_id: bytes, partition: int, records: bytes, leader_epoch: int, acks: int
+    ) -> asyncio.Future[Any]:
+        return self.produce(topic_id, partition, records, leader_epoch=leader_epoch, acks=acks)
+
     def answer_held(self, failure: BaseException | None = None) -> None:
         held, self.held = self.held, []
         for future, outcome in held:

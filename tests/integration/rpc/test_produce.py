@@ -82,6 +82,8 @@ async def test_results_that_are_ready_together_share_a_response(
 async def test_refused_batches_do_not_end_the_stream(edge: Serving, producer: Producer) -> None:
     good = batch()
     await producer.send(
+        # First, so that the others are checked as those of a topic that is known.
+        producer.entry(12, good),
         producer.entry(1, good, topic_id=b"short"),
         producer.entry(2, good, topic_id=bytes(16)),
         producer.entry(3, good, partition=-1),
@@ -93,7 +95,6 @@ async def test_refused_batches_do_not_end_the_stream(edge: Serving, producer: Pr
         producer.entry(9, good[:-1] + b"\xff"),
         producer.entry(10, good + good),
         producer.entry(11, bytes(BATCH_BYTES_MAX + 1)),
-        producer.entry(12, good),
     )
     results = await producer.results(12)
     codes = {number: result.error.code for number, result in results.items()}
@@ -111,6 +112,16 @@ async def test_refused_batches_do_not_end_the_stream(edge: Serving, producer: Pr
         11: ErrorCode.BATCH_TOO_LARGE,
         12: 0,
     }
+    assert edge.broker.budget.held == 0
+
+
+async def test_a_node_that_takes_no_writes_refuses_each_batch_of_a_request(
+    edge: Serving, producer: Producer
+) -> None:
+    edge.broker.failures["check_writable"] = NotLeaderError("out of service")
+    await producer.send(producer.entry(1, batch()), producer.entry(2, batch()))
+    results = await producer.results(2)
+    assert [result.error.code for result in results.values()] == [ErrorCode.NOT_LEADER] * 2
     assert edge.broker.budget.held == 0
 
 
