@@ -70,7 +70,7 @@ def owned_lock() -> Any:
 
 def event() -> Event:
     """An event that any thread may set, and any thread or greenlet may wait for."""
-    return _GreenEvent() if are_green() else threading.Event()
+    return _GreenEvent() if are_green() else _NativeEvent()
 
 
 def future() -> Future[Any]:
@@ -102,6 +102,35 @@ class _NativeThread:
 
     def is_alive(self) -> bool:
         return self._running.locked()
+
+
+class _NativeEvent:
+    """An event that stays set. One is made for each wait, at a fraction of `threading.Event`."""
+
+    __slots__ = ("_gate", "_is_set")
+
+    def __init__(self) -> None:
+        self._is_set = False
+        self._gate = _thread.allocate_lock()
+        self._gate.acquire()
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def set(self) -> None:
+        self._is_set = True
+        try:  # noqa: SIM105 (`suppress` would cost more than the rest)
+            self._gate.release()
+        except RuntimeError:
+            # It is open already.
+            pass
+
+    def wait(self, timeout: float | None = None) -> bool:
+        seconds = -1 if timeout is None else max(0.0, timeout)
+        if not self._is_set and self._gate.acquire(True, seconds):
+            # For the next one who waits.
+            self.set()
+        return self._is_set
 
 
 class _GreenEvent:

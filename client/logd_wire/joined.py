@@ -6,9 +6,12 @@ is written, and into the result. For a request of 1 MiB that takes five times as
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from collections.abc import Sequence
+from typing import Any, Final, Protocol
 
 _LENGTH_DELIMITED: Final = 2
+#: Below this average size of a batch, protobuf's copies cost less than joining in Python.
+JOINED_BYTES_MIN: Final = 4096
 
 
 class Outgoing(Protocol):
@@ -46,6 +49,21 @@ class JoinedMessage:
         """The bytes of the message: always the same ones."""
         del deterministic
         return b"".join(self._parts)
+
+
+def with_records(message: Outgoing, name: str, records: Sequence[bytes]) -> Outgoing:
+    """`message` with these batches as the `records` of the entries in `name`, its only field."""
+    entries = getattr(message, name)
+    if sum(map(len, records)) <= JOINED_BYTES_MIN * len(records):
+        for entry, batches in zip(entries, records, strict=True):
+            entry.records = batches
+        return message
+    described: Any = message
+    field = described.DESCRIPTOR.fields_by_name[name]
+    joined = JoinedMessage(field.number, field.message_type.fields_by_name["records"].number)
+    for entry, batches in zip(entries, records, strict=True):
+        joined.add(entry, batches)
+    return joined
 
 
 def _varint(value: int) -> bytes:

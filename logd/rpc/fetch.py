@@ -11,7 +11,7 @@ from typing import Final
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError
-from logd_wire.joined import JoinedMessage
+from logd_wire.joined import Outgoing, with_records
 from logd_wire.limits import MIB
 
 from logd.node.incidents import presentable
@@ -98,30 +98,26 @@ class FetchStream:
             self._reader.sent()
 
 
-def next_response(frames: list[FetchFrame]) -> JoinedMessage:
+def next_response(frames: list[FetchFrame]) -> Outgoing:
     """Take as many frames off the end of the list as go into one `FetchResponse`, at least one."""
     size = 0
-    response = JoinedMessage(
-        log_pb2.FetchResponse.PARTITIONS_FIELD_NUMBER,
-        log_pb2.FetchedPartition.RECORDS_FIELD_NUMBER,
-    )
+    response = log_pb2.FetchResponse()
+    add = response.partitions.add
+    taken: list[bytes] = []
     while frames and (size == 0 or size + len(frames[-1].records) <= RESPONSE_BYTES):
         frame = frames.pop()
         size += len(frame.records) + FRAME_OVERHEAD_BYTES
-        response.add(_without_records(frame), frame.records)
-    return response
-
-
-def _without_records(frame: FetchFrame) -> log_pb2.FetchedPartition:
-    return log_pb2.FetchedPartition(
-        subscription_id=frame.subscription_id,
-        error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
-        high_watermark=frame.high_watermark,
-        log_start_offset=frame.log_start_offset,
-        next_offset=frame.next_offset,
-        leader_epoch=frame.leader_epoch,
-        preferred_replica=-1,
-    )
+        taken.append(frame.records)
+        add(
+            subscription_id=frame.subscription_id,
+            error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
+            high_watermark=frame.high_watermark,
+            log_start_offset=frame.log_start_offset,
+            next_offset=frame.next_offset,
+            leader_epoch=frame.leader_epoch,
+            preferred_replica=-1,
+        )
+    return with_records(response, "partitions", taken)
 
 
 class FetchHandlers:

@@ -193,7 +193,7 @@ class Fetcher:
             self._check()
             with self.lock:
                 self._came_back(only)
-                if self.state.has_announcements or self.state.woken:
+                if self.state.has_announcements or self.state.woken or not self.state.ready:
                     return found
             for reader in self._in_turn(only):
                 records, error = self._take_from(reader, left, self.deserialize, ahead=ahead)
@@ -205,7 +205,7 @@ class Fetcher:
                     raise error
                 if left <= 0:
                     break
-            if ahead and found:
+            if ahead and found and reader.decoded:
                 self._open_outlet(reader)
         return found
 
@@ -219,8 +219,14 @@ class Fetcher:
 
     def _in_turn(self, only: frozenset[TopicPartition] | None) -> Iterator[PartitionReader]:
         """Ready readers, each once. A read pays for those that it gets to, not for all."""
-        seen: set[PartitionReader] = set()
         ready = self.state.ready
+        seen: set[PartitionReader] = set()
+        with self.lock:
+            first = next(iter(ready), None)
+        if first is not None and _wanted(first, only):
+            # Most reads of single records end here.
+            yield first
+            seen.add(first)
         while ready:
             # More each time: whoever gets to all of them walks the queue only a few times.
             most = 2 + 3 * len(seen)

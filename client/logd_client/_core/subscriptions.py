@@ -7,7 +7,7 @@ monotonic milliseconds.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import field
 
 from logd_wire.deferred import dataclass
@@ -31,6 +31,9 @@ from logd_client.read_errors import (
 )
 
 logger = logging.getLogger("logd.client.consumer")
+
+#: Subscription id, frame, high watermark, start of the log.
+Pushed = tuple[int, Frame, int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,31 +176,25 @@ class Subscriptions:
     def reader_of(self, subscription_id: int) -> PartitionReader | None:
         return self._state.subscribed.get(subscription_id)
 
-    def on_frame(
-        self,
-        subscription_id: int,
-        frame: Frame,
-        high_watermark: int,
-        log_start_offset: int,
-    ) -> None:
-        """Batches of a subscription, or only a new high watermark."""
+    def on_frames(self, frames: Iterable[Pushed]) -> None:
+        """Batches of subscriptions, or only their new high watermarks."""
         state = self._state
         with state.lock:
-            reader = state.subscribed.get(subscription_id)
-            if reader is None:
-                # Given up meanwhile: its bytes go back to the node's credit.
-                state.free(frame.account, len(frame.records))
-                return
-            reader.high_watermark = high_watermark
-            reader.log_start_offset = log_start_offset
-            reader.attempts = 0
-            reader.heard_id = subscription_id
-            reader.trouble = None
-            if not frame.records:
-                return
-            reader.fetch_offset = frame.next_offset
-            reader.frames.append(frame)
-            state.make_ready(reader)
+            for subscription_id, frame, high_watermark, log_start_offset in frames:
+                reader = state.subscribed.get(subscription_id)
+                if reader is None:
+                    # Given up meanwhile: its bytes go back to the node's credit.
+                    state.free(frame.account, len(frame.records))
+                    continue
+                reader.high_watermark = high_watermark
+                reader.log_start_offset = log_start_offset
+                reader.attempts = 0
+                reader.heard_id = subscription_id
+                reader.trouble = None
+                if frame.records:
+                    reader.fetch_offset = frame.next_offset
+                    reader.frames.append(frame)
+                    state.make_ready(reader)
 
     def on_error(self, subscription_id: int, error: LogdError, now_ms: float) -> None:
         """A subscription ended in an error."""

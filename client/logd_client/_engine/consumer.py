@@ -27,7 +27,7 @@ from logd_client._core.group_reading import GroupReading
 from logd_client._core.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.ports import FreeLock, Lock
 from logd_client._core.refusals import as_refusal_to, is_refusal
-from logd_client._core.subscriptions import Plan, Subscriptions, no_offset
+from logd_client._core.subscriptions import Plan, Pushed, Subscriptions, no_offset
 from logd_client._engine.assignment_watch import AssignmentWatch
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.coordinator import passes
@@ -183,16 +183,18 @@ class ConsumerEngine:
 
     def _on_frames(self, link: FetchLink, response: log_pb2.FetchResponse) -> None:
         self.heard_ms = self.clock.monotonic_ms()
-        failed = False
+        pushed: list[Pushed] = []
+        failed = []
         for part in response.partitions:
             if part.HasField("error"):
-                failed = True
-                self._on_error(part, link.connection.address)
+                failed.append(part)
                 continue
             frame = Frame(part.records, part.next_offset, part.leader_epoch, link.account)
-            self.subscriptions.on_frame(
-                part.subscription_id, frame, part.high_watermark, part.log_start_offset
-            )
+            pushed.append((part.subscription_id, frame, part.high_watermark, part.log_start_offset))
+        self.subscriptions.on_frames(pushed)
+        # An error is the last that comes of its subscription.
+        for part in failed:
+            self._on_error(part, link.connection.address)
         if failed:
             self._pump()
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError, OutcomeUnknownError
-from logd_wire.joined import JoinedMessage
+from logd_wire.joined import Outgoing, with_records
 
 from logd_client._core.batch import ProducerBatch
 from logd_client._core.refusals import is_refusal
@@ -136,10 +136,10 @@ class ProduceLink:
         """End the stream; what was not answered is handed back."""
         await self._conversation.close()
 
-    def _due(self) -> JoinedMessage | None:
+    def _due(self) -> Outgoing | None:
         while self._queue:
             request = self._next_request()
-            if request:
+            if request is not None:
                 return request
         return None
 
@@ -151,19 +151,19 @@ class ProduceLink:
                 self._on_result(batch, Ack(-1, -1, durable=False, replicas=0), True)
             self._on_turn()
 
-    def _next_request(self) -> JoinedMessage:
-        """Take as many batches off the queue as go into one message, at least one."""
-        request = JoinedMessage(
-            log_pb2.ProduceRequest.BATCHES_FIELD_NUMBER, log_pb2.ProduceBatch.RECORDS_FIELD_NUMBER
-        )
-        count = size = 0
+    def _next_request(self) -> Outgoing | None:
+        """Take as many batches off the queue as go into one message; None: none was to be sent."""
+        request = log_pb2.ProduceRequest()
+        add = request.batches.add
+        taken: list[bytes] = []
+        size = 0
         queue = self._queue
         most = REQUEST_BATCHES_MAX
         if self._encode_ahead is not None:
             sizes = accumulate(send.batch.charged_bytes for send in islice(queue, most))
             most = max(1, sum(total <= AHEAD_BYTES for total in sizes))
             self._encode_ahead([send.batch for send in islice(queue, most)])
-        while queue and count < most:
+        while queue and len(taken) < most:
             leader, batch = queue[0]
             records = self._encode(batch)
             if records is None:
@@ -173,19 +173,18 @@ class ProduceLink:
                 break
             queue.popleft()
             size += len(records)
-            count += 1
+            taken.append(records)
             number = self._next_id
             self._next_id += 1
             self._in_flight[number] = batch
-            entry = log_pb2.ProduceBatch(
+            add(
                 id=number,
                 topic_id=leader.topic_id,
                 partition=batch.partition,
                 leader_epoch=leader.epoch,
                 acks=self._acks,
             )
-            request.add(entry, records)
-        return request
+        return with_records(request, "batches", taken) if taken else None
 
     def _encode(self, batch: ProducerBatch) -> bytes | None:
         """The batch's bytes; None when it is not to be sent any more."""

@@ -50,8 +50,7 @@ SHARE_BYTES_MIN = 4 * KIB
 READS_MAX = 256
 
 
-@dataclass(frozen=True, slots=True)
-class FetchFrame:
+class FetchFrame(NamedTuple):
     """Whole batches of one partition, or the error that ended its subscription."""
 
     subscription_id: int
@@ -74,19 +73,17 @@ class _Subscription:
     told: tuple[int, int] = (-1, -1)
     #: `Partition.appended_bytes` when this reader had caught up last, or as if it had.
     seen_bytes: int = 0
-    #: Whether it had everything when it was looked at last.
+    #: Whether it got everything that there was when it was looked at last.
     caught_up: bool = False
 
     @property
     def has_more(self) -> bool:
         """Whether there is something to read, or to refuse."""
-        partition = self.partition
-        return (
-            self.offset < partition.high_watermark
-            or self.offset < partition.view.start_offset
-            # What is here and not committed yet is waited for.
-            or self.offset > partition.view.written_end_offset
-        )
+        if self.offset < self.partition.high_watermark:
+            return True
+        view = self.partition.view
+        # What is here and not committed yet is waited for.
+        return not view.start_offset <= self.offset <= view.written_end_offset
 
 
 class _Read(NamedTuple):
@@ -347,7 +344,7 @@ class FetchSession:
         for read, result in zip(reads, results, strict=False):
             # The client may have removed it while the disk was read.
             if self._subscriptions.get(read.subscription.id) is read.subscription:
-                frames.append(self._frame(read.subscription, read.offset, result))
+                frames.append(self._frame(read, result))
         return frames
 
     def _ready(self) -> list[_Subscription]:
@@ -385,9 +382,8 @@ class FetchSession:
             return wanted
         return RESERVE_BYTES
 
-    def _frame(
-        self, subscription: _Subscription, offset: int, result: tuple[bytes, int] | LogdError
-    ) -> FetchFrame:
+    def _frame(self, read: _Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
+        subscription, _, offset, limit_offset = read
         if isinstance(result, LogdError):
             self.remove(subscription.id)
             error = subscription.partition.read_failed(result)
@@ -396,6 +392,8 @@ class FetchSession:
         self._credit -= len(records)
         subscription.partition.traffic.fetched(next_offset - offset, len(records))
         subscription.offset = next_offset
+        # What has come during the read is recent too.
+        subscription.caught_up = next_offset >= limit_offset
         self._behind.pop(subscription.id, None)
         if subscription.has_more:
             self._behind[subscription.id] = subscription
@@ -408,15 +406,8 @@ class FetchSession:
         if subscription.offset >= high_watermark:
             subscription.seen_bytes = partition.appended_bytes
             subscription.caught_up = True
-        return FetchFrame(
-            subscription_id=subscription.id,
-            error=None,
-            records=records,
-            high_watermark=high_watermark,
-            log_start_offset=start,
-            next_offset=subscription.offset,
-            leader_epoch=partition.leader_epoch,
-        )
+        offset, epoch = subscription.offset, partition.leader_epoch
+        return FetchFrame(subscription.id, None, records, high_watermark, start, offset, epoch)
 
     def _news(self) -> list[FetchFrame]:
         """Leave alone who has everything; frames without records for those who do not know it."""

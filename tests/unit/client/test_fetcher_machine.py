@@ -99,7 +99,7 @@ class FetcherMachine(RuleBasedStateMachine):
     def deliver(self) -> None:
         if self.on_the_way:
             number, frame = self.on_the_way.pop(0)
-            self.subscriptions.on_frame(number, frame, END, 0)
+            self.subscriptions.on_frames([(number, frame, END, 0)])
 
     @rule(which=st.integers(0, 2), code=st.sampled_from([ErrorCode.NOT_LEADER, ErrorCode.NETWORK]))
     def end_subscription(self, which: int, code: ErrorCode) -> None:

@@ -157,6 +157,24 @@ async def test_everything_is_pushed_in_order_and_then_what_comes() -> None:
     assert offsets(await waiting) == [3]
 
 
+async def test_what_comes_during_a_read_is_recent() -> None:
+    """Else a steady flow would keep a stream on the reader threads."""
+    node = Node()
+    partition = node.partition(0)
+    put(partition)
+    session = node.session()
+    session.add(1, TOPIC, 0, 0, -1)
+    session.grant(1_000)
+    node.disk.held = held = []
+    reading = asyncio.ensure_future(read(session))
+    await settle()
+    put(partition)
+    node.disk.held = None
+    held.pop()()
+    assert offsets(await reading) + offsets(await read(session)) == [0, 1]
+    assert node.disk.recent == [False, True]
+
+
 async def test_only_what_has_just_come_is_read_as_recent() -> None:
     node = Node()
     partition = node.partition(0)

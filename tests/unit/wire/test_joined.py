@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_proto.v1 import log_pb2
-from logd_wire.joined import JoinedMessage
+from logd_wire.joined import JOINED_BYTES_MIN, JoinedMessage, with_records
 
 entries = st.tuples(st.integers(0, 2**63 - 1), st.binary(max_size=20), st.binary(max_size=300))
 
@@ -24,6 +24,18 @@ def test_a_joined_message_is_read_as_one_of_its_type(
         expected.batches.add(id=number, topic_id=topic_id, records=records)
     assert log_pb2.ProduceRequest.FromString(joined.SerializeToString()) == expected
     assert bool(joined) == bool(given_)
+
+
+@given(st.lists(st.sampled_from([0, 1, JOINED_BYTES_MIN, 5 * JOINED_BYTES_MIN]), max_size=4))
+def test_small_batches_are_copied_and_large_ones_joined(sizes: list[int]) -> None:
+    message, expected = log_pb2.FetchResponse(), log_pb2.FetchResponse()
+    records = [bytes([number]) * size for number, size in enumerate(sizes)]
+    for number, batches in enumerate(records):
+        message.partitions.add(subscription_id=number, leader_epoch=-1)
+        expected.partitions.add(subscription_id=number, leader_epoch=-1, records=batches)
+    made = with_records(message, "partitions", records)
+    assert log_pb2.FetchResponse.FromString(made.SerializeToString()) == expected
+    assert (made is message) == (sum(sizes) <= JOINED_BYTES_MIN * len(sizes))
 
 
 def test_lengths_of_several_bytes_are_written_whole() -> None:
