@@ -40,7 +40,7 @@ from logd.model.ids import NO_NODE, LeaderEpoch, NodeId, TopicId, TopicPartition
 class Situation:
     """What a partition's state is judged against."""
 
-    in_service: Set[NodeId]
+    in_service: frozenset[NodeId]
     min_isr: int
 
 
@@ -51,9 +51,9 @@ Change = Callable[[PartitionImage, Situation], PartitionImage]
 def settled(state: PartitionImage, situation: Situation) -> PartitionImage:
     """Take members out of service out of the in-sync set, and elect a leader where none is left."""
     in_service = situation.in_service
-    isr = tuple(node for node in state.isr if node in in_service)
-    if isr == state.isr and state.leader_id in isr:
+    if state.leader_id in state.isr and in_service.issuperset(state.isr):
         return state
+    isr = tuple(node for node in state.isr if node in in_service)
     leader_id = state.leader_id
     if not isr:
         leader_id = _eligible_leader(state, in_service)
@@ -209,8 +209,7 @@ def partition_changed(
     after = _following(before, changed)
     if after.factor == before.factor:
         return Outcome((PartitionChanged(topic.topic_id, after),), after)
-    partitions = (*topic.partitions[: after.partition], after)
-    now = replace(topic, partitions=(*partitions, *topic.partitions[after.partition + 1 :]))
+    now = topic.with_states({after.partition: after})
     others = {record.state.partition: record for record in without_eligible(settings, topic, now)}
     own = others.pop(after.partition, None)
     if own is not None:
@@ -237,7 +236,10 @@ def changes(
     for topic in image.topics_by_name():
         situation = Situation(in_service, settings.min_insync_replicas(topic))
         for before in topic.partitions:
-            yield from _if_changed(topic, before, change(before, situation))
+            after = change(before, situation)
+            # Most partitions stay as they are, and comparing their fields would take longest.
+            if after is not before:
+                yield from _if_changed(topic, before, after)
 
 
 def reported(

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import zip_longest
+from itertools import chain, compress
+from operator import is_not
 from types import MappingProxyType
 from typing import Final
 
@@ -51,6 +52,8 @@ class TopicImage:
     name: str
     partitions: tuple[PartitionImage, ...]
     overrides: Overrides
+    #: `replication_factor` once it is known; 0: not yet.
+    _factor: int = field(default=0, init=False, repr=False, compare=False)
 
     @property
     def internal(self) -> bool:
@@ -66,7 +69,24 @@ class TopicImage:
     def replication_factor(self) -> int:
         """So many replicas every partition has. All are created alike; where reassignments have
         made a difference, it is the smallest number."""
-        return min((state.factor for state in self.partitions), default=0)
+        if not self._factor:
+            factor = min((state.factor for state in self.partitions), default=0)
+            object.__setattr__(self, "_factor", factor)
+        return self._factor
+
+    def with_states(self, states: Mapping[int, PartitionImage]) -> TopicImage:
+        """Return the topic with new states of some partitions, by number.
+
+        It inherits the replication factor where it can: every change of an in-sync set asks for
+        that on every node, and would look at all partitions.
+        """
+        partitions = list(self.partitions)
+        for number, state in states.items():
+            partitions[number] = state
+        topic = TopicImage(self.topic_id, self.name, tuple(partitions), self.overrides)
+        if all(state.factor == self.partitions[number].factor for number, state in states.items()):
+            object.__setattr__(topic, "_factor", self._factor)
+        return topic
 
     def has_same_config(self, other: TopicImage) -> bool:
         """Whether the configuration is the same, with all that defaults depend on."""
@@ -78,10 +98,9 @@ class TopicImage:
     def changed_since(self, before: TopicImage | None) -> Iterator[PartitionImage]:
         """Return the partitions that are not as they were in `before`."""
         known = () if before is None else before.partitions
-        for state, old in zip_longest(self.partitions, known):
-            # Replay leaves alone what does not change.
-            if state is not old and state is not None:
-                yield state
+        # Replay leaves alone what does not change.
+        changed = compress(self.partitions, map(is_not, self.partitions, known))
+        return chain(changed, self.partitions[len(known) :])
 
     def partition(self, number: int) -> PartitionImage:
         """Return one partition; raises UnknownTopicError (UNKNOWN_PARTITION)."""

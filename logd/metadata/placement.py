@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from itertools import chain, zip_longest
+from operator import add
 
 from logd.metadata.image import NodeImage
 from logd.metadata.records import PartitionImage
@@ -37,16 +38,14 @@ def place_partitions(
     in_service = [node for node in order if not node.fenced]
     if existing:
         start = _position(in_service, existing[0].replicas[0])
-    replicas_of = Counter(chain.from_iterable(state.replicas for state in existing))
+    leaders = [order.index(node) for node in in_service]
+    choice = _Choice(order, existing, len(existing) + count)
     placed = []
     for number in range(len(existing), len(existing) + count):
-        turn = start + number
-        leader = order.index(in_service[turn % len(in_service)])
-        further = turn // len(in_service)
-        chosen = _replicas(order, replication_factor, leader, further, replicas_of)
+        further, turn = divmod(start + number, len(leaders))
+        chosen = [order[at] for at in choice.replicas(replication_factor, leaders[turn], further)]
         replicas = tuple(node.node_id for node in chosen)
         isr = tuple(node.node_id for node in chosen if not node.fenced)
-        replicas_of.update(replicas)
         placed.append(PartitionImage(number, replicas[0], LeaderEpoch(0), replicas, isr, 0))
     return tuple(placed)
 
@@ -65,26 +64,37 @@ def _position(order: Sequence[NodeImage], node_id: NodeId) -> int:
     return ids.index(node_id) if node_id in ids else 0
 
 
-def _replicas(
-    order: Sequence[NodeImage],
-    replication_factor: int,
-    first: int,
-    further: int,
-    replicas_of: Counter[NodeId],
-) -> list[NodeImage]:
-    count = len(order)
-    others = [order[(first + step) % count] for step in range(1, count)]
-    further %= max(1, len(others))
-    waiting = others[further:] + others[:further]
-    chosen = [order[first]]
-    in_rack = Counter([order[first].rack])
-    while len(chosen) < replication_factor:
-        # The first of the smallest: `min` keeps the order of those that are alike.
-        node = min(
-            waiting,
-            key=lambda node: (node.fenced, in_rack[node.rack], replicas_of[node.node_id]),
-        )
-        waiting.remove(node)
-        chosen.append(node)
-        in_rack[node.rack] += 1
-    return chosen
+class _Choice:
+    """Chooses replicas, one partition after the other. Nodes are known by their place in `order`.
+
+    What counts against a node is one number, so that the search for the least is a single call.
+    """
+
+    def __init__(
+        self, order: Sequence[NodeImage], existing: Sequence[PartitionImage], total: int
+    ) -> None:
+        """`total`: how many partitions the topic will have."""
+        held = Counter(chain.from_iterable(state.replicas for state in existing))
+        # Each outweighs the most that the criteria after it can add up to.
+        shared_rack = total + 1
+        fenced = shared_rack * len(order)
+        self._costs = [fenced * node.fenced + held[node.node_id] for node in order]
+        #: What a replica on a node adds to each node for the rest of its partition.
+        self._rack_costs = [
+            [shared_rack * (other.rack == node.rack) for other in order] for node in order
+        ]
+
+    def replicas(self, count: int, first: int, further: int) -> list[int]:
+        """Return `first` and its followers, of which the search begins `further` steps on."""
+        others = [*range(first + 1, len(self._costs)), *range(first)]
+        further %= max(1, len(others))
+        waiting = others[further:] + others[:further]
+        chosen, costs = [first], self._costs
+        while len(chosen) < count:
+            costs = list(map(add, costs, self._rack_costs[chosen[-1]]))
+            # The first of the smallest: `min` keeps the order of those that are alike.
+            chosen.append(min(waiting, key=costs.__getitem__))
+            waiting.remove(chosen[-1])
+        for place in chosen:
+            self._costs[place] += 1
+        return chosen

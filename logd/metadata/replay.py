@@ -116,9 +116,9 @@ class _Draft:
         self._users = _Table(image.access.users)
         self._rules = _Table(image.access.rules)
         self._topology = TopologyDraft(image.topology)
-        #: Partitions of topics in which some have changed, until something asks for the topic: one
-        #: entry may change thousands of one topic.
-        self._changed: dict[TopicId, list[PartitionImage]] = {}
+        #: New states of partitions by number, until something asks for their topic: one entry may
+        #: change thousands of one topic.
+        self._changed: dict[TopicId, dict[int, PartitionImage]] = {}
 
     def freeze(self) -> ClusterImage:
         for topic_id in tuple(self._changed):
@@ -264,7 +264,7 @@ class _Draft:
             raise InconsistentLogError(f"there is no topic {format_id(topic_id)}")
         changed = self._changed.pop(topic_id, None)
         if changed is not None:
-            topic = self._topics.own[topic_id] = replace(topic, partitions=tuple(changed))
+            topic = self._topics.own[topic_id] = topic.with_states(changed)
         return topic
 
     def _create(self, record: TopicCreated) -> None:
@@ -317,20 +317,17 @@ class _Draft:
         self._next_producer_id = end
 
     def _change_partition(self, record: PartitionChanged) -> None:
-        partitions = self._changed.get(record.topic_id)
-        if partitions is None:
-            partitions = list(self._topic(record.topic_id).partitions)
-            self._changed[record.topic_id] = partitions
-        name = self._topics.now[record.topic_id].name
-        number = record.state.partition
-        if not 0 <= number < len(partitions):
+        topic = self._topics.now.get(record.topic_id) or self._topic(record.topic_id)
+        changed = self._changed.setdefault(record.topic_id, {})
+        name, number = topic.name, record.state.partition
+        if not 0 <= number < len(topic.partitions):
             raise InconsistentLogError(f"topic {name} has no partition {number}")
-        before = partitions[number]
+        before = changed.get(number, topic.partitions[number])
         if record.state.partition_epoch <= before.partition_epoch:
             raise InconsistentLogError(f"partition epoch of {name}-{number} went back")
         if record.state.leader_epoch < before.leader_epoch:
             raise InconsistentLogError(f"leader epoch of {name}-{number} went back")
-        partitions[number] = record.state
+        changed[number] = record.state
 
 
 def _check_in_a_row(name: str, partitions: tuple[PartitionImage, ...]) -> None:

@@ -301,8 +301,8 @@ MUTANTS = (
     Mutant(
         "placed-on-fenced-nodes",
         "placement",
-        "key=lambda node: (node.fenced, in_rack[node.rack], replicas_of[node.node_id])",
-        "key=lambda node: (in_rack[node.rack], replicas_of[node.node_id])",
+        "fenced * node.fenced + held[node.node_id]",
+        "held[node.node_id]",
         "test_machine.py::test_nodes_in_service_get_the_replicas",
     ),
     Mutant(
@@ -322,8 +322,8 @@ MUTANTS = (
     Mutant(
         "racks-ignored",
         "placement",
-        "key=lambda node: (node.fenced, in_rack[node.rack], replicas_of[node.node_id])",
-        "key=lambda node: (node.fenced, replicas_of[node.node_id])",
+        "shared_rack * (other.rack == node.rack)",
+        "0",
         f"{_SCENARIOS}/test_metadata_scenarios.py::test_transcript",
     ),
     # --- voters ----------------------------------------------------------------------------------
