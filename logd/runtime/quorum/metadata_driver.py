@@ -138,6 +138,9 @@ class MetadataDriver:
         self._on_image = on_image
         self._on_change = on_change
         self._image = machine.image
+        #: Committed records that `_image` lacks. They are replayed together, because each replay
+        #: copies the table of topics and the partitions of each topic that it touches.
+        self._unreplayed: list[MetadataRecord] = []
         #: Entries of this leadership: proposed, and of those, applied. They count until they are,
         #: whatever becomes of the callers: a caller that gives up takes nothing back.
         self._proposed = 0
@@ -161,7 +164,14 @@ class MetadataDriver:
     @property
     def image(self) -> ClusterImage:
         """The cluster as far as it is committed and applied here."""
+        if self._unreplayed:
+            self._replay()
         return self._image
+
+    def _replay(self) -> None:
+        records, self._unreplayed = self._unreplayed, []
+        self._image = replay(self._image, records)
+        self._machine.reset(self._image)
 
     def start(self, consensus: MetadataLog, leader: Leader, roll_call: RollCall) -> None:
         """Begin to take commands."""
@@ -190,11 +200,11 @@ class MetadataDriver:
             self._image = self._ahead.popleft()
             self._applied += 1
             return
-        records = [decode_metadata_record(payload) for payload in payloads]
-        self._image = replay(self._image, records)
-        self._machine.reset(self._image)
+        self._unreplayed += map(decode_metadata_record, payloads)
 
     def on_applied(self, index: LogIndex) -> None:
+        if self._unreplayed:
+            self._replay()
         self._moved(index)
 
     def on_role(self, role: Role, term: Term, leader_id: NodeId | None) -> None:

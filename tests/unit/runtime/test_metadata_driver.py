@@ -423,3 +423,25 @@ async def test_what_comes_after_an_unanswered_try_does_not_settle_it(
     with pytest.raises(OutcomeUnknownError):
         await task
     assert world.other.answers == []
+
+
+async def test_entries_that_are_committed_together_make_one_image(world: World) -> None:
+    replays = []
+
+    class Counting(MetadataMachine):
+        def reset(self, image: ClusterImage) -> None:
+            replays.append(image)
+            super().reset(image)
+
+    follower = MetadataDriver(
+        machine=Counting(MetadataSettings(), world.driver.image), clock=None, follow=None
+    )
+    for number in (1, 2, 3):
+        task = await world.submit(create(f"topic-{number}", number))
+        index, payloads, _ = world.consensus.proposed[0]
+        follower.on_apply(LogIndex(index), Term(1), payloads)
+        world.commit()
+        await task
+    follower.on_applied(LogIndex(index + 1))
+    assert replays == [world.driver.image]
+    assert follower.image == world.driver.image
