@@ -167,6 +167,7 @@ class Membership:
             clock=ports.clock,
             spawn=self._spawn,
         )
+        self._leader_calls = LeaderCalls(ports.transport, self._leader_address, ports.clock)
         self.session = SessionKeeper(
             node_id=self._node_id,
             incarnation_id=self.incarnation_id,
@@ -229,6 +230,7 @@ class Membership:
         if before.has_same_members(image) and voters == voters_before:
             return
         self.addresses.follow(image, voters)
+        self._leader_calls.share_with(len(image.nodes))
         counted = {voter.node_id for voter in voters} | {self._node_id}
         self.consensus.set_observers([each for each in sorted(image.nodes) if each not in counted])
         self.controller.on_image(image, index)
@@ -257,11 +259,7 @@ class Membership:
         await self.consensus.start(self._spawn)
         # Before anything is committed again, the log says where its voters are.
         self.addresses.follow(self.metadata.image, self.consensus.voters)
-        self.metadata.start(
-            self.consensus,
-            LeaderCalls(self._ports.transport, self._leader_address, self._ports.clock),
-            self.controller.roll_call,
-        )
+        self.metadata.start(self.consensus, self._leader_calls, self.controller.roll_call)
         self.controller.start()
         peers.join(
             Member(

@@ -24,6 +24,9 @@ REACH_TIMEOUT_MS: Final = 1_000
 REACHED_MS: Final = 100
 #: Commands in flight; the leader accepts a few more calls from one node than this.
 COMMANDS_MAX: Final = 128
+#: Commands in flight from all nodes together. Heartbeats wait behind them on the leader's event
+#: loop, and the return of a node makes every other node propose in-sync sets at the same moment.
+CLUSTER_COMMANDS_MAX: Final = 256
 
 
 class LeaderCalls:
@@ -36,12 +39,20 @@ class LeaderCalls:
         self._transport = transport
         self._leader_address = leader_address
         self._clock = clock
-        self._room = asyncio.Semaphore(COMMANDS_MAX)
+        self._share = COMMANDS_MAX
+        self._room = asyncio.Semaphore(self._share)
         #: Who answered last, and when.
         self._reached: tuple[str, int] = ("", 0)
         #: Where the check is under way; all commands that come meanwhile wait for the same one. Its
         #: result is why it failed; None: it did not, or was called off.
         self._checks: dict[str, asyncio.Future[LogdError | None]] = {}
+
+    def share_with(self, nodes: int) -> None:
+        """Send no more at a time than one of `nodes` may. Commands that came before keep their
+        earlier share."""
+        share = min(max(CLUSTER_COMMANDS_MAX // max(nodes - 1, 1), 1), COMMANDS_MAX)
+        if share != self._share:
+            self._share, self._room = share, asyncio.Semaphore(share)
 
     async def submit(self, command: Command[R], *, timeout_ms: int) -> Submitted[R]:
         deadline_ms = self._clock.monotonic_ms() + timeout_ms
@@ -51,18 +62,19 @@ class LeaderCalls:
 
     @asynccontextmanager
     async def _admitted(self, timeout_ms: int) -> AsyncIterator[None]:
+        room = self._room
         try:
-            if self._room.locked():
-                await asyncio.wait_for(self._room.acquire(), timeout_ms / 1000)
+            if room.locked():
+                await asyncio.wait_for(room.acquire(), timeout_ms / 1000)
             else:
                 # At once, without the task that a limited wait takes: every read passes here.
-                await self._room.acquire()
+                await room.acquire()
         except TimeoutError:
-            raise _nobody(f"{COMMANDS_MAX} other commands wait for the leader") from None
+            raise _nobody(f"{self._share} other commands wait for the leader") from None
         try:
             yield
         finally:
-            self._room.release()
+            room.release()
 
     async def _submit(self, command: Command[R], timeout_ms: int) -> Submitted[R]:
         address = self._leader_address()

@@ -112,3 +112,17 @@ def test_a_look_that_is_called_off_is_taken_by_another() -> None:
         assert peer.calls == [Identify, Identify, Submit]
 
     run(scenario)
+
+
+@pytest.mark.parametrize(("nodes", "share"), [(1, 128), (3, 128), (5, 64), (30, 8), (300, 1)])
+def test_the_more_nodes_there_are_the_fewer_commands_each_has_in_flight(nodes, share) -> None:
+    async def scenario(peer: SlowPeer, calls: LeaderCalls) -> None:
+        calls.share_with(nodes)
+        every = asyncio.gather(*(submit(calls) for _ in range(200)))
+        await peer.clock.sleep_ms(1.5 * peer.delay_ms)
+        assert peer.calls.count(Submit) == share
+        # Those that wait are not lost when a node joins.
+        calls.share_with(nodes + 1)
+        assert all(isinstance(each, Submitted) for each in await every)
+
+    run(scenario)
