@@ -203,6 +203,12 @@ PROOFS: tuple[Proof, ...] = (
         ),
     ),
     Proof(
+        "scale",
+        "30 nodes with 30 000 partitions, each node delayed by its CPU time, lose a node and the "
+        "controller and get both back: no running node is fenced or loses the lead",
+        (sys.executable, "-m", "tests.sim.scale.run"),
+    ),
+    Proof(
         "raft-small",
         "every history of three voters with a few elections, proposals and crashes, breadth first, "
         "a million states of each scope",
