@@ -8,7 +8,7 @@ from typing import Final
 from logd.observe import Histogram
 
 #: First component of a path in the data directory -> whose sync that is.
-_LOGS: Final = {"partitions": "partitions", "raft": "metadata"}
+_LOGS: Final = {"partitions": "partitions", "journal": "partitions", "raft": "metadata"}
 _OTHER: Final = "other"
 
 

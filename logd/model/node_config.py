@@ -81,6 +81,7 @@ class LogSection:
 
     retention_check_interval_ms: int
     free_bytes_min: int
+    journal_bytes: int
     producer_ids_max: int
 
 

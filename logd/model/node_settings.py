@@ -149,6 +149,17 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
         ),
     ),
     (
+        "log.journal_bytes",
+        Setting(
+            "disk.journal_bytes",
+            Kind.SIZE,
+            "32MiB",
+            "Size of the journal, in which one sync makes small batches of many partitions "
+            "durable. 0: every partition is synced by itself.",
+            maximum=1 << 30,
+        ),
+    ),
+    (
         "log.producer_ids_max",
         Setting(
             "producer.ids.max",

@@ -40,6 +40,7 @@ from logd.runtime.ports import Ports
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.queues.loading import offsets_to_keep
 from logd.runtime.records.disk_driver import DiskDriver
+from logd.runtime.records.journal_checkpoints import replay_journal
 from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.replicas.cleaner import Cleaner, InlineCleaning
 from logd.runtime.replicas.damage_reports import DamageReports
@@ -49,7 +50,7 @@ from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetche
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.waiting import Waiting
-from logd.storage import DataDirectory, HandleBudget, Ledger, is_no_space
+from logd.storage import MARKER_BYTES, DataDirectory, HandleBudget, Journal, Ledger, is_no_space
 
 _logger = logging.getLogger("logd.node")
 
@@ -113,6 +114,7 @@ class Node:
     async def _start(self) -> None:
         ports, config = self.ports, self.config
         self._ledger = await ports.disk.write(partial(Ledger.open, ports.files, "ledger"))
+        await replay_journal(self._directory, self._ledger, ports.disk)
         self._steady = await ports.disk.write(partial(SteadyClock, ports.clock, ports.files))
         self._driver = DiskDriver(
             disk=ports.disk,
@@ -122,6 +124,7 @@ class Node:
             free_bytes_min=config.log.free_bytes_min,
             handles=HandleBudget(ports.open_segments_max),
             on_fatal=self._on_fatal,
+            journal=self._new_journal(),
         )
         self._driver.start(self._spawn, "disk")
         self._partitions = Partitions(
@@ -151,6 +154,12 @@ class Node:
         formation = self._formation()
         founds = await self._come_to_cluster(formation)
         await self._take_part(formation, founds=founds)
+
+    def _new_journal(self) -> Journal | None:
+        if not (size := self.config.log.journal_bytes):
+            return None
+        marker = self.ports.rng.randbytes(MARKER_BYTES)
+        return Journal(self._directory, self._ledger, bytes_max=size, marker=marker)
 
     async def _unless_failed(self, start: Coroutine[Any, Any, None]) -> None:
         """Run the start, which may wait for other nodes; a fatal error ends it."""
@@ -434,6 +443,8 @@ class Node:
         await self.ports.metadata_disk.write(lambda: None)
 
     def _close_directory(self, clean: bool) -> None:
+        if self._driver.journal is not None:
+            self._driver.journal.close(clean=clean)
         self._ledger.close()
         if clean:
             self._steady.save()

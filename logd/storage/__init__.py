@@ -4,12 +4,13 @@ Start with `partition_log`, the writer's side of one log, and `reader`, the view
 docs/on-disk-format.md describes the bytes.
 
 appending       `writing`, `copying`, `inside`, `sync`, `segment`, `epochs`, `producers`
+the journal     `journal`, `journaling`, `journal_format`, `replay`
 opening         `fresh`, `recovery`, `tail`, `walk`, `damage`
 deleting        `retention`, `clock_guard`, `truncation`, `deletion`, `cleaner`
 small files     `layout`, `sidecar`, `checkpoint`, `snapshots`
 the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it
-offline tools   `dump`, `inspect`
+offline tools   `dump`, `inspect`, `restored_files`
 """
 
 from __future__ import annotations
@@ -48,18 +49,24 @@ from logd.storage.fresh import (
 )
 from logd.storage.handles import HandleBudget, HandleCache
 from logd.storage.high_watermarks import load_high_watermarks, store_high_watermarks
+from logd.storage.journal import Frame, Journal
+from logd.storage.journal_format import MARKER_BYTES
+from logd.storage.journaling import UnsyncedSpans
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.memory_files import MemoryFiles
 from logd.storage.needed import NeededOffsets
-from logd.storage.partition_log import Appended, PartitionLog
+from logd.storage.partition_log import PartitionLog
 from logd.storage.reader import AppendTimes, LogView, ReadResult
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
+from logd.storage.replay import Replay
 from logd.storage.retention import DeletedSegment, Moment, RetentionStatus
 from logd.storage.sync import SyncPoint
+from logd.storage.writing import Appended
 
 __all__ = [
     "FORGOTTEN",
+    "MARKER_BYTES",
     "AppendTimes",
     "Appended",
     "CleaningError",
@@ -74,8 +81,10 @@ __all__ = [
     "Entry",
     "File",
     "Files",
+    "Frame",
     "HandleBudget",
     "HandleCache",
+    "Journal",
     "Ledger",
     "Lock",
     "LogConfig",
@@ -88,8 +97,10 @@ __all__ = [
     "ReadResult",
     "RealFiles",
     "RecoveryReport",
+    "Replay",
     "RetentionStatus",
     "SyncPoint",
+    "UnsyncedSpans",
     "Verdict",
     "append_copied",
     "begin_copied",

@@ -20,6 +20,7 @@ from logd.storage.epochs import LeaderEpochs
 from logd.storage.files import File, Files
 from logd.storage.handles import Handle, HandleCache
 from logd.storage.segment import Segment, SegmentIndex
+from logd.storage.sidecar import identity_of
 from logd.storage.walk import Walker
 
 
@@ -52,6 +53,15 @@ class LogContext:
             self.opened_ms,
             self.damage,
         )
+
+
+def new_context(
+    files: Files, path: str, index_interval: int, now_ms: int, handles: HandleCache | None
+) -> LogContext:
+    """Return the surroundings of a log that is about to be opened."""
+    handles = HandleCache(files) if handles is None else handles
+    identity = identity_of(path)
+    return LogContext(files, path, identity, handles, index_interval, LeaderEpochs(), now_ms)
 
 
 def index_of(context: LogContext, handle: Handle) -> SegmentIndex:

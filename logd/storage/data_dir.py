@@ -4,6 +4,7 @@
     lock           held while a node runs; the kernel frees it with the process
     clean-stop     there only between a clean stop and the next start
     ledger         durable end offsets (`ledger`)
+    journal/       copies of small batches whose segments may not be synced (`journal`)
     partitions/<topic id, 32 hex digits>-<partition>/     one partition log each
     raft/          the log of the metadata quorum
     quarantine/<unix ms>-<name>/                          what metadata does not know, for a day
@@ -18,6 +19,8 @@ Crash windows:
   anything; the next start begins it, or finds it.
 * `clean-stop` is removed and that is synced before anything is read or written, so that it can
   never tell of an earlier stop; it is written and synced last. It names the directory id.
+* `meta.json` says format 2 before `journal/` is made, and until its removal is durable. Releases
+  that read only format 1 thus never open the directory without the journal's records.
 * Deleting a partition renames it to `<name>-delete` (synced) first; a start finishes what it finds
   under such a name. Moving to quarantine is one rename.
 """
@@ -42,13 +45,14 @@ from logd.storage.files import (
 )
 from logd.storage.ledger import LogKey, partition_label
 
-FORMAT_VERSION = 1
+FORMAT_VERSION = 2
 PARTITIONS = "partitions"
 RAFT = "raft"
 QUARANTINE = "quarantine"
 LEDGER = "ledger"
 QUARANTINE_MS = 24 * 60 * 60 * 1000
 
+_FORMAT_WITHOUT_JOURNAL = 1
 _META = "meta.json"
 _LOCK = "lock"
 _CLEAN_STOP = "clean-stop"
@@ -62,6 +66,7 @@ class DirectoryMeta:
 
     `cluster_id` None: to no cluster yet. `founder`: this node began its cluster with it.
     `has_raft_state`: `raft/` holds what the node has promised; without that it may not vote.
+    `has_journal`: there may be one.
     """
 
     cluster_id: bytes | None
@@ -69,6 +74,7 @@ class DirectoryMeta:
     directory_id: bytes
     founder: bool = True
     has_raft_state: bool = False
+    has_journal: bool = False
 
 
 def partition_name(key: LogKey) -> str:
@@ -90,7 +96,7 @@ def parse_partition_name(name: str) -> LogKey | None:
 
 def _encode_meta(meta: DirectoryMeta) -> bytes:
     document: dict[str, object] = {
-        "format_version": FORMAT_VERSION,
+        "format_version": FORMAT_VERSION if meta.has_journal else _FORMAT_WITHOUT_JOURNAL,
         "cluster_id": (meta.cluster_id or b"").hex(),
         "node_id": meta.node_id,
         "directory_id": meta.directory_id.hex(),
@@ -120,6 +126,7 @@ def decode_meta(data: bytes) -> DirectoryMeta:
             # Releases before there was a choice began their cluster.
             bool(document.get("founder", True)),
             bool(document.get("raft_state", False)),
+            version > _FORMAT_WITHOUT_JOURNAL,
         )
         if len(meta.cluster_id or bytes(16)) != 16 or len(meta.directory_id) != 16:
             raise ValueError("ids of 16 bytes are expected")
@@ -211,16 +218,21 @@ class DataDirectory:
 
     def join(self, cluster_id: bytes, *, founder: bool) -> None:
         """Belong to a cluster from now on; durable on return."""
-        meta = replace(self.meta, cluster_id=cluster_id, founder=founder)
-        write_atomic(self.files, _META, _encode_meta(meta))
-        self.meta = meta
+        self._store(replace(self.meta, cluster_id=cluster_id, founder=founder))
 
     def note_raft_state(self) -> None:
         """Remember that `raft/` holds promises of the node; durable on return. Raises OSError."""
         if not self.meta.has_raft_state:
-            meta = replace(self.meta, has_raft_state=True)
-            write_atomic(self.files, _META, _encode_meta(meta))
-            self.meta = meta
+            self._store(replace(self.meta, has_raft_state=True))
+
+    def note_journal(self, has_journal: bool) -> None:
+        """Say whether there may be a journal; durable on return. Raises OSError."""
+        if has_journal != self.meta.has_journal:
+            self._store(replace(self.meta, has_journal=has_journal))
+
+    def _store(self, meta: DirectoryMeta) -> None:
+        write_atomic(self.files, _META, _encode_meta(meta))
+        self.meta = meta
 
     def partition_path(self, key: LogKey) -> str:
         """Return the directory of a partition log."""

@@ -10,6 +10,7 @@ from logd.storage.data_dir import DataDirectory
 from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import Files, is_no_space, join
 from logd.storage.handles import HandleCache
+from logd.storage.journal import Journal
 from logd.storage.layout import LOG_START
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.partition_log import PartitionLog
@@ -79,12 +80,16 @@ def open_partition(
         raise
 
 
-def forget_partition(directory: DataDirectory, ledger: Ledger, key: LogKey) -> None:
+def forget_partition(
+    directory: DataDirectory, ledger: Ledger, key: LogKey, journal: Journal | None = None
+) -> None:
     """Delete a closed partition log, and its end in the ledger first; durable on return.
 
     A ledger that speaks of a log that is gone would have the next start take it for damaged. Raises
     OSError; for want of space nothing has changed.
     """
+    if journal is not None:
+        journal.void(key)
     ledger.append({key: FORGOTTEN})
     ledger.sync()
     directory.delete_partition(key)

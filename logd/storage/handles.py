@@ -8,10 +8,9 @@ bounds all those of a node together.
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
-from collections.abc import Iterator
+from collections import OrderedDict, deque
 from itertools import islice
-from weakref import WeakKeyDictionary, ref
+from weakref import ref
 
 from logd.storage.files import File, Files
 from logd.storage.segment import Segment
@@ -35,6 +34,7 @@ class HandleCache:
 
     def __init__(self, files: Files, open_max: int = 8, budget: HandleBudget | None = None) -> None:
         self._budget = budget
+        self._pinned: set[int] = set() if budget is None else budget.pinned
         self._files = files
         self._open_max = open_max
         self._lock = threading.Lock()
@@ -52,6 +52,7 @@ class HandleCache:
                 handle = Handle(segment, self._open(segment))
                 self._handles[segment] = handle
             handle.pins += 1
+            self._pinned.add(id(handle))
             self._handles.move_to_end(segment)
             if len(self._handles) > self._open_max:
                 self._close_idle()
@@ -68,8 +69,10 @@ class HandleCache:
         """Give a pin back."""
         with self._lock:
             handle.pins -= 1
-            if handle.dropped and not handle.pins:
-                handle.file.close()
+            if not handle.pins:
+                self._pinned.discard(id(handle))
+                if handle.dropped:
+                    handle.file.close()
 
     def drop(self, segment: Segment) -> None:
         """Close a segment's file as soon as nobody reads it: it was deleted or replaced."""
@@ -104,11 +107,12 @@ class HandleCache:
         for handle in list(islice(idle, len(self._handles) - self._open_max)):
             self._close(handle)
 
-    def close_if_idle(self, handle: Handle) -> None:
-        """Close a file for the sake of another log, unless it is pinned."""
+    def close_if_idle(self, handle: Handle) -> bool:
+        """Close a file for the sake of another log; False: it is pinned."""
         with self._lock:
             if not handle.pins and self._handles.get(handle.segment) is handle:
                 self._close(handle)
+            return not handle.pins
 
     def _close(self, handle: Handle) -> None:
         del self._handles[handle.segment]
@@ -128,25 +132,25 @@ class HandleBudget:
         self._open_max = open_max
         #: Logs that may be written to before they are synced.
         self.round_max = max(open_max // 4, 1)
+        #: The ids of the handles that are pinned; the caches keep it.
+        self.pinned: set[int] = set()
         self._lock = threading.Lock()
-        # Weak: the files of a deleted log close with its last reader.
-        self._open: WeakKeyDictionary[Handle, ref[HandleCache]] = WeakKeyDictionary()
+        # Weak: the files of a deleted log close with its last reader. A closed file counts until
+        # its turn comes.
+        self._open: deque[tuple[ref[Handle], ref[HandleCache]]] = deque()
 
     def opened(self, handle: Handle, cache: HandleCache) -> None:
         """Count a file, and close others beyond the budget. No cache's lock may be held."""
         with self._lock:
-            self._open[handle] = ref(cache)
-            if len(self._open) <= self._open_max:
-                return
-            idle = (each for each in self._handles() if not each.pins)
-            for each in islice(idle, max(len(self._open) - self._open_max, 0)):
-                if (owner := self._open[each]()) is not None:
-                    owner.close_if_idle(each)
+            self._open.append((ref(handle), ref(cache)))
+            for _ in range(len(self._open)):
+                if len(self._open) <= self._open_max:
+                    return
+                oldest = self._open.popleft()
+                other, owner = oldest[0](), oldest[1]()
+                if other is not None and owner is not None and not owner.close_if_idle(other):
+                    self._open.append(oldest)
 
     def is_tight(self) -> bool:
         """Whether every log that is written to has to be synced, whatever its `flush`."""
-        most = self._open_max // 2
-        return len(self._open) > most and sum(each.pins > 0 for each in self._handles()) > most
-
-    def _handles(self) -> Iterator[Handle]:
-        return filter(None, (weak() for weak in self._open.keyrefs()))
+        return len(self.pinned) > self._open_max // 2

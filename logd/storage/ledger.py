@@ -6,6 +6,9 @@
 Big-endian; the CRC covers the 28 bytes before it. For each log the last valid line counts; an end
 of -1 forgets the log. A line is appended only after the sync that it tells of has completed.
 
+With the partition's highest bit set, a line holds the log's floor instead of its end: a replay of
+the journal ignores the log's entries in frames of a lower sequence.
+
 States a crash can leave, and why opening is right in each:
 
 * Lines written, not synced: any of them may be missing, torn or garbage, in any order. Lines that
@@ -42,6 +45,7 @@ _HEADER = struct.Struct(">12sH14x")
 _CRC = struct.Struct(">I")
 _LINE_BYTES = _LINE.size + _CRC.size
 _MAGIC = b"logd-ledger\0"
+_FLOOR_BIT = 1 << 31
 #: The file is grown ahead by this much.
 _STEP_BYTES = 64 * 1024
 #: A rewrite pays once this many lines say nothing any more.
@@ -61,6 +65,10 @@ def _line(key: LogKey, end_offset: int) -> bytes:
     return _sealed(_LINE.pack(key[0], key[1], end_offset))
 
 
+def _floor_key(key: LogKey) -> LogKey:
+    return key[0], key[1] ^ _FLOOR_BIT
+
+
 def _verifies(line: bytes) -> bool:
     return len(line) == _LINE_BYTES and crc32c(line[:-4]) == _CRC.unpack_from(line, 28)[0]
 
@@ -76,6 +84,8 @@ class Ledger:
         self._allocated = 0
         #: The durable end offset of each log, as far as it is known.
         self.ends: dict[LogKey, int] = {}
+        self.floors: dict[LogKey, int] = {}
+        self._has_floor_lines = False
         #: Lines that did not verify although valid ones follow them.
         self.damaged_lines = 0
 
@@ -93,10 +103,15 @@ class Ledger:
     @classmethod
     def peek(cls, files: Files, path: str) -> dict[LogKey, int]:
         """Return the ends in a ledger without opening it for writing; {} where there is none."""
+        return cls.read(files, path).ends
+
+    @classmethod
+    def read(cls, files: Files, path: str) -> Ledger:
+        """Return a ledger to look at; empty where there is none."""
         ledger = cls(files, path)
         if files.exists(path):
             ledger._load(read_all(files, path))
-        return ledger.ends
+        return ledger
 
     def _load(self, data: bytes) -> None:
         header = data[:_LINE_BYTES]
@@ -122,7 +137,10 @@ class Ledger:
             self._set((topic_id, partition), end_offset)
 
     def _set(self, key: LogKey, end_offset: int) -> None:
-        if end_offset == FORGOTTEN:
+        if key[1] & _FLOOR_BIT:
+            self.floors[_floor_key(key)] = end_offset
+            self._has_floor_lines = True
+        elif end_offset == FORGOTTEN:
             self.ends.pop(key, None)
         else:
             self.ends[key] = end_offset
@@ -142,6 +160,22 @@ class Ledger:
         for key, end_offset in ends.items():
             self._set(key, end_offset)
 
+    def append_floor(self, key: LogKey, sequence: int) -> None:
+        """As `append`, for the floor of a log."""
+        self.append({_floor_key(key): sequence})
+
+    def drop_floors(self, sequence: int) -> None:
+        """The journal has no frame below `sequence`: the next rewrite omits the floors up to it."""
+        self.floors = {key: floor for key, floor in self.floors.items() if floor > sequence}
+
+    def erase_floors(self) -> None:
+        """There is no journal: rewrite the file without floors, if there is room for that."""
+        floors, self.floors = self.floors, {}
+        if self._has_floor_lines:
+            self._rewrite_if_room()
+        if self._has_floor_lines:
+            self.floors = floors
+
     def sync(self) -> None:
         """Make all lines durable. Any thread; not beside a rewrite."""
         self._opened().sync()
@@ -152,7 +186,7 @@ class Ledger:
             self._file = None
 
     def _stale_lines(self) -> int:
-        return self._position // _LINE_BYTES - 2 * len(self.ends)
+        return self._position // _LINE_BYTES - 2 * (len(self.ends) + len(self.floors))
 
     def _opened(self) -> File:
         if self._file is None:
@@ -181,8 +215,10 @@ class Ledger:
         """Replace the file by one with a single line a log."""
         lines = [_sealed(_HEADER.pack(_MAGIC, VERSION))]
         lines += [_line(key, end_offset) for key, end_offset in sorted(self.ends.items())]
+        lines += [_line(_floor_key(key), floor) for key, floor in sorted(self.floors.items())]
         data = b"".join(lines)
         write_atomic(self._files, self._path, data)
+        self._has_floor_lines = bool(self.floors)
         self.close()
         self._position = len(data)
         self._allocated = 0

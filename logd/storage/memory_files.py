@@ -377,7 +377,7 @@ class MemoryFiles:
         """The files of a directory by name, as `synced` leaves them; none where there would be no
         directory. They are no copies: read them at once, and change nothing."""
         node: _Node | None = self._root
-        for component in path.split("/"):
+        for component in path.split("/") if path else ():
             node = node.durable.get(component) if isinstance(node, _DirNode) else None
         if not isinstance(node, _DirNode):
             return {}

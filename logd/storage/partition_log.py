@@ -7,21 +7,18 @@ outside of here, the high watermark.
 A sync is in three steps, so that it can run beside the next writes: `prepare_sync` takes down which
 files have unsynced bytes and up to which offset, `SyncPoint.run` syncs them on any thread,
 `complete_sync` publishes exactly the offset that was taken down. After a failed sync nothing is
-written any more.
-
-The states that a crash can leave are described in `recovery`.
+written any more. The `journal` takes its place for small appends; `recovery` describes crashes.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from logd_wire import BatchHeader, Buffer, stamped_parts
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 
-from logd.storage.access import LogContext
+from logd.storage.access import LogContext, new_context
 from logd.storage.cleaner.control import CleaningControl, CleaningInputs
 from logd.storage.config import LogConfig
 from logd.storage.deletion import Deletion
@@ -29,6 +26,7 @@ from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import Files, parent_of, write_plain
 from logd.storage.handles import HandleCache
 from logd.storage.inside import begin_inside
+from logd.storage.journaling import Journaling
 from logd.storage.reader import LogView
 from logd.storage.recovery import Recovered, Recovery, RecoveryReport
 from logd.storage.retention import (
@@ -41,20 +39,10 @@ from logd.storage.retention import (
     retention_status,
 )
 from logd.storage.segment import Segment, SegmentIndex
-from logd.storage.sidecar import identity_of
 from logd.storage.snapshots import SnapshotFiles
 from logd.storage.sync import SyncPoint, SyncState
 from logd.storage.truncation import active_base, cut_segments, rebuild_producers
-from logd.storage.writing import BatchWriter, is_full, roll_is_due
-
-
-class Appended(NamedTuple):
-    """Where a batch lies. A duplicate has the offset and time of the batch it repeats."""
-
-    base_offset: int
-    next_offset: int
-    append_time_ms: int
-    duplicate: bool
+from logd.storage.writing import Appended, BatchWriter, is_full, roll_is_due
 
 
 class PartitionLog:
@@ -75,6 +63,7 @@ class PartitionLog:
         self._deletion = Deletion(context, found.deleted)
         self._sync = SyncState(context)
         self._writer = BatchWriter(context, self._sync)
+        self.journaling = Journaling(context, self._sync)
         self.cleaning = CleaningControl(context, self._deletion, self._sync, self)
         # Counts the changes; a view made of an older version is not kept.
         self._version = 0
@@ -100,15 +89,7 @@ class PartitionLog:
         last process stopped cleanly. `handles` keeps its open files.
         Raises OSError, StorageFullError.
         """
-        context = LogContext(
-            files=files,
-            directory=path,
-            identity=identity_of(path),
-            handles=HandleCache(files) if handles is None else handles,
-            index_interval=config.index_interval_bytes,
-            epochs=LeaderEpochs(),
-            opened_ms=now_ms,
-        )
+        context = new_context(files, path, config.index_interval_bytes, now_ms, handles)
         # Made just before a kill, it is seen without its name being durable.
         files.sync_dir(parent_of(path))
         found = Recovery(context, config).run(durable_end=durable_end, clean=clean)
@@ -236,6 +217,7 @@ class PartitionLog:
         self._sync.check_usable()
         if self._context.epochs != LeaderEpochs((header.leader_epoch,), (header.base_offset,)):
             self._replace_epochs(LeaderEpochs().begin(header.leader_epoch, header.base_offset))
+        self.journaling.leave()
         self._writer.drop()
         self._sync.forget(self._segments)
         self._sync.guarded(lambda: self._take_first(batch, header, append_ms))
@@ -286,6 +268,18 @@ class PartitionLog:
         if point.generation == self._sync.generation and point.end_offset > self._durable_end:
             self._durable_end = point.end_offset
             self._version += 1
+
+    def stage(self) -> None:
+        """Keep what is appended from here on for the journal, if all before it is durable."""
+        if self._durable_end == self._end:
+            self._sync.stage(self._active)
+
+    def complete_staged(self) -> None:
+        """Publish the end: what is staged is durable in the journal."""
+        if (handle := self._sync.complete_staged()) is not None:
+            self._writer.release(handle)
+        self._durable_end = self._end
+        self._version += 1
 
     def _sync_now(self) -> None:
         point = self.prepare_sync()
@@ -442,6 +436,7 @@ class PartitionLog:
             return self._end
         offset = max(offset, self.start_offset)
         self._sync_now()
+        self.journaling.leave()
         self._writer.drop()
         self._sync.reset()
         self._sync.guarded(lambda: self.cleaning.lower(active_base(self._segments, offset)))

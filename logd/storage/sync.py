@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import errno
+import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 
+from logd_wire import Buffer
 from logd_wire.errors import StorageFailedError, StorageFullError
 
 from logd.storage.access import LogContext
@@ -15,6 +18,19 @@ from logd.storage.segment import Segment
 
 #: Files with unsynced bytes that a log may have; beyond that a roll syncs the oldest itself.
 UNSYNCED_FILES_MAX = 8
+#: What a round may append to a log by way of the journal. More is cheaper to sync than to copy.
+STAGED_BYTES_MAX = 32 * 1024
+
+
+@dataclass(slots=True)
+class Staged:
+    """All that a log has appended since it was last durable, kept for the journal."""
+
+    segment: Segment
+    position: int
+    offset: int
+    parts: list[Buffer]
+    size: int = 0
 
 
 class SyncPoint:
@@ -40,10 +56,7 @@ class SyncPoint:
         """
         try:
             with self._state.irrevocably():
-                for handle in self._handles:
-                    handle.file.sync()
-                if self.names_version is not None:
-                    self._state.sync_names()
+                self._state.sync_files(self._handles, names=self.names_version is not None)
         finally:
             self._state.unpin(self._handles)
         self.done = True
@@ -64,7 +77,12 @@ class SyncState:
         self.failed = False
         self.generation = 0
         self.dirty: dict[Segment, Handle] = {}
+        #: None: what is not durable needs a sync of the log's own files.
+        self.staged: Staged | None = None
         self._context = context
+        # Of two syncs of a file at once, only one would be told of an error.
+        self._one_at_a_time = threading.Lock()
+        self._sync_error: OSError | None = None
         self._names_version = 0
         self._names_synced = 0
 
@@ -101,16 +119,33 @@ class SyncState:
                 raise OSError(errno.EIO, f"broken off half-way: {error}") from error
             raise
 
-    def sync_names(self) -> None:
-        """Sync the directory."""
-        self._context.files.sync_dir(self._context.directory)
+    def sync_files(self, handles: Iterable[Handle], *, names: bool) -> None:
+        """Sync files, then with `names` the directory; any thread. After an OSError all raise."""
+        with self._one_at_a_time:
+            if self._sync_error is not None:
+                raise OSError(errno.EIO, f"an earlier sync has failed: {self._sync_error}")
+            try:
+                for handle in handles:
+                    handle.file.sync()
+                if names:
+                    self._context.files.sync_dir(self._context.directory)
+            except OSError as error:
+                self._sync_error = error
+                raise
+
+    def stage(self, active: Segment) -> None:
+        """Keep what is appended from here on, unless a name waits for a sync."""
+        if self._names_synced == self._names_version:
+            self.staged = Staged(active, active.size, active.next_offset, [])
 
     def names_changed(self) -> None:
         """A file was made: its name counts only after a sync of the directory."""
         self._names_version += 1
+        self.staged = None
 
     def prepare(self, end_offset: int) -> SyncPoint | None:
         """Take down what a sync must cover now; None: nothing."""
+        self.staged = None
         stale = self._names_synced != self._names_version
         if not self.dirty and not stale:
             return None
@@ -139,6 +174,12 @@ class SyncState:
             if segment.size == size and segment in self.dirty
         ]
 
+    def complete_staged(self) -> Handle | None:
+        """The journal has taken what is staged; return the handle that needs its pin no more."""
+        staged, self.staged = self.staged, None
+        assert staged is not None, "nothing happens to a log while its frame is synced"
+        return self.dirty.pop(staged.segment) if staged.size else None
+
     def forget(self, segments: Iterable[Segment]) -> None:
         """Some segments are deleted: nothing of them needs a sync."""
         for segment in segments:
@@ -149,6 +190,7 @@ class SyncState:
     def reset(self) -> None:
         """The log was cut or closed: forget all that is unsynced, void the points."""
         self.generation += 1
+        self.staged = None
         self.forget(list(self.dirty))
         self._names_synced = self._names_version
 
@@ -157,7 +199,7 @@ class SyncState:
         while len(self.dirty) > UNSYNCED_FILES_MAX:
             segment, handle = next(iter(self.dirty.items()))
             with self.irrevocably():
-                handle.file.sync()
+                self.sync_files([handle], names=False)
             del self.dirty[segment]
             self._context.handles.release(handle)
 

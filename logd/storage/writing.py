@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader
 from logd_wire.checksum import crc32c
@@ -13,12 +13,21 @@ from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
 from logd.storage.segment import HEAD_BYTES, RELATIVE_OFFSET_MAX, Segment
-from logd.storage.sync import SyncState, full_error
+from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
 
 #: Append times this far ahead of now were made by a clock that has been set back since.
 _AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
 
 Buffer = bytes | memoryview
+
+
+class Appended(NamedTuple):
+    """Where a batch lies. A duplicate has the offset and time of the batch it repeats."""
+
+    base_offset: int
+    next_offset: int
+    append_time_ms: int
+    duplicate: bool
 
 
 class BatchWriter:
@@ -76,9 +85,15 @@ class BatchWriter:
             index_interval=self._context.index_interval,
         )
         self._sync.dirty[segment] = handle
+        if (staged := self._sync.staged) is not None:
+            staged.parts += parts
+            staged.size = segment.size - staged.position
+            if staged.size > STAGED_BYTES_MAX:
+                self._sync.staged = None
 
     def _cut_back(self, handle: Handle, position: int, error: OSError) -> Exception:
         """Take a batch back that was not written whole; return what the caller is to raise."""
+        self._sync.staged = None
         if is_no_space(error):
             try:
                 with self._sync.irrevocably():

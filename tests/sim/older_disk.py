@@ -6,7 +6,7 @@ from logd.storage.files import Files, join, read_all, remove_tree, write_atomic
 from logd.storage.memory_files import MemoryFiles
 
 #: With what says where they end.
-ROLLED_BACK = ("partitions", "ledger", "high-watermarks")
+ROLLED_BACK = ("partitions", "journal", "ledger", "high-watermarks")
 
 
 def roll_back(files: MemoryFiles, old: MemoryFiles) -> None:
@@ -21,9 +21,11 @@ def roll_back(files: MemoryFiles, old: MemoryFiles) -> None:
 
 
 def _copy(source: Files, target: Files, path: str) -> None:
+    if path == "journal":
+        remove_tree(target, path)
     if not source.exists(path):
         return
-    if path != "partitions" and not path.startswith("partitions/"):
+    if path.partition("/")[0] not in ("partitions", "journal"):
         write_atomic(target, path, read_all(source, path))
         return
     remove_tree(target, path)

@@ -25,6 +25,8 @@ from tests.sim.world import Topic, World
 
 #: By then the last durable ends have reached the ledger.
 SETTLE_MS = 1000.0
+#: For tests of damage that a replay would repair.
+WITHOUT_JOURNAL = {"disk.journal_bytes": "0"}
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from logd.testing.network import SimConnection
 from logd.testing.process import SimProcess
 from logd.testing.rng import SimRng
 from tests.sim.coverage import Sometimes
+from tests.sim.synced_journal import with_journal
 
 PRODUCE = "/logd.v1.Log/Produce"
 INIT_PRODUCER_ID = "/logd.v1.Log/InitProducerId"
@@ -55,11 +56,13 @@ def read_segments(files: MemoryFiles, topic_id: bytes, partition: int) -> list[b
 def survives_power_loss(files: MemoryFiles, batch: log_pb2.ProduceBatch, base_offset: int) -> bool:
     """Whether the batch lies at `base_offset`, byte for byte behind what the node stamps, after a
     power loss now that leaves nothing but what was synced."""
-    segments = files.synced_files(folder_of(batch.topic_id, batch.partition))
+    folder = folder_of(batch.topic_id, batch.partition)
+    segments = files.synced_files(folder)
     names = [name for name in segments if name.endswith(".log") and int(name[:-4]) <= base_offset]
     if not names:
         return False
-    data = segments[names[-1]]
+    key, name = (batch.topic_id, batch.partition), names[-1]
+    data = with_journal(files, key, int(name[:-4]), segments[name])
     # Behind a batch that went bad nothing can be told of the rest of its file.
     with contextlib.suppress(CorruptBatchError):
         for position, header in iter_headers(data):

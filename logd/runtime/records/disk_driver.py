@@ -2,10 +2,11 @@
 
 A round is everything that queued up while the last one ran:
 
-    gather -> write all batches -> one fdatasync per dirty log, in parallel -> answer
+    gather -> write all batches -> sync the journal, and logs with large batches -> answer
            +-> work apart, beside the rounds: what touches one log and waits for the disk
 
-The dirty logs are synced in a few parallel groups, and a batch is answered after its log's group.
+Logs that the journal does not cover are synced in a few parallel groups. A batch is answered after
+the journal, or its log's group.
 A queue that hands its new jobs out at once gets its decision written before that sync.
 
 The ledger gets the durable ends of earlier rounds at the head of a round, so it never claims more
@@ -35,17 +36,17 @@ from logd.runtime.records.disk_operations import (
     WrittenLog,
     announce_appends,
     deciding_logs,
-    is_append,
     needs_no_pause,
     take_decisions,
-    waits_for_sync,
 )
 from logd.runtime.records.disk_writing import Points, Writing, Written, prepare_syncs, run_all
+from logd.runtime.records.journal_checkpoints import JournalCheckpoints
 from logd.runtime.records.work_apart import WorkApart
 from logd.runtime.signal import take_wake
 from logd.storage import (
     AppendTimes,
     HandleBudget,
+    Journal,
     Ledger,
     LogKey,
     append_copied,
@@ -86,12 +87,15 @@ class DiskDriver:
         free_bytes_min: int,
         handles: HandleBudget,
         on_fatal: Callable[[BaseException], None],
+        journal: Journal | None = None,
     ) -> None:
         self.handles = handles
+        self.journal = journal
+        self._checkpoints = journal and JournalCheckpoints(journal, disk, self.call, self._give_up)
         self._disk = disk
         self._ledger = ledger
         self._clock = clock
-        self._writing = Writing(ledger, handles, clock.wall_ms, free_bytes, free_bytes_min)
+        self._writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self._on_fatal = on_fatal
         self._queue: deque[Operation] = deque()
         self._wake = asyncio.Event()
@@ -134,7 +138,7 @@ class DiskDriver:
     ) -> asyncio.Future[Any]:
         """Queue one verified batch. `target.settle` answers the future, unless it raises here."""
         future = self._loop.create_future()
-        self._enqueue(QueuedAppend(target, batch, header, leader_epoch, acks, future))
+        self._enqueue(QueuedAppend(target, batch, header, leader_epoch, acks, future, len(batch)))
         return future
 
     def call(
@@ -196,8 +200,8 @@ class DiskDriver:
             return append_copied(target.log, batches, append_ms=known_ms, earlier=earlier)
 
         future: asyncio.Future[int] = self._loop.create_future()
-        call = QueuedCall(work, target, target.sync_before_ack, future, len(batches), together=True)
-        call.queue_batches = batches if of_queue else b""
+        call = QueuedCall(work, target, target.sync_before_ack, future, len(batches))
+        call.is_append, call.queue_batches = True, batches if of_queue else b""
         self._enqueue(call)
         return future
 
@@ -236,25 +240,35 @@ class DiskDriver:
         self._queue.append(operation)
         self._wake.set()
 
+    async def empty_journal(self) -> None:
+        """Wait until a checkpoint has covered all that is queued. Raises LogdError."""
+        if self._checkpoints is not None:
+            await self._checkpoints.finish(self._spawn)
+
     async def close(self) -> None:
         """Run what is queued, write the last line of the ledger, end; nothing may follow."""
+        await self.empty_journal()
         self._closing = True
         self._wake.set()
         await self._task
 
     async def _run(self) -> None:
-        while self._failed is None:
-            operations = self._gather()
-            if not operations:
-                if await self._rest():
-                    continue
-                if not self._ledger_due:
-                    return
-            try:
+        operations: list[Operation] = []
+        try:
+            while self._failed is None:
+                operations = self._gather()
+                if not operations:
+                    if await self._rest():
+                        continue
+                    if not self._ledger_due:
+                        return
                 await self._round(operations)
-            except Exception as error:
-                # Whatever broke the writer: nothing may be acknowledged after it.
-                self._fail(error, operations)
+                if self._checkpoints is not None:
+                    self._checkpoints.begin_if_due(self._spawn)
+        except Exception as error:
+            # Whatever broke the writer: nothing may be acknowledged after it.
+            self._failed = error
+        self._fail(self._failed, operations)
 
     async def _rest(self) -> bool:
         """Wait for work; False: there is none, or the ledger is due."""
@@ -304,19 +318,20 @@ class DiskDriver:
     async def _round(self, operations: list[Operation]) -> None:
         self._round_from_ms = self._clock.monotonic_ms()
         written = await self._write(operations, self._round_from_ms)
-        for target, _ in written.points:
+        logs = written.logs()
+        for target in logs:
             # Before the sync: followers write and sync theirs at the same time.
             target.written()
         by_target: dict[int, list[Operation]] = {}
         together: list[Operation] = []
         for operation in operations:
-            if operation.target is None or not waits_for_sync(operation):
+            if operation.target is None or not operation.waits_for_sync:
                 self._answer(operation)
-            elif isinstance(operation, QueuedCall) and operation.together:
+            elif operation.is_append and isinstance(operation, QueuedCall):
                 together.append(operation)
             else:
                 by_target.setdefault(id(operation.target), []).append(operation)
-        if late := _without_point(by_target, written.points):
+        if late := _not_among(by_target, logs):
             # Their topics changed to flush=batch after the writer had looked.
             written.points += await self._disk.write(partial(prepare_syncs, late))
         await self._sync_all(written, by_target, together)
@@ -326,11 +341,12 @@ class DiskDriver:
         """The decisions that these operations cause are written too, and added to them."""
         due: dict[LogKey, int] = {}
         # Other work may cut or delete a log, and an older end must not follow that.
-        if now_ms >= self._ledger_ms or not (operations and all(map(is_append, operations))):
+        only_appends = bool(operations) and all(each.is_append for each in operations)
+        if now_ms >= self._ledger_ms or not only_appends:
             due, self._ledger_due = self._ledger_due, {}
         write = partial(self._writing.write, operations, due)
         deciding = deciding_logs(operations)
-        may_sync = not due and needs_no_pause(operations)
+        may_sync = not due and needs_no_pause(operations, with_journal=self.journal is not None)
         written = await self._hand_over(write, operations, syncs=may_sync and not deciding)
         if deciding:
             await asyncio.sleep(0)
@@ -344,11 +360,12 @@ class DiskDriver:
         self, write: Callable[[], Written], operations: list[Operation], *, syncs: bool
     ) -> Written:
         disk = self._disk
-        written = await (disk.write_then_sync(write, Written.sync) if syncs else disk.write(write))
+        sync = Written.sync_if_single
+        written = await (disk.write_then_sync(write, sync) if syncs else disk.write(write))
         for operation, error in written.refused:
             _set_exception(operation.future, error)
-        if written.fatal is not None:
-            raise written.fatal
+        if (fatal := written.fatal or self._failed) is not None:
+            raise fatal
         announce_appends(operations)
         return written
 
@@ -363,10 +380,12 @@ class DiskDriver:
             self._sync(written.points[first::SYNC_GROUPS_MAX], by_target)
             for first in range(min(len(written.points), SYNC_GROUPS_MAX))
         ]
+        if written.journaled:
+            syncs.insert(0, self._sync_journal(written, by_target))
         ledger = [_started(self._disk.sync(self._ledger.sync))] if written.ledger_dirty else []
         if len(syncs) > 1:
             syncs = [_started(sync) for sync in syncs]
-        error = await _first_error(syncs)
+        error = await _first_error(syncs) or self._failed
         if error is None:
             for operation in together:
                 self._answer(operation)
@@ -375,24 +394,37 @@ class DiskDriver:
         if error is not None:
             raise error
 
-    async def _sync(self, points: Points, by_target: dict[int, list[Operation]]) -> None:
-        dirty = [point for _, point in points if point is not None and not point.done]
-        if dirty:
-            try:
-                await self._disk.sync(partial(run_all, dirty))
-            except OSError as error:
-                self._failed = self._failed or error
-                raise
-            if self._failed is not None:
-                # Another log of this round could not be synced: no answer after that.
-                return
-        for target, point in points:
-            if point is not None:
-                target.log.complete_sync(point)
+    async def _sync_journal(self, written: Written, by_target: dict[int, list[Operation]]) -> None:
+        if written.frame is not None and not written.frame.done:
+            await self._run_sync(written.frame.run)
+        if self._failed is None:
+            for target in written.journaled:
+                target.log.complete_staged()
                 self._owe_ledger(target)
-            target.published()
-            for operation in by_target.get(id(target), ()):
-                self._answer(operation)
+                self._publish(target, by_target)
+
+    async def _sync(self, points: Points, by_target: dict[int, list[Operation]]) -> None:
+        if dirty := [point for _, point in points if point is not None and not point.done]:
+            await self._run_sync(partial(run_all, dirty))
+        if self._failed is None:
+            for target, point in points:
+                if point is not None:
+                    target.log.complete_sync(point)
+                    self._owe_ledger(target)
+                self._publish(target, by_target)
+
+    async def _run_sync(self, sync: Callable[[], None]) -> None:
+        """After a sync that failed, those beside it answer nothing either."""
+        try:
+            await self._disk.sync(sync)
+        except OSError as error:
+            self._failed = self._failed or error
+            raise
+
+    def _publish(self, target: WrittenLog, by_target: dict[int, list[Operation]]) -> None:
+        target.published()
+        for operation in by_target.get(id(target), ()):
+            self._answer(operation)
 
     def _answer(self, operation: Operation) -> None:
         if operation.future.done():
@@ -403,8 +435,12 @@ class DiskDriver:
         else:
             operation.future.set_result(operation.result)
 
+    def _give_up(self, error: OSError) -> None:
+        """A sync in the background has failed: so does the round under way, or the next."""
+        self._failed = self._failed or error
+        self._wake.set()
+
     def _fail(self, error: BaseException, operations: list[Operation]) -> None:
-        self._failed = error
         unknown = OutcomeUnknownError(
             f"the node stopped on a storage error before this was safe: {error}",
             hint="it may or may not have been kept; retry with the same producer",
@@ -422,8 +458,8 @@ class DiskDriver:
         )
 
 
-def _without_point(by_target: dict[int, list[Operation]], points: Points) -> list[WrittenLog]:
-    known = {id(target) for target, _ in points}
+def _not_among(by_target: dict[int, list[Operation]], logs: list[WrittenLog]) -> list[WrittenLog]:
+    known = set(map(id, logs))
     return [log for key, each in by_target.items() if key not in known and (log := each[0].target)]
 
 

@@ -6,7 +6,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from logd_wire import BatchHeader
 from logd_wire.records import Buffer
@@ -70,11 +70,13 @@ class QueuedAppend:
     leader_epoch: int
     acks: int
     future: asyncio.Future[Any]
+    size: int
     result: Appended | None = None
+    is_append: ClassVar[bool] = True
 
     @property
-    def size(self) -> int:
-        return len(self.batch)
+    def waits_for_sync(self) -> bool:
+        return self.target.sync_before_ack
 
     def prepare(self) -> None:
         """Do what needs the batch decoded; on the writer. Raises LogdError."""
@@ -92,14 +94,15 @@ class QueuedCall:
 
     work: Callable[[], Any]
     target: WrittenLog | None
-    sync: bool
+    waits_for_sync: bool
     future: asyncio.Future[Any]
     #: Bytes of records that `work` appends.
     size: int = 0
     #: It touches the log of `target` alone, and mostly waits for the disk.
     apart: bool = False
-    #: Answered with all others of its round: whoever asked passes all answers on at once.
-    together: bool = False
+    #: It appends copies. Such calls are answered together at the end of their round, so that
+    #: whoever asked passes all answers on at once.
+    is_append: bool = False
     #: What `work` appends, if it copies batches of a queue.
     queue_batches: bytes = b""
     result: Any = None
@@ -108,25 +111,16 @@ class QueuedCall:
 Operation = QueuedAppend | QueuedCall
 
 
-def waits_for_sync(operation: Operation) -> bool:
-    if isinstance(operation, QueuedAppend):
-        return operation.target.sync_before_ack
-    return operation.sync
-
-
-def is_append(operation: Operation) -> bool:
-    """Of a batch, or of the copies of some."""
-    return isinstance(operation, QueuedAppend) or operation.together
-
-
-def needs_no_pause(operations: Sequence[Operation]) -> bool:
-    """Whether all append to one log, and nobody has a use for them before its sync."""
-    target = operations[0].target if operations else None
-    if target is None or target.has_followers:
-        return False
-    return all(
-        each.target is target and is_append(each) and waits_for_sync(each) for each in operations
-    )
+def needs_no_pause(operations: Sequence[Operation], *, with_journal: bool) -> bool:
+    """Whether all are appends that one sync may cover, and nobody has a use for them before it."""
+    first = operations[0].target if operations else None
+    for each in operations:
+        target = each.target
+        if target is None or target.has_followers or not (each.is_append and each.waits_for_sync):
+            return False
+        if target is not first and not with_journal:
+            return False
+    return first is not None
 
 
 def deciding_logs(operations: Iterable[Operation]) -> Collection[int]:

@@ -7,30 +7,41 @@ from dataclasses import dataclass, field
 
 from logd_wire.errors import LogdError
 
-from logd.runtime.records.disk_operations import Operation, QueuedCall, WrittenLog, waits_for_sync
+from logd.runtime.records.disk_operations import Operation, QueuedCall, WrittenLog
 from logd.runtime.records.free_space import check_room, full_error
-from logd.storage import HandleBudget, Ledger, LogKey, SyncPoint, is_no_space
+from logd.storage import Frame, HandleBudget, Journal, Ledger, LogKey, SyncPoint, is_no_space
 
 Points = list[tuple[WrittenLog, SyncPoint | None]]
 
 
 @dataclass(slots=True)
 class Written:
-    """What the writing has left to do."""
+    """What the writing has left to do: `frame` makes `journaled` durable, `points` the others."""
 
     refused: list[tuple[Operation, BaseException]] = field(default_factory=list)
     points: Points = field(default_factory=list)
+    journaled: list[WrittenLog] = field(default_factory=list)
+    frame: Frame | None = None
     ledger_dirty: bool = False
     fatal: OSError | None = None
 
-    def sync(self) -> None:
-        """Any thread. Raises OSError."""
-        run_all([point for _, point in self.points if point is not None])
+    def logs(self) -> list[WrittenLog]:
+        """All that are about to be durable."""
+        return self.journaled + [target for target, _ in self.points]
+
+    def sync_if_single(self) -> None:
+        """Run the round's sync if there is only one. Any thread. Raises OSError."""
+        syncs = [each for each in (self.frame, *(point for _, point in self.points)) if each]
+        if len(syncs) == 1:
+            syncs[0].run()
 
 
 @dataclass(frozen=True, slots=True)
 class Writing:
+    """Writes the operations of a round, and chooses how each of their logs becomes durable."""
+
     ledger: Ledger
+    journal: Journal | None
     handles: HandleBudget
     wall_ms: Callable[[], int]
     free_bytes: Callable[[], int]
@@ -48,7 +59,7 @@ class Writing:
         self, operations: list[Operation], due: dict[LogKey, int], before: Written
     ) -> Written:
         written = Written()
-        touched = {id(target): target for target, _ in before.points}
+        touched = {id(target): target for target in before.logs()}
         for _, point in before.points:
             if point is not None:
                 point.abandon()
@@ -57,15 +68,35 @@ class Writing:
             room = self.free_bytes() - self.free_bytes_min
             now_ms = self.wall_ms()
             tight = self.handles.is_tight()
+            stages = self.journal is not None
             for operation in operations:
-                room = self._perform(operation, room, now_ms, written)
-                target = operation.target
-                if target is not None and (waits_for_sync(operation) or (tight and operation.size)):
+                target, waits = operation.target, operation.waits_for_sync
+                if target is not None and (waits or (tight and operation.size)):
+                    if stages and waits and operation.is_append and id(target) not in touched:
+                        target.log.stage()
                     touched[id(target)] = target
-            written.points = prepare_syncs(touched.values())
+                room = self._perform(operation, room, now_ms, written)
+            self._prepare(touched, room, written)
         except OSError as error:
             written.fatal = error
         return written
+
+    def _prepare(self, touched: dict[int, WrittenLog], room: int, written: Written) -> None:
+        """Put what is staged into one frame; every other log gets a sync of its own."""
+        if self.journal is not None:
+            logs, entries = [], []
+            for target in touched.values():
+                journaling = target.log.journaling
+                if (staged := journaling.sync.staged) is not None:
+                    logs.append(target)
+                    if staged.size:
+                        entries.append((target.key, journaling, staged))
+            written.frame = self.journal.reserve(entries, room) if entries else None
+            if written.frame is not None or not entries:
+                written.journaled = logs
+                for target in logs:
+                    del touched[id(target)]
+        written.points = prepare_syncs(touched.values())
 
     def _write_ledger(self, due: dict[LogKey, int]) -> bool:
         if not due:
@@ -109,6 +140,6 @@ def prepare_syncs(targets: Iterable[WrittenLog]) -> Points:
     return [(target, target.log.prepare_sync()) for target in targets]
 
 
-def run_all(points: list[SyncPoint]) -> None:
+def run_all(points: Iterable[SyncPoint]) -> None:
     for point in points:
         point.run()

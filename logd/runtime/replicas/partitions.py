@@ -369,7 +369,7 @@ class Partitions:
 
     def _delete(self, key: LogKey) -> None:
         """On the writer."""
-        forget_partition(self._directory, self._ledger, key)
+        forget_partition(self._directory, self._ledger, key, self._driver.journal)
 
     def _flush_by_interval(self, found: Partition) -> None:
         """Start the timer of a partition with flush=interval; it ends with this configuration."""
@@ -434,6 +434,9 @@ class Partitions:
     def _finish_retention(self, moment: Moment) -> None:
         """On the writer."""
         self._steady.save()
+        if self._driver.journal is not None:
+            # Else a quiet node would keep deleted records in it for ever.
+            self._driver.journal.seal()
         if not moment.brake:
             self._directory.purge_quarantine(moment.now_ms, moment.trusted_since_ms)
 
@@ -453,5 +456,6 @@ class Partitions:
         # Queued together, so that they share rounds.
         call = self._driver.call
         await asyncio.gather(*(call(lambda: None, found, sync=True) for found in partitions))
+        await self._driver.empty_journal()
         await asyncio.gather(*(call(partial(found.log.close, clean=True)) for found in partitions))
         self._partitions.clear()

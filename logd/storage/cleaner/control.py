@@ -31,6 +31,7 @@ from logd.storage.cleaner.swap import begin_swap, discard, swap_in
 from logd.storage.config import LogConfig
 from logd.storage.deletion import Deletion
 from logd.storage.files import is_no_space
+from logd.storage.journaling import Journaling
 from logd.storage.needed import NeededOffsets
 from logd.storage.producers import ProducerState
 from logd.storage.retention import Moment
@@ -51,6 +52,8 @@ class CleaningInputs(NamedTuple):
 
 class CleanedLog(Protocol):
     """What a log offers to its cleaning."""
+
+    journaling: Journaling
 
     def cleaning_inputs(self) -> CleaningInputs: ...
 
@@ -145,6 +148,10 @@ class CleaningControl:
             or [one.base_offset for one in sources] != list(cleaned.sources)
             or sources[-1].next_offset != cleaned.next_offset
         ):
+            return False
+        try:
+            self._log.journaling.leave()
+        except StorageFullError:
             return False
         try:
             begin_swap(self._context, cleaned)

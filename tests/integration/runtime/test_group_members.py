@@ -114,6 +114,8 @@ def test_a_member_that_is_gone_is_replaced_within_its_session_and_delivers_nothi
         one, two = Reader(cluster, "one"), Reader(cluster, "two")
         await until(lambda: shared(one, two, partitions=4) and len(two.partitions) == 2)
         gone = set(one.partitions)
+        # It may have had all partitions before the other one joined.
+        two.delivered.clear()
         one.cut(cluster)
         took_ms = await until(lambda: two.partitions == {0, 1, 2, 3})
         assert took_ms <= SESSION_MS + 1_000

@@ -21,6 +21,7 @@ from logd_wire.errors import (
 
 from logd.model.names import GROUP_TOPIC
 from logd.testing import MemoryCluster, run
+from logd.testing.disk import DiskLatency
 from tests.support.group_calls import GroupCaller, Member, settled
 from tests.support.loops import until
 
@@ -255,7 +256,7 @@ def test_a_node_that_is_about_to_coordinate_does_not_say_that_it_does_not(nodes:
                 said.append(error)
         assert said and all(isinstance(each, CoordinatorLoadingError) for each in said), said
 
-    run(scenario, nodes=nodes)
+    run(scenario, nodes=nodes, latency=DiskLatency(sync_ms=20))
 
 
 def test_who_asks_the_wrong_node_is_told_the_right_one() -> None:

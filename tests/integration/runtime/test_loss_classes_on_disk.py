@@ -35,7 +35,7 @@ from tests.integration.runtime.test_replication import (
     up,
 )
 from tests.integration.runtime.test_retention import CHECKS, hours, produce, segments, start_offset
-from tests.sim.rot import corrupt
+from tests.sim.rot import WITHOUT_JOURNAL, corrupt
 from tests.support.partitions import batch_of
 
 HOUR_MS = 3_600_000
@@ -196,7 +196,7 @@ def test_r12_a_flipped_bit_of_one_replica_goes_nowhere() -> None:
         await until(lambda: len(copy_on(cluster, leading(cluster)).state.isr) == 3)
         assert await all_alike(cluster) == before
 
-    run(scenario, nodes=3)
+    run(scenario, nodes=3, config=WITHOUT_JOURNAL)
 
 
 def test_r12_damage_that_a_follower_meets_is_mended_at_once() -> None:
@@ -221,7 +221,7 @@ def test_r12_damage_that_a_follower_meets_is_mended_at_once() -> None:
         assert await all_alike(cluster) == before
         assert leading(cluster) == leader
 
-    run(scenario, nodes=3)
+    run(scenario, nodes=3, config=WITHOUT_JOURNAL)
 
 
 def test_r12_what_the_metadata_does_not_know_is_kept() -> None:

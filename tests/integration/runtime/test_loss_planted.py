@@ -119,7 +119,7 @@ BUGS = (
         "r11_all",
         ON_DISK,
         "logd/runtime/records/disk_operations.py",
-        "        return operation.target.sync_before_ack\n",
+        "        return self.target.sync_before_ack\n",
         "        return False\n",
     ),
     Bug(

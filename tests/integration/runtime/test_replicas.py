@@ -73,6 +73,7 @@ def test_a_node_that_closes_its_logs_copies_from_no_new_leader() -> None:
         state = topic.partition(0)
         leaving, next_leader = (node for node in state.replicas if node != state.leader_id)
         node, other = cluster.processes[leaving].node, cluster.processes[next_leader].node
+        await until(lambda: bool(node._partitions.all()))
         (log,) = node._partitions.all()
 
         stopping = asyncio.ensure_future(cluster.stop(leaving))

@@ -20,7 +20,7 @@ from logd.runtime.records.partition import Partition
 from logd.testing import MemoryCluster, run
 from logd.testing.clients import MemoryConsumer, MemoryProducer
 from logd.testing.disk import DiskLatency
-from tests.sim.rot import corrupt
+from tests.sim.rot import WITHOUT_JOURNAL, corrupt
 from tests.sim.watch import read_segments
 from tests.support import loops
 from tests.support.samples import sampled
@@ -321,7 +321,7 @@ def test_a_damaged_replica_is_copied_anew_and_the_damage_goes_nowhere(where: int
         await cluster.stop(leader)
         assert await everything(cluster, 30) == list(range(30))
 
-    run(scenario, nodes=3)
+    run(scenario, nodes=3, config=WITHOUT_JOURNAL)
 
 
 # --- restarts ------------------------------------------------------------------------------------

@@ -56,7 +56,7 @@ def copied(batches):
 
 
 def appended(batch):
-    return QueuedAppend(None, batch, read_header(batch), 0, -1, None)
+    return QueuedAppend(None, batch, read_header(batch), 0, -1, None, len(batch))
 
 
 @pytest.mark.parametrize(

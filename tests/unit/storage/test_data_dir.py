@@ -91,8 +91,8 @@ def test_a_newer_format_and_a_damaged_meta_are_refused() -> None:
     files = MemoryFiles()
     start(files).close(clean=True)
     good = content_of(files, "meta.json")
-    overwrite(files, "meta.json", good.replace(b'"format_version": 1', b'"format_version": 2'))
-    with pytest.raises(ConfigError, match="format version 2"):
+    overwrite(files, "meta.json", good.replace(b'"format_version": 1', b'"format_version": 3'))
+    with pytest.raises(ConfigError, match="format version 3"):
         start(files)
     for bad in (b"", b"{", b"[]", b"null", good.replace(b'"node_id": 1', b'"node_id": "x"')):
         overwrite(files, "meta.json", bad)

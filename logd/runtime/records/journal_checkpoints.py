@@ -1,0 +1,101 @@
+"""Emptying the journal: in the background while a node runs, and by a replay when it starts."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from logd_wire.errors import LogdError
+from logd_wire.words import counted
+
+from logd.runtime.ports import Disk, Spawn, Task
+from logd.storage import DataDirectory, Journal, Ledger, Replay, UnsyncedSpans
+
+T = TypeVar("T")
+
+_logger = logging.getLogger("logd.partitions")
+
+#: Threads that a checkpoint syncs on. More would keep the syncs of the rounds waiting.
+CHECKPOINT_THREADS: Final = 2
+REPLAY_THREADS: Final = 16
+
+
+class JournalCheckpoints:
+    """Syncs the segments behind each sealed file of the journal, then has the file deleted.
+
+    `on_writer` queues work for the writer. `on_failure` gets the error of a sync.
+    """
+
+    def __init__(
+        self,
+        journal: Journal,
+        disk: Disk,
+        on_writer: Callable[[Callable[[], Any]], Awaitable[Any]],
+        on_failure: Callable[[OSError], None],
+    ) -> None:
+        self._journal = journal
+        self._disk = disk
+        self._on_writer = on_writer
+        self._on_failure = on_failure
+        self._task: Task | None = None
+
+    def begin_if_due(self, spawn: Spawn) -> None:
+        if self._task is None and self._journal.needs_checkpoint:
+            self._task = spawn(self._run(), "journal checkpoint")
+
+    async def finish(self, spawn: Spawn) -> None:
+        """Run checkpoints until the journal is empty. LogdError: the writer has failed."""
+        while True:
+            await self._on_writer(self._journal.seal)
+            self.begin_if_due(spawn)
+            if self._task is not None:
+                await self._task
+            elif self._journal.is_empty:
+                return
+
+    async def _run(self) -> None:
+        journal = self._journal
+        try:
+            while journal.needs_checkpoint:
+                logs = await self._on_writer(journal.sealed_spans)
+                await _in_parallel(self._disk, _sync, logs, CHECKPOINT_THREADS)
+                await self._disk.sync(journal.delete_sealed)
+                await self._on_writer(journal.forget_sealed)
+        except OSError as error:
+            self._on_failure(error)
+        except LogdError:
+            # The writer has failed, and has said so.
+            return
+        else:
+            self._task = None
+
+
+def _sync(logs: Sequence[UnsyncedSpans]) -> None:
+    for spans in logs:
+        spans.sync()
+
+
+async def replay_journal(directory: DataDirectory, ledger: Ledger, disk: Disk) -> None:
+    """Restore what the journal holds, and delete it. Raises StorageFullError and OSError."""
+    replay = await disk.write(partial(Replay, directory.files, ledger.floors))
+    for damage in replay.damage:
+        _logger.error("the journal is damaged: %s", damage)
+    await _in_parallel(disk, replay.restore, list(replay.logs), REPLAY_THREADS)
+    await disk.write(partial(replay.finish, directory, ledger))
+    if replay.logs:
+        logs = counted(len(replay.logs), "log")
+        _logger.info("journal replayed: %d bytes of %s", replay.size_bytes, logs)
+
+
+async def _in_parallel(
+    disk: Disk, work: Callable[[Sequence[T]], None], items: Sequence[T], threads: int
+) -> None:
+    """Give each thread its share of `items`; raise the first error once all have ended."""
+    shares = [items[first::threads] for first in range(min(len(items), threads))]
+    running = [disk.sync(partial(work, share)) for share in shares]
+    for outcome in await asyncio.gather(*running, return_exceptions=True):
+        if isinstance(outcome, BaseException):
+            raise outcome

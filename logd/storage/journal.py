@@ -1,0 +1,207 @@
+"""The journal: one file in which a single sync makes small appends to many logs durable.
+
+    log.stage -> log.append ... -> reserve -> Frame.run -> log.complete_staged
+    a full file is sealed -> its spans are synced -> delete_sealed -> forget_sealed
+
+Batches are written to their segments as always; the journal holds a copy until a checkpoint has
+synced those. It has two files at most: the current one, and a sealed one that waits for its
+checkpoint. `replay` reads them after a crash. docs/decisions/0037-journal.md has the rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from logd_wire import Buffer
+
+from logd.storage.data_dir import DataDirectory
+from logd.storage.files import File, is_no_space, join, pwrite_all, remove_tree
+from logd.storage.journal_format import ENTRY, JOURNAL, JournalName, encode_frame
+from logd.storage.journaling import Journaling, UnsyncedSpans
+from logd.storage.ledger import Ledger, LogKey
+from logd.storage.sync import Staged
+
+#: A file grows by its own size, within these bounds.
+_STEP_BYTES_MIN: Final = 4 * 1024
+_STEP_BYTES_MAX: Final = 512 * 1024
+
+
+@dataclass(slots=True, eq=False)
+class _JournalFile:
+    """An open file of the journal, with the logs that have entries in it."""
+
+    name: JournalName
+    file: File
+    position: int = 0
+    size: int = 0
+    logs: dict[LogKey, UnsyncedSpans] = field(default_factory=dict)
+
+
+@dataclass(slots=True, eq=False)
+class Frame:
+    """The entries of one round, with their place. One that never runs has changed nothing."""
+
+    _journal: Journal
+    _into: _JournalFile
+    _data: bytes
+    done: bool = False
+
+    def run(self) -> None:
+        """Write and sync, once, on any thread. OSError: nothing may be acknowledged any more."""
+        into = self._into
+        pwrite_all(into.file, self._data, into.position)
+        into.file.sync()
+        into.position += len(self._data)
+        self._journal.sequence += 1
+        self.done = True
+
+
+class Journal:
+    """The writing side of a data directory's journal; made once `replay` has left none.
+
+    Only the writer calls it, and never beside a `Frame.run`, except where a method says so.
+    """
+
+    def __init__(
+        self, directory: DataDirectory, ledger: Ledger, *, bytes_max: int, marker: bytes
+    ) -> None:
+        """`bytes_max` bounds both files together. `marker` is random."""
+        self._directory = directory
+        self._files = directory.files
+        self._ledger = ledger
+        self._file_bytes = bytes_max // 2
+        self._marker = marker
+        #: Of the next frame. Floors of an earlier process may be left in the ledger's file.
+        self.sequence = max([0, *ledger.floors.values()])
+        self._current: _JournalFile | None = None
+        self._sealed: _JournalFile | None = None
+
+    @property
+    def needs_checkpoint(self) -> bool:
+        """Whether a file is sealed. Any thread."""
+        return self._sealed is not None
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether every frame has had its checkpoint."""
+        return self._sealed is None and not (self._current and self._current.position)
+
+    def reserve(
+        self, staged: Sequence[tuple[LogKey, Journaling, Staged]], free_bytes: int
+    ) -> Frame | None:
+        """Make room for a frame; None: the journal is full, or the disk nearly. Raises OSError.
+
+        `free_bytes`: what the disk has to spare. A frame takes the place of one that has not run.
+        """
+        parts: list[Buffer] = []
+        for (topic_id, partition), _, each in staged:
+            segment = each.segment
+            place = (segment.base_offset, each.position, segment.next_offset, each.size)
+            parts.append(ENTRY.pack(topic_id, partition, *place))
+            parts += each.parts
+        data = encode_frame(self._marker, self.sequence, parts)
+        if not len(data) <= self._file_bytes <= free_bytes:
+            return None
+        try:
+            into = self._file_with_room(len(data))
+        except OSError as error:
+            if is_no_space(error):
+                return None
+            raise
+        if into is None:
+            return None
+        for key, log, each in staged:
+            if (spans := into.logs.get(key)) is None:
+                spans = into.logs[key] = UnsyncedSpans(log)
+                log.void_entries = partial(self.void, key)
+            spans.add(each)
+        return Frame(self, into, data)
+
+    def _file_with_room(self, size: int) -> _JournalFile | None:
+        if self._current is not None and self._current.position + size > self._file_bytes:
+            self.seal()
+            if self._current is not None:
+                return None
+        into = self._current = self._current or self._create()
+        if (needed := into.position + size) > into.size:
+            step = min(max(into.size, _STEP_BYTES_MIN), _STEP_BYTES_MAX)
+            grown = min(needed + step, self._file_bytes)
+            pwrite_all(into.file, bytes(grown - into.size), into.size)
+            into.size = grown
+        return into
+
+    def _create(self) -> _JournalFile:
+        self._directory.note_journal(True)
+        if not self._files.exists(JOURNAL):
+            self._files.make_dir(JOURNAL)
+        self._files.sync_dir("")
+        name = JournalName(self.sequence, self._marker)
+        file = self._files.open(join(JOURNAL, str(name)), create=True)
+        self._files.sync_dir(JOURNAL)
+        return _JournalFile(name, file)
+
+    def void(self, key: LogKey) -> None:
+        """Sync the entries that a log has so far, and have a replay ignore them; durable on return.
+
+        Raises OSError; for want of space nothing has changed.
+        """
+        holding = [each for each in (self._sealed, self._current) if each and key in each.logs]
+        for each in holding:
+            each.logs[key].sync()
+        if holding:
+            self._ledger.append_floor(key, self.sequence)
+            self._ledger.sync()
+            for each in holding:
+                del each.logs[key]
+
+    def seal(self) -> None:
+        """Let the current file wait for a checkpoint, unless another one does."""
+        if self._sealed is None and self._current is not None and self._current.position:
+            self._sealed, self._current = self._current, None
+
+    def sealed_spans(self) -> list[UnsyncedSpans]:
+        """What is to be synced before the sealed file is deleted."""
+        assert self._sealed is not None, "a checkpoint is of a sealed file"
+        return list(self._sealed.logs.values())
+
+    def delete_sealed(self) -> None:
+        """Delete the file; durable on return. Any thread, also beside the writer."""
+        assert self._sealed is not None, "a checkpoint is of a sealed file"
+        self._sealed.file.close()
+        self._files.unlink(join(JOURNAL, str(self._sealed.name)))
+        self._files.sync_dir(JOURNAL)
+
+    def forget_sealed(self) -> None:
+        """The sealed file is deleted, so another may be sealed."""
+        self._sealed = None
+        current = self._current
+        self._ledger.drop_floors(self.sequence if current is None else current.name.first_sequence)
+
+    def close(self, *, clean: bool) -> None:
+        """`clean`: the journal is empty, and is deleted. Raises OSError."""
+        for each in (self._sealed, self._current):
+            if each is not None:
+                each.file.close()
+        if clean:
+            assert self.is_empty, "the caller has waited for the last checkpoint"
+            delete_journal(self._directory, self._ledger)
+
+
+def delete_journal(directory: DataDirectory, ledger: Ledger) -> None:
+    """Leave a directory of format 1; everything in the journal must be synced in its segment."""
+    files = directory.files
+    if files.exists(JOURNAL):
+        remove_tree(files, JOURNAL)
+    elif not directory.meta.has_journal:
+        return
+    # Also where it is not seen: a process may have been killed before this sync.
+    files.sync_dir("")
+    ledger.erase_floors()
+    try:
+        directory.note_journal(False)
+    except OSError as error:
+        if not is_no_space(error):
+            raise

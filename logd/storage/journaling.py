@@ -1,0 +1,108 @@
+"""A partition log as the journal sees it: what it stages, and which bytes wait for their sync."""
+
+from __future__ import annotations
+
+import errno
+import threading
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from weakref import ref
+
+from logd.storage.access import LogContext
+from logd.storage.handles import Handle
+from logd.storage.segment import LOG_SUFFIX, Segment
+from logd.storage.sync import Staged, SyncState
+from logd.storage.walk import Walker
+
+
+class Journaling:
+    """The link between one log and the journal."""
+
+    __slots__ = ("context", "sync", "void_entries")
+
+    def __init__(self, context: LogContext, sync: SyncState) -> None:
+        self.context = context
+        self.sync = sync
+        #: Set by the journal when it takes an entry of this log.
+        self.void_entries: Callable[[], None] | None = None
+
+    def leave(self) -> None:
+        """Sync what the journal holds of the log, and have a replay ignore it; durable on return.
+
+        Comes before other bytes take a place that an entry names. Raises StorageFullError, OSError.
+        """
+        if self.void_entries is not None:
+            self.sync.guarded(self.void_entries)
+            self.void_entries = None
+
+
+@dataclass(slots=True)
+class _Span:
+    """Batches of a segment from `position` on, and the open file that took the first of them."""
+
+    position: int
+    start_offset: int
+    end_offset: int
+    handle: ref[Handle]
+
+
+class UnsyncedSpans:
+    """The bytes of one log that are durable only by one file of the journal."""
+
+    __slots__ = ("_lock", "_spans", "log")
+
+    def __init__(self, log: Journaling) -> None:
+        self.log = log
+        self._spans: dict[Segment, _Span] = {}
+        self._lock = threading.Lock()
+
+    def add(self, staged: Staged) -> None:
+        segment = staged.segment
+        if (span := self._spans.get(segment)) is not None:
+            span.end_offset = segment.next_offset
+        else:
+            handle = ref(self.log.sync.dirty[segment])
+            self._spans[segment] = _Span(
+                staged.position, staged.offset, segment.next_offset, handle
+            )
+
+    def sync(self) -> None:
+        """Sync them in their segments; any thread, not beside `add`.
+
+        A second call waits for the first. OSError: the journal has to stay.
+        """
+        with self._lock, self.log.sync.irrevocably():
+            for segment, span in self._spans.items():
+                if segment.suffix == LOG_SUFFIX:
+                    self._sync_span(segment, span)
+            self._spans.clear()
+
+    def _sync_span(self, segment: Segment, span: _Span) -> None:
+        handles = self.log.context.handles
+        try:
+            handle = handles.acquire(segment)
+        except FileNotFoundError:
+            # Deleted by retention or a trim.
+            return
+        try:
+            self.log.sync.sync_files([handle], names=False)
+            # While no process has a file open, Linux may forget its pages with their write error.
+            if span.handle() is not handle and not _is_intact(handle, span):
+                raise OSError(errno.EIO, "journaled batches did not reach it", segment.path)
+        finally:
+            handles.release(handle)
+
+
+def _is_intact(handle: Handle, span: _Span) -> bool:
+    walker = Walker(
+        handle.file,
+        segment_base=handle.segment.base_offset,
+        position=span.position,
+        end_position=handle.segment.size,
+        expected=span.start_offset,
+        epochs=None,
+        bound=span.end_offset,
+    )
+    deque(walker, maxlen=0)
+    return walker.expected == span.end_offset
