@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -15,20 +16,21 @@ from logd.cli.output import emit
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from logd.storage.inspect import DumpEntry, PartitionReport
+    from logd.storage.inspect import DumpEntry, PartitionReport, VerifyReport
 
 app = group("Read what lies on disk, without a node.", name="log")
 
 DUMP_HELP = """Show what a file of a data directory holds: one line a batch, entry or producer.
 
-FILE is a segment (.log), one of the files beside it, leader-epochs or a ledger. Exit code 1 when
-something in it is damaged.
+FILE is a segment (.log), one of the files beside it, leader-epochs, a ledger or a file of the
+journal. Exit code 1 when something in it is damaged.
 
 \b
 Examples:
   logd log dump data/partitions/…-0/00000000000000000000.log
   logd log dump 00000000000000000000.log --verify     with checksums and the chain of offsets
   logd log dump 00000000000000000000.log --index      its offset index instead
+  logd log dump data/journal/….journal                what a start after a crash replays
 """
 
 
@@ -82,8 +84,9 @@ def _emit_entries(invocation: Invocation, entries: Sequence[DumpEntry]) -> None:
 
 VERIFY_HELP = """Check every byte of a data directory, or of one partition's directory.
 
-Nothing is changed. Stop the node before: of a running one the newest batches may be missed. Exit
-code 1 when something is damaged.
+Nothing is changed. Stop the node before: of a running one the newest batches may be missed. After a
+crash, segments count as the next start restores them from the journal. Exit code 1 when something
+is damaged.
 
 \b
 Examples:
@@ -121,11 +124,12 @@ def verify_directory(
             "path": report.path,
             "ok": report.ok,
             "partitions": [_document(item) for item in report.partitions],
+            "journal": report.journal and asdict(report.journal),
         },
         tables=[("partitions", header, rows)],
         names=[item.path for item in report.partitions],
     )
-    _say_what_was_found(invocation, report.partitions)
+    _say_what_was_found(invocation, report)
     if not report.ok:
         raise typer.Exit(ExitCode.FAILED)
 
@@ -144,9 +148,14 @@ def _document(item: PartitionReport) -> dict[str, Any]:
     }
 
 
-def _say_what_was_found(invocation: Invocation, partitions: Sequence[PartitionReport]) -> None:
+def _say_what_was_found(invocation: Invocation, report: VerifyReport) -> None:
     """Notes and problems on stderr, and one line in the end."""
-    damaged = 0
+    damaged, partitions, journal = 0, report.partitions, report.journal
+    if journal is not None:
+        held = f"{journal.size_bytes} bytes of {counted(journal.logs, 'log')}"
+        invocation.say(f"note: the journal holds {held}; the next start replays it")
+        for problem in journal.problems:
+            invocation.say(f"damage: {problem}")
     for item in partitions:
         damaged += bool(item.problems)
         for note in item.notes:
@@ -157,5 +166,7 @@ def _say_what_was_found(invocation: Invocation, partitions: Sequence[PartitionRe
     batches = counted(sum(item.batches for item in partitions), "batch", "batches")
     if damaged:
         invocation.say(f"damage in {damaged} of {logs}; the rest can be read")
+    elif not report.ok:
+        invocation.say(f"{logs} with {batches}: no damage, except in the journal")
     else:
         invocation.say(f"{logs} with {batches}: no damage")

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from logd_wire import BatchHeader, read_header
 from logd_wire.errors import ConfigError, CorruptBatchError
 from logd_wire.limits import BATCH_HEADER_BYTES
+from logd_wire.words import counted
 
 from logd.storage.cleaner.state import FILE_NAME as STATE_FILE
 from logd.storage.cleaner.state import decode_state
@@ -16,6 +17,7 @@ from logd.storage.damage import Damage
 from logd.storage.epochs import FILE_NAME as EPOCHS_FILE
 from logd.storage.epochs import decode_epochs
 from logd.storage.files import read_all
+from logd.storage.journal_format import JournalName, parse_journal_name, read_frames
 from logd.storage.layout import COPY_SUFFIX, DELETED_SUFFIX, SNAPSHOT_SUFFIX, offset_in_name
 from logd.storage.ledger import Ledger, partition_label
 from logd.storage.producers import decode_snapshot
@@ -35,7 +37,7 @@ from logd.storage.walk import Walker
 class DumpEntry(NamedTuple):
     """One thing in a file: its kind, the byte it lies at, and its fields by name.
 
-    Kinds: batch, damage, index, time, digest, producer, epoch, ledger.
+    Kinds: batch, damage, index, time, digest, producer, epoch, ledger, floor, entry.
     """
 
     kind: str
@@ -44,14 +46,16 @@ class DumpEntry(NamedTuple):
 
 
 def dump_file(path: str | Path, *, verify: bool = False) -> Iterator[DumpEntry]:
-    """Yield what a file of a partition directory, or a ledger, holds.
+    """Yield what a file of a partition directory, a ledger or a journal file holds.
 
     Batches: every header; with `verify` CRCs and the chain of offsets are checked too and what
     does not hold is yielded as `damage`. ConfigError: not a file of ours, or damaged as a whole.
     """
     target = Path(path)
     if not target.is_file():
-        raise ConfigError(f"{target} is not a file", hint="name a .log, .index or ledger file")
+        raise ConfigError(
+            f"{target} is not a file", hint="name a .log, .index, .journal or ledger file"
+        )
     name = target.name
     for suffix in (DELETED_SUFFIX, COPY_SUFFIX):
         name = name.removesuffix(suffix)
@@ -60,6 +64,8 @@ def dump_file(path: str | Path, *, verify: bool = False) -> Iterator[DumpEntry]:
         return _verified(target, base or 0) if verify else _headers(target)
     if name == "ledger":
         return _ledger(target)
+    if (journal := parse_journal_name(name)) is not None:
+        return _journal(target, journal)
     return _sidecar(target, name)
 
 
@@ -134,11 +140,31 @@ def _damage_entry(damage: Damage) -> DumpEntry:
 
 
 def _ledger(path: Path) -> Iterator[DumpEntry]:
-    ends = Ledger.peek(RealFiles(path.parent), path.name)
-    for key, end_offset in sorted(ends.items()):
+    ledger = Ledger.read(RealFiles(path.parent), path.name)
+    for key, end_offset in sorted(ledger.ends.items()):
         yield DumpEntry(
             "ledger", 0, {"partition": partition_label(key), "durable_end_offset": end_offset}
         )
+    for key, floor in sorted(ledger.floors.items()):
+        yield DumpEntry("floor", 0, {"partition": partition_label(key), "frame": floor})
+
+
+def _journal(path: Path, name: JournalName) -> Iterator[DumpEntry]:
+    for frame in read_frames(name, read_all(RealFiles(path.parent), path.name)):
+        if frame.lost:
+            reason = f"{counted(frame.lost, 'frame')} before this position cannot be read"
+            yield DumpEntry("damage", frame.position, {"reason": reason})
+        for entry in frame.entries():
+            fields: dict[str, int | str | bool] = {
+                "frame": frame.sequence,
+                "partition": partition_label(entry.key),
+                "segment": entry.segment_base,
+                "segment_position": entry.position,
+                "size": len(entry.data),
+                "base_offset": read_header(entry.data).base_offset,
+                "last_offset": entry.end_offset - 1,
+            }
+            yield DumpEntry("entry", frame.position, fields)
 
 
 def _sidecar(path: Path, name: str) -> Iterator[DumpEntry]:
@@ -154,8 +180,8 @@ def _sidecar(path: Path, name: str) -> Iterator[DumpEntry]:
         if name not in (EPOCHS_FILE, STATE_FILE):
             raise ConfigError(
                 f"{path} is not a file that can be shown",
-                hint="name a segment, one of the files beside it, leader-epochs, cleaned or a"
-                " ledger",
+                hint="name a segment, one of the files beside it, leader-epochs, cleaned, a"
+                " ledger or a file of the journal",
             )
         entries = _epochs(data) if name == EPOCHS_FILE else _clean_state(data)
     if entries is None:

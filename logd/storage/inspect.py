@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -15,13 +14,22 @@ from logd.storage.dump import DumpEntry, dump_file
 from logd.storage.epochs import LeaderEpochs, load_epochs
 from logd.storage.files import join
 from logd.storage.layout import LOG_START, Layout, offset_in_name, read_layout, swap_name
-from logd.storage.ledger import Ledger
+from logd.storage.ledger import Ledger, LogKey
 from logd.storage.real_files import RealFiles
+from logd.storage.replay import Replay
+from logd.storage.restored_files import RestoredFiles
 from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
 from logd.storage.sidecar import identity_of
 from logd.storage.walk import Walker
 
-__all__ = ["DumpEntry", "PartitionReport", "VerifyReport", "dump_file", "verify_directory"]
+__all__ = [
+    "DumpEntry",
+    "JournalReport",
+    "PartitionReport",
+    "VerifyReport",
+    "dump_file",
+    "verify_directory",
+]
 
 _RAFT_KEY = (bytes(16), 0)
 
@@ -41,60 +49,86 @@ class PartitionReport:
     notes: list[str] = field(default_factory=list)
 
 
+@dataclass(frozen=True, slots=True)
+class JournalReport:
+    """What the next start replays. `problems` are damaged frames."""
+
+    frames: int
+    logs: int
+    size_bytes: int
+    problems: list[str]
+
+
 @dataclass(slots=True)
 class VerifyReport:
     """All partition logs found below a directory."""
 
     path: str
     partitions: list[PartitionReport] = field(default_factory=list)
+    #: None: there is none, as after a clean stop.
+    journal: JournalReport | None = None
 
     @property
     def ok(self) -> bool:
-        return not any(partition.problems for partition in self.partitions)
+        return not any(each.problems for each in (*self.partitions, self.journal) if each)
 
 
 def verify_directory(path: str | Path) -> VerifyReport:
     """Check every byte of a data directory or of one partition directory.
 
-    What lies beyond the ledger may be torn: that is noted. The node should be stopped; of a
-    running one the newest batches may be missed. ConfigError: nothing of ours is there.
+    Segments count as the journal restores them. What lies beyond the ledger may be torn: that is
+    noted. The node should be stopped; of a running one the newest batches may be missed.
+    ConfigError: nothing of ours is there.
     """
     root = Path(path).resolve()
     if not root.is_dir():
         raise ConfigError(f"{root} is not a directory", hint="name a data or partition directory")
     report = VerifyReport(str(root))
-    found = list(_logs_below(root))
-    if not found:
+    if (root / PARTITIONS).is_dir():
+        _verify_data_directory(root, report)
+    elif _is_log(root):
+        _verify_one(root, report)
+    if not report.partitions:
         raise ConfigError(
             f"{root} holds no partition logs",
             hint="name a data directory (with meta.json) or a directory below partitions/",
         )
-    for files, directory, durable_end in found:
-        report.partitions.append(_verify_log(files, directory, durable_end))
     return report
 
 
-def _logs_below(root: Path) -> Iterator[tuple[RealFiles, str, int | None]]:
-    """Yield (files, directory, ledger's end) of each partition log."""
-    if (root / PARTITIONS).is_dir():
-        files = RealFiles(root)
-        ends = Ledger.peek(files, LEDGER)
-        for parent in (PARTITIONS, QUARANTINE):
-            for entry in files.list_dir(parent) if files.exists(parent) else ():
-                key = parse_partition_name(entry.name)
-                end = ends.get(key) if key is not None else None
-                if entry.is_dir:
-                    yield files, join(parent, entry.name), end
-        if files.exists(f"{RAFT}/log"):
-            end = Ledger.peek(files, f"{RAFT}/{LEDGER}").get(_RAFT_KEY)
-            yield files, f"{RAFT}/log", end
-    elif _is_log(root):
-        key = parse_partition_name(root.name)
-        data_directory = root.parent.parent
-        end = None
-        if key is not None and (data_directory / LEDGER).is_file():
-            end = Ledger.peek(RealFiles(data_directory), LEDGER).get(key)
-        yield RealFiles(root.parent), root.name, end
+def _read_journal(root: Path, report: VerifyReport) -> tuple[Replay, dict[LogKey, int]]:
+    """Return the journal of a data directory, and the ends that it and the ledger vouch for."""
+    files = RealFiles(root)
+    ledger = Ledger.read(files, LEDGER)
+    replay = Replay(files, ledger.floors)
+    if replay.frames:
+        counts = replay.frames, len(replay.logs), replay.size_bytes
+        report.journal = JournalReport(*counts, replay.damage)
+    return replay, ledger.ends | replay.raised_ends(ledger.ends)
+
+
+def _verify_data_directory(root: Path, report: VerifyReport) -> None:
+    replay, ends = _read_journal(root, report)
+    files = RestoredFiles(root, dict(replay.segments(replay.logs)))
+    for parent in (PARTITIONS, QUARANTINE):
+        for entry in files.list_dir(parent) if files.exists(parent) else ():
+            key = parse_partition_name(entry.name)
+            end = ends.get(key) if key is not None else None
+            if entry.is_dir:
+                report.partitions.append(_verify_log(files, join(parent, entry.name), end))
+    if files.exists(f"{RAFT}/log"):
+        end = Ledger.peek(files, f"{RAFT}/{LEDGER}").get(_RAFT_KEY)
+        report.partitions.append(_verify_log(files, f"{RAFT}/log", end))
+
+
+def _verify_one(root: Path, report: VerifyReport) -> None:
+    key, data_directory = parse_partition_name(root.name), root.parent.parent
+    end, runs = None, {}
+    if key is not None and (data_directory / LEDGER).is_file():
+        replay, ends = _read_journal(data_directory, report)
+        found = replay.segments([key] if key in replay.logs else [])
+        end, runs = ends.get(key), {path.partition("/")[2]: each for path, each in found}
+    report.partitions.append(_verify_log(RestoredFiles(root.parent, runs), root.name, end))
 
 
 def _is_log(directory: Path) -> bool:
@@ -103,9 +137,12 @@ def _is_log(directory: Path) -> bool:
     return LOG_START in names or any(offset_in_name(name, LOG_SUFFIX) is not None for name in names)
 
 
-def _verify_log(files: RealFiles, directory: str, durable_end: int | None) -> PartitionReport:
+def _verify_log(files: RestoredFiles, directory: str, durable_end: int | None) -> PartitionReport:
     report = PartitionReport(directory, durable_end_offset=durable_end)
     layout = read_layout(files.list_dir(directory))
+    for base in layout.segments:
+        if files.differs(path := Segment(directory, base).path):
+            report.notes.append(f"the next start restores batches of {path} from the journal")
     _see_swaps(files, layout, report)
     start = OffsetCheckpoint(files, join(directory, LOG_START)).offset
     if start is None:
