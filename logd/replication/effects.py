@@ -1,4 +1,7 @@
-"""What the machines of a partition want done, in the order that they say it."""
+"""What the machines of a partition want done, in the order that they say it.
+
+Effects that come with every batch are not frozen: a frozen one takes four times as long to make.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from logd_wire.deferred import dataclass
 from logd.model.ids import NodeId
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class HighWatermarkMoved:
     """Everything below `offset` is committed; on a follower: and here. It goes back only before a
     `RestartAt`."""
@@ -40,7 +43,7 @@ LeaderEffect = HighWatermarkMoved | ProposeIsr | TrimHolds
 # --- of a follower -------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SendPosition:
     """Tell the leader how far the log is durable, and ask for what comes next."""
 
@@ -50,7 +53,7 @@ class SendPosition:
     again: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class AppendChunk:
     """Append the records of the chunk just told; answered by `Appended` or `AppendFailed`."""
 

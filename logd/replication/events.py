@@ -1,4 +1,7 @@
-"""What the machines of a partition are told. Offsets are ends: the first one that is not there."""
+"""What the machines of a partition are told. Offsets are ends: the first one that is not there.
+
+Events that come with every batch are not frozen: a frozen one takes four times as long to make.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ class Tick:
 # --- to the leader -------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class OwnEnd:
     """The leader's own log is durable so far."""
 
@@ -48,7 +51,7 @@ class OwnStart:
     start_offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FollowerAt:
     """A follower's log fits the leader's, starts at `start_offset` (-1: it does not say) and is
     durable up to `end_offset`.
@@ -116,7 +119,7 @@ class Disconnected:
     """The stream ended; nothing more that came with it is told."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Chunk:
     """The leader's answer to the last position. Who tells of it keeps its records."""
 
@@ -136,7 +139,7 @@ class Chunk:
     now_ms: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Appended:
     """The records of the chunk are durable: `AppendChunk` is done."""
 

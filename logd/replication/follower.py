@@ -106,6 +106,10 @@ class PartitionFollower:
     def handle(self, event: FollowerEvent) -> list[FollowerEffect]:
         """Take in what happened; return what is to be done."""
         match event:
+            case Chunk():
+                return self._chunk(event)
+            case Appended() | AppendFailed() | Truncated() | Restarted():
+                return self._written(event)
             case Begin():
                 self._is_begun = True
                 return self._asked()
@@ -117,14 +121,10 @@ class PartitionFollower:
                 if self._state is _State.ASKED:
                     self._state = _State.AT_REST
                 return []
-            case Chunk():
-                return self._chunk(event)
             case Trimmed():
                 return self._trimmed(event)
             case Tick():
                 return self._tick(event.now_ms)
-            case _:
-                return self._written(event)
 
     def _asked(self) -> list[FollowerEffect]:
         """Send a position, if that is what comes next."""
@@ -164,7 +164,7 @@ class PartitionFollower:
         if chunk.size_bytes and self._may_miss_deletes(chunk.forgotten_end):
             return self._start_over(max(chunk.log_start_offset, self._start_offset))
         self._leader_start = chunk.log_start_offset
-        effects = [*self._committed(), *self._trims()]
+        effects = self._committed() + self._trims()
         if chunk.size_bytes:
             self._state = _State.WRITING
             missed = chunk.forgotten_end if chunk.forgotten_end > self._end_offset else 0
@@ -210,6 +210,8 @@ class PartitionFollower:
 
     def _trims(self) -> list[FollowerEffect]:
         """Follow the leader's start, no further than what is committed here."""
+        if self._leader_start <= self._start_offset:
+            return []
         offset = min(self._leader_start, self.high_watermark)
         return [TrimTo(offset)] if offset > self._start_offset else []
 
@@ -230,17 +232,17 @@ class PartitionFollower:
         if self._state is not _State.WRITING:
             return []
         match event:
+            case Appended() | Truncated():
+                self._end_offset, self._last_epoch = event.end_offset, event.last_epoch
             case AppendFailed():
                 return self._waiting(event.now_ms)
             case Restarted():
                 self._start_offset = event.offset
                 self._end_offset, self._last_epoch = event.offset, NO_EPOCH
-            case Appended() | Truncated():
-                self._end_offset, self._last_epoch = event.end_offset, event.last_epoch
         if self._end_offset < self.high_watermark:
             return self._stopped(f"was cut to offset {self._end_offset}")
         self._state = _State.AT_REST
-        return [*self._committed(), *self._asked()]
+        return self._committed() + self._asked()
 
     def _committed(self) -> list[FollowerEffect]:
         """What the leader says is committed is so here, as far as it is here. What lies below the

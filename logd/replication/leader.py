@@ -21,7 +21,7 @@ copy that is still on its way may be taken at any time.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -121,7 +121,7 @@ class PartitionLeader:
     @property
     def may_acknowledge(self) -> bool:
         """Whether enough replicas are in sync for anything to be committed."""
-        return len(self.isr) >= self._assignment.min_isr
+        return len(self._assignment.isr) >= self._assignment.min_isr
 
     @property
     def replicated_end(self) -> int:
@@ -146,11 +146,11 @@ class PartitionLeader:
                 # Nobody comes in sync by it, and out of sync only when time has passed.
                 self._own_end(event)
                 return self._advanced()
+            case FollowerAt():
+                self._follower_at(event)
             case OwnStart():
                 self._log_start = event.start_offset
                 return self._advanced()
-            case FollowerAt():
-                self._follower_at(event)
             case FollowerGone():
                 if event.node_id in self._followers:
                     self._followers[event.node_id].heard_ms = None
@@ -160,7 +160,7 @@ class PartitionLeader:
                 self._answered(event)
             case Tick():
                 pass
-        return [*self._advanced(), *self._proposals(event.now_ms)]
+        return self._advanced() + self._proposals(event.now_ms)
 
     def next_deadline_ms(self) -> int | None:
         """When a `Tick` is due: a follower is out of time, or the controller is asked again."""
@@ -195,7 +195,7 @@ class PartitionLeader:
         if follower is None:
             return
         known = self._assignment.node_epochs.get(event.node_id, _UNKNOWN)
-        if event.node_epoch < max(follower.node_epoch, known):
+        if event.node_epoch < follower.node_epoch or event.node_epoch < known:
             # Of a process that is gone: the log may have been cut since.
             return
         if event.node_epoch > follower.node_epoch:
@@ -260,11 +260,10 @@ class PartitionLeader:
 
     # --- what follows ----------------------------------------------------------------------------
 
-    def _counted(self) -> set[NodeId]:
-        counted = {*self.isr}
-        if self._proposal is not None:
-            counted.update(node_id for node_id, _ in self._proposal.isr)
-        return counted
+    def _counted(self) -> Collection[NodeId]:
+        if self._proposal is None:
+            return self._assignment.isr
+        return {*self.isr, *(node_id for node_id, _ in self._proposal.isr)}
 
     def _advanced(self) -> list[LeaderEffect]:
         """Move the high watermark and the end of what is trimmed as far as they may go."""
@@ -299,6 +298,8 @@ class PartitionLeader:
         if self._pause_ms is not None and now_ms < self._pause_ms:
             return None
         self._pause_ms = None
+        if self._is_as_committed(now_ms) or not self._is_in_service:
+            return None
         node_epochs = self._assignment.node_epochs
         in_sync = [
             node_id
@@ -306,9 +307,15 @@ class PartitionLeader:
             if self._belongs(node_id, follower, now_ms)
         ]
         members = [self._own_id, *in_sync]
-        if not self._is_in_service or {*members} == {*self.isr}:
-            return None
         return _Proposal(tuple((node_id, node_epochs[node_id]) for node_id in members))
+
+    def _is_as_committed(self, now_ms: int) -> bool:
+        """Whether the committed set is the one that should be."""
+        isr = self._assignment.isr
+        for node_id, follower in self._followers.items():
+            if self._belongs(node_id, follower, now_ms) != (node_id in isr):
+                return False
+        return self._own_id in isr
 
     @property
     def _is_in_service(self) -> bool:
@@ -320,8 +327,8 @@ class PartitionLeader:
         known = self._assignment.node_epochs.get(node_id)
         if known is None or follower.went_back or not self._is_caught_up(follower, now_ms):
             return False
-        if node_id in self.isr:
-            return follower.node_epoch in {_UNKNOWN, known}
+        if node_id in self._assignment.isr:
+            return follower.node_epoch in (known, _UNKNOWN)
         if follower.heard_ms is None or follower.node_epoch != known:
             return False
         if _UNKNOWN < follower.start_offset < self._log_start:
@@ -329,7 +336,5 @@ class PartitionLeader:
         return follower.end_offset >= max(self.high_watermark, self._start_offset)
 
     def _is_caught_up(self, follower: _Follower, now_ms: int) -> bool:
-        if self._is_level(follower):
-            return True
         at_ms = follower.caught_up_ms
-        return at_ms is not None and now_ms < at_ms + self._lag_ms_max
+        return (at_ms is not None and now_ms < at_ms + self._lag_ms_max) or self._is_level(follower)

@@ -85,8 +85,8 @@ MUTANTS = (
     Mutant(
         "growth-counted-late",
         "leader",
-        "        if self._proposal is not None:\n            counted.update",
-        "        if self._proposal is None and self._pause_ms == -1:\n            counted.update",
+        "{*self.isr, *(node_id for node_id, _ in self._proposal.isr)}",
+        "{*self.isr}",
         "test_high_watermark.py::test_growth_counts_at_once",
     ),
     Mutant(
@@ -106,8 +106,8 @@ MUTANTS = (
     Mutant(
         "shrink-counted-early",
         "leader",
-        "        counted = {*self.isr}\n",
-        "        counted = {*self.isr} if self._proposal is None else {self._own_id}\n",
+        "{*self.isr, *(node_id for node_id, _ in self._proposal.isr)}",
+        "{node_id for node_id, _ in self._proposal.isr}",
         "test_high_watermark.py::test_shrink_counts_when_it_is_committed",
     ),
     Mutant(
@@ -128,14 +128,14 @@ MUTANTS = (
     Mutant(
         "stale-replica-stays",
         "leader",
-        "            return follower.node_epoch in {_UNKNOWN, known}\n",
+        "            return follower.node_epoch in (known, _UNKNOWN)\n",
         "            return True\n",
         "test_in_sync.py::test_another_process_of_a_member_sends_it_out",
     ),
     Mutant(
         "process-of-before-listened-to",
         "leader",
-        "        if event.node_epoch < max(follower.node_epoch, known):\n",
+        "        if event.node_epoch < follower.node_epoch or event.node_epoch < known:\n",
         "        if event.node_epoch < follower.node_epoch:\n",
         "test_in_sync.py::test_a_message_of_the_process_before_counts_for_nothing",
     ),
@@ -163,8 +163,8 @@ MUTANTS = (
     Mutant(
         "never-out-of-time",
         "leader",
-        "        return at_ms is not None and now_ms < at_ms + self._lag_ms_max\n",
-        "        return at_ms is not None\n",
+        "(at_ms is not None and now_ms < at_ms + self._lag_ms_max)",
+        "at_ms is not None",
         "test_in_sync.py::test_who_does_not_answer_in_time_goes",
     ),
     Mutant(

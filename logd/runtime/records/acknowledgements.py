@@ -4,17 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from heapq import heappop, heappush
-from typing import Any, NamedTuple
+from typing import Any
 
 from logd_wire.errors import LogdError
 
-
-class _Waiting(NamedTuple):
-    next_offset: int
-    #: Tells apart those that wait for the same offset.
-    number: int
-    outcome: Any
-    future: asyncio.Future[Any]
+#: Next offset, a number that tells apart those of one offset, the outcome, and who waits for it.
+_Waiting = tuple[int, int, Any, asyncio.Future[Any]]
 
 
 class Acknowledgements:
@@ -30,19 +25,19 @@ class Acknowledgements:
     def wait(self, next_offset: int, outcome: Any, future: asyncio.Future[Any]) -> None:
         """Answer `future` with `outcome` once everything below `next_offset` is committed."""
         self._number += 1
-        heappush(self._heap, _Waiting(next_offset, self._number, outcome, future))
+        heappush(self._heap, (next_offset, self._number, outcome, future))
 
     def release(self, high_watermark: int) -> None:
         """Answer what is committed."""
         heap = self._heap
-        while heap and heap[0].next_offset <= high_watermark:
-            waiting = heappop(heap)
-            if not waiting.future.done():
-                waiting.future.set_result(waiting.outcome)
+        while heap and heap[0][0] <= high_watermark:
+            _, _, outcome, future = heappop(heap)
+            if not future.done():
+                future.set_result(outcome)
 
     def fail(self, error: LogdError) -> None:
         """Answer everything that waits with `error`."""
         heap, self._heap = self._heap, []
-        for waiting in heap:
-            if not waiting.future.done():
-                waiting.future.set_exception(error)
+        for _, _, _, future in heap:
+            if not future.done():
+                future.set_exception(error)

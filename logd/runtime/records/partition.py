@@ -131,10 +131,12 @@ class Partition:
         self.reconfigure(config)
         #: Grows with every byte appended; fetch sessions compare it to know what is waiting.
         self.appended_bytes = 0
-        # A dict keeps the order in which listeners came.
-        self._listeners: dict[Callable[[], None], None] = {}
+        #: In the order in which they came; True: it hears of what is not committed, too.
+        self._listeners: dict[Callable[[], None], bool] = {}
         self.write_listeners: list[WriteListener] = []
         self.decides_at_once: Callable[[], bool] | None = None
+        #: Called when something has happened after which `tick` may have work.
+        self.on_activity: Callable[[Partition], object] | None = None
 
     def reconfigure(self, config: TopicConfig) -> None:
         """Take a new configuration but `min_isr`; the log itself is told by the writer."""
@@ -300,19 +302,18 @@ class Partition:
         leader = self._leader
         if leader is None:
             return
+        if self.on_activity is not None:
+            self.on_activity(self)
         for effect in leader.handle(event):
             match effect:
                 case HighWatermarkMoved():
-                    self._move_high_watermark(effect.offset)
+                    self.high_watermark = effect.offset
+                    self._waiting.release(effect.offset)
+                    self._notify()
                 case ProposeIsr():
                     self._context.propose(self, effect)
                 case TrimHolds():
                     self._notify()
-
-    def _move_high_watermark(self, offset: int) -> None:
-        self.high_watermark = offset
-        self._waiting.release(offset)
-        self._notify()
 
     def follower_at(self, node_id: NodeId, node_epoch: int, start: int, end: int) -> None:
         """The log of a follower begins at `start`, and is durable up to `end`."""
@@ -328,20 +329,25 @@ class Partition:
         now_ms = self._context.monotonic_ms()
         self._tell_leader(ProposalAnswered(partition_epoch, refused, now_ms))
 
-    def tick(self, now_ms: int) -> None:
-        """Look whether a follower is out of time, or leadership could not begin before."""
-        if self.is_led_here and len(self.state.replicas) > 1 and not self._context.serving():
+    @property
+    def node_serves(self) -> bool:
+        return self._context.serving()
+
+    def tick(self, now_ms: int) -> bool:
+        """Look whether a follower is out of time, or leadership could not begin before. Returns
+        whether time alone may change anything."""
+        if self.is_led_here and len(self.state.replicas) > 1 and not self.node_serves:
             # Another one may lead by now.
             self.stand_back("may be led elsewhere: this node has no contact to the cluster")
         if self._must_begin:
             self._begin_to_lead()
-        leader = self._leader
-        if leader is None:
-            return
+        if self._leader is None:
+            return self.is_led_here
         self.hand_over_damage()
-        deadline_ms = leader.next_deadline_ms()
+        deadline_ms = self._leader.next_deadline_ms()
         if deadline_ms is not None and deadline_ms <= now_ms:
             self._tell_leader(Tick(now_ms))
+        return deadline_ms is not None
 
     def stand_back(self, why: str) -> None:
         """Nobody who waits would be answered here any more. Readers are sent away too."""
@@ -379,8 +385,9 @@ class Partition:
     def _append(
         self, records: Buffer, leader_epoch: int, acks: int, *, own: bool
     ) -> asyncio.Future[ProduceOutcome]:
-        self.check_led_here()
-        self.check_epoch(leader_epoch)
+        if self._leader is None or leader_epoch != self.leader_epoch:
+            self.check_led_here()
+            self.check_epoch(leader_epoch)
         if acks == -1 and len(self.state.isr) < self.min_isr:
             raise self._too_few(after=False)
         header = check_batch(self.name, self.config, records, self._context.latest_ms(), own=own)
@@ -389,35 +396,30 @@ class Partition:
 
     def settle(self, queued: QueuedAppend, appended: Appended) -> None:
         future = queued.future
-        if appended.duplicate:
+        base_offset, next_offset, append_time_ms, duplicate = appended
+        if duplicate:
             self.traffic.duplicates += 1
         elif not queued.header.is_control:
-            records = appended.next_offset - appended.base_offset
-            self.traffic.produced(records, len(queued.batch))
+            self.traffic.produced(next_offset - base_offset, len(queued.batch))
         if queued.leader_epoch != self.leader_epoch:
             future.set_exception(appended_then(str(self._moved())))
             return
-        if queued.acks != -1:
-            future.set_result(self._outcome(appended, 1))
-            return
-        outcome = self._outcome(appended, len(self.state.isr))
-        if appended.next_offset <= self.high_watermark:
+        replicas = len(self.state.isr) if queued.acks == -1 else 1
+        outcome = ProduceOutcome(
+            base_offset,
+            self.leader_epoch,
+            append_time_ms,
+            self.sync_before_ack,
+            replicas,
+            self.log.start_offset,
+            duplicate,
+        )
+        if queued.acks != -1 or next_offset <= self.high_watermark:
             future.set_result(outcome)
-        elif len(self.state.isr) < self.min_isr:
+        elif replicas < self.min_isr:
             future.set_exception(self._too_few(after=True))
         else:
-            self._waiting.wait(appended.next_offset, outcome, future)
-
-    def _outcome(self, appended: Appended, replicas: int) -> ProduceOutcome:
-        return ProduceOutcome(
-            base_offset=appended.base_offset,
-            leader_epoch=self.leader_epoch,
-            append_time_ms=appended.append_time_ms,
-            synced=self.sync_before_ack,
-            replicas=replicas,
-            log_start_offset=self.log.view.start_offset,
-            duplicate=appended.duplicate,
-        )
+            self._waiting.wait(next_offset, outcome, future)
 
     def _moved(self) -> NotLeaderError:
         return not_led_here(self.name, self.state)
@@ -466,13 +468,17 @@ class Partition:
         return self._leader is not None and len(self.state.replicas) > 1
 
     def written(self) -> None:
-        if self.has_followers:
-            self._notify()
+        for listener, to_writes in tuple(self._listeners.items()):
+            if to_writes:
+                listener()
 
     def published(self) -> None:
-        if self._leader is not None:
-            self._tell_leader(OwnEnd(self.own_end, self._context.monotonic_ms()))
-        self._notify()
+        if self._leader is None:
+            self._notify()
+            return
+        self._tell_leader(OwnEnd(self.own_end, self._context.monotonic_ms()))
+        if not self.sync_before_ack:
+            self.written()
 
     def start_moved(self) -> None:
         """The log starts later than before."""
@@ -480,12 +486,12 @@ class Partition:
         self._notify()
 
     def _notify(self) -> None:
-        for listener in list(self._listeners):
+        for listener in tuple(self._listeners):
             listener()
 
-    def listen(self, listener: Callable[[], None]) -> None:
+    def listen(self, listener: Callable[[], None], *, to_writes: bool = False) -> None:
         """Call `listener` whenever there may be something new to read, or to be told."""
-        self._listeners[listener] = None
+        self._listeners[listener] = to_writes
 
     def unlisten(self, listener: Callable[[], None]) -> None:
         self._listeners.pop(listener, None)

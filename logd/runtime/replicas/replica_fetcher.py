@@ -174,11 +174,11 @@ class _LeaderLink:
 
     def send(self, position: ReplicaPosition) -> None:
         """Send a position, the newest of its partition, some time."""
-        unsent = self._positions.get(position.partition)
-        if position.again and unsent is not None:
+        if position.again and (unsent := self._positions.get(position.partition)) is not None:
             position = position._replace(again=unsent.again)
+        if not self._positions:
+            self._wake.set()
         self._positions[position.partition] = position
-        self._wake.set()
 
     async def close(self) -> None:
         self._task.cancel()
@@ -210,7 +210,7 @@ class _LeaderLink:
             self._positions.clear()
             self._connected = True
             for copying in list(self._copying.values()):
-                copying.handle(Connected())
+                copying.connection_changed(connected=True)
             reading = asyncio.ensure_future(self._read(stream))
             reading.add_done_callback(lambda _: self._wake.set())
             await self._write(stream, reading)
@@ -222,7 +222,7 @@ class _LeaderLink:
                 await asyncio.gather(reading, return_exceptions=True)
             await stream.close()
             for copying in list(self._copying.values()):
-                copying.handle(Disconnected())
+                copying.connection_changed(connected=False)
 
     async def _write(self, stream: ReplicaStream, reading: asyncio.Future[None]) -> None:
         while not reading.done():
@@ -238,10 +238,11 @@ class _LeaderLink:
             chunks = await stream.read()
             if chunks is None:
                 raise NetworkError(f"node {self._leader} ended the stream")
+            now_ms = self._clock.monotonic_ms()
             for chunk in chunks:
                 copying = self._copying.get(chunk.partition)
                 if copying is not None:
-                    copying.take(chunk)
+                    copying.take(chunk, now_ms)
 
 
 class _Copying:
@@ -324,7 +325,7 @@ class _Copying:
         return self.partition.view.end_offset_for_epoch(epoch)
 
     def _last_epoch(self) -> int:
-        view = self.partition.view
+        view = self.partition.log.view
         end = view.written_end_offset
         return view.epoch_at(end - 1) if end > view.start_offset else -1
 
@@ -337,40 +338,43 @@ class _Copying:
             self._context.node_epoch(),
             end_offset,
             last_epoch,
-            self.partition.view.start_offset,
+            self.partition.log.start_offset,
             again,
             stop,
         )
 
-    def take(self, chunk: ReplicaChunk) -> None:
+    def take(self, chunk: ReplicaChunk, now_ms: int) -> None:
         """What the leader sent."""
-        if chunk.error is not None:
-            _logger.debug("%s cannot be copied now: %s", self.partition.name, chunk.error)
-        self._chunk = chunk
-        if chunk.leader_epoch == self.leader_epoch and chunk.error is None:
+        error, ends = chunk.error, chunk.diverging
+        if error is not None:
+            _logger.debug("%s cannot be copied now: %s", self.partition.name, error)
+        elif chunk.leader_epoch == self.leader_epoch:
             self.partition.learn_replicated_end(chunk.replicated_end)
-        diverging = chunk.diverging
+        self._chunk = chunk
+        diverging = None if ends is None else Diverges(ends.epoch, ends.end_offset)
         self.handle(
             Chunk(
-                leader_epoch=chunk.leader_epoch,
-                size_bytes=len(chunk.records),
-                high_watermark=chunk.high_watermark,
-                log_start_offset=chunk.log_start_offset,
-                append_time_ms=chunk.append_time_ms,
-                forgotten_end=chunk.forgotten_end,
-                diverging=(Diverges(diverging.epoch, diverging.end_offset) if diverging else None),
-                too_low=chunk.too_low,
-                refused=chunk.error is not None,
-                now_ms=self._clock.monotonic_ms(),
+                chunk.leader_epoch,
+                len(chunk.records),
+                chunk.high_watermark,
+                chunk.log_start_offset,
+                chunk.append_time_ms,
+                chunk.forgotten_end,
+                diverging,
+                chunk.too_low,
+                error is not None,
+                now_ms,
             )
         )
         # Its records are with the writer, or not wanted.
         self._chunk = None
 
+    def connection_changed(self, *, connected: bool) -> None:
+        self._connected = connected
+        self.handle(Connected() if connected else Disconnected())
+
     def handle(self, event: FollowerEvent) -> None:
         """Have the machine decide, and do what it says."""
-        if isinstance(event, (Connected, Disconnected)):
-            self._connected = isinstance(event, Connected)
         if self._machine is None or self._stopped:
             return
         for effect in self._machine.handle(event):
@@ -379,6 +383,8 @@ class _Copying:
     def _perform(self, effect: FollowerEffect) -> None:
         partition = self.partition
         match effect:
+            case HighWatermarkMoved():
+                partition.learn_high_watermark(effect.offset)
             case SendPosition():
                 end_offset, last_epoch = effect.end_offset, effect.last_epoch
                 self.link.send(self.position(end_offset, last_epoch, again=effect.again))
@@ -397,8 +403,6 @@ class _Copying:
                 offset = effect.offset
                 trimmed = self._driver.call(lambda: partition.log.trim(offset))
                 trimmed.add_done_callback(self._trimmed)
-            case HighWatermarkMoved():
-                partition.learn_high_watermark(effect.offset)
             case RetryAt():
                 self._wake_at(effect.at_ms)
             case Alarm():
@@ -413,7 +417,10 @@ class _Copying:
             earlier=chunk.earlier_times,
             of_queue=self.partition.config.queue is not None,
         )
-        self._later(done, lambda end: self.handle(Appended(end, self._last_epoch())))
+        self._later(done, self._appended)
+
+    def _appended(self, end_offset: int) -> None:
+        self.handle(Appended(end_offset, self._last_epoch()))
 
     def _trimmed(self, done: asyncio.Future[None]) -> None:
         if done.cancelled():

@@ -5,7 +5,8 @@
     position of a leadership not begun here --> early --begun, or another leads--> position
 
 A position is an acknowledgement, which the partition's leadership hears at once, and a request.
-News without records, a high watermark mostly, waits a moment for records to travel with.
+News without records, a high watermark mostly, waits a moment for records to travel with: those of
+its own partition, or a frame that leaves anyway.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 from logd_wire.limits import KIB, MIB
 
 from logd.model.ids import NodeId, TopicPartitionId
-from logd.replication import Diverges, TooLow, check_position
+from logd.replication import Diverges, Fits, check_position
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.fetch_session import RECENT_MS
 from logd.runtime.records.partition import Partition
@@ -31,6 +32,7 @@ from logd.runtime.replica_frames import (
     ReplicaPosition,
     ReplicaSource,
 )
+from logd.runtime.replicas.replica_feed import Feed, Feeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.storage import AppendTimes, LogView
 
@@ -39,42 +41,24 @@ CHUNK_BYTES: Final = MIB
 #: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
 #: mapping and its page faults.
 FRAME_BYTES: Final = 2 * MIB - 128 * KIB
-#: Partitions read for one frame.
+#: Partitions read from their logs for one frame; those with kept batches come on top.
 FRAME_READS_MAX: Final = 64
-#: How long news without records waits for records.
+#: How long news without records waits for records, and from when on it joins those of others.
 NEWS_DELAY_MS: Final = 50
+NEWS_JOINS_MS: Final = 40
 
 #: The partition of a key; None: it is not on this node.
 FindPartition = Callable[[TopicPartitionId], Partition | None]
 
 
-class _News(NamedTuple):
-    """Of one leadership: a follower forgets with it what it was told."""
-
-    leader_epoch: int
-    high_watermark: int
-    start_offset: int
-    replicated_end: int
-
-
-_NOTHING_TOLD: Final = _News(-1, -1, -1, -1)
-
-
-@dataclass(slots=True)
-class _Asked:
-    """A position that waits for its chunk."""
-
-    position: ReplicaPosition
-    partition: Partition
-    #: What the follower was told last.
-    told: _News
-    #: Whether the follower had the whole log when it asked.
-    had_all: bool
-
-
 class _Read(NamedTuple):
-    asked: _Asked
+    feed: Feed
+    asked: ReplicaPosition
     view: LogView
+
+
+#: Records, the offset behind them, the append time of the last batch, and earlier ones.
+_Found = tuple[bytes, int, int, AppendTimes]
 
 
 class ReplicaService:
@@ -124,17 +108,13 @@ class ReplicaSession:
         self._clock = clock
         self._sessions = sessions
         sessions.append(self)
-        #: What waits for its chunk; those served last are last.
-        self._asked: dict[TopicPartitionId, _Asked] = {}
-        #: What came before the leadership that it names has begun here.
-        self._early: dict[TopicPartitionId, ReplicaPosition] = {}
-        self._told: dict[TopicPartitionId, _News] = {}
-        self._listening: dict[TopicPartitionId, tuple[Partition, Callable[[], None]]] = {}
-        #: Partitions where something happened since they were looked at. Dicts keep the order.
-        self._touched: dict[TopicPartitionId, None] = {}
-        self._news: dict[TopicPartitionId, None] = {}
-        self._news_due_ms = -1
-        #: When something was read last.
+        self._feeds: dict[TopicPartitionId, Feed] = {}
+        self._shared = Feeds(self._note_due, self._note_news)
+        #: Feeds that may have records or a refusal. Dicts keep the order.
+        self._due: dict[Feed, None] = {}
+        #: Feeds that may have news, and since when.
+        self._news: dict[Feed, int] = {}
+        #: When records were looked for last.
         self._looked_ms = -RECENT_MS
         self._ready: list[ReplicaChunk] = []
         self._wake = asyncio.Event()
@@ -146,12 +126,11 @@ class ReplicaSession:
             return
         self._closed = True
         self._sessions.remove(self)
-        for key, (found, _) in list(self._listening.items()):
-            if not any(key in other._listening for other in self._sessions):
-                found.follower_gone(self._follower)
-            self._unlisten(key)
-        self._asked.clear()
-        self._early.clear()
+        for key, feed in self._feeds.items():
+            feed.close()
+            if not any(key in other._feeds for other in self._sessions):
+                feed.partition.follower_gone(self._follower)
+        self._feeds.clear()
         self._wake.set()
 
     # --- positions ---------------------------------------------------------------------------
@@ -161,82 +140,72 @@ class ReplicaSession:
         if self._closed:
             return
         key = position.partition
+        feed = self._feeds.get(key)
         if position.again:
-            self._take_start(position)
+            # Nothing is new but where the log starts. What was sent meanwhile is answered with
+            # another position, which says it too.
+            if feed is not None and feed.asked and feed.partition.leads(position.leader_epoch):
+                self._acknowledge(feed.partition, position)
             return
-        self._early.pop(key, None)
+        if feed is not None:
+            feed.asked = feed.early = None
         if position.stop:
-            self._asked.pop(key, None)
-            self._told.pop(key, None)
-            self._unlisten(key)
+            self._drop(key)
             return
-        expected = self._find(key)
-        if expected is not None and expected.may_begin_to_lead(position.leader_epoch):
-            self._asked.pop(key, None)
-            self._early[key] = position
-            self._listen(key, expected)
+        found = self._find(key)
+        if found is None or not found.leads(position.leader_epoch):
+            self._take_unled(position, found)
             return
-        try:
-            found = self._led(position)
-        except LogdError as error:
-            self._asked.pop(key, None)
-            self._answer(ReplicaChunk(key, position.leader_epoch, error=error))
-            return
-        refusal = _check(position, found)
+        refusal = _check(position, found, self._follower)
         if refusal is not None:
-            self._asked.pop(key, None)
             self._answer(refusal)
             return
-        self._listen(key, found)
-        has_all = position.end_offset >= found.view.written_end_offset
-        self._asked[key] = _Asked(position, found, self._told.get(key, _NOTHING_TOLD), has_all)
-        self._touch(key)
+        self._feed_of(key, found, feed).ask(position)
         self._acknowledge(found, position)
 
-    def _take_start(self, position: ReplicaPosition) -> None:
-        """Nothing is new but where the log starts. What was sent meanwhile is answered with another
-        position, which says it too."""
-        asked = self._asked.get(position.partition)
-        if asked is not None and asked.partition.leads(position.leader_epoch):
-            self._acknowledge(asked.partition, position)
+    def _take_unled(self, position: ReplicaPosition, expected: Partition | None) -> None:
+        key = position.partition
+        if expected is not None and expected.may_begin_to_lead(position.leader_epoch):
+            self._feed_of(key, expected, self._feeds.get(key)).early = position
+            return
+        error = NotLeaderError(
+            f"partition {key} is not led here in epoch {position.leader_epoch}",
+            code=ErrorCode.FENCED_LEADER_EPOCH,
+        )
+        self._answer(_refusal(position, error))
 
     def _acknowledge(self, found: Partition, position: ReplicaPosition) -> None:
         found.follower_at(
             self._follower, position.node_epoch, position.start_offset, position.end_offset
         )
 
-    def _led(self, position: ReplicaPosition) -> Partition:
-        found = self._find(position.partition)
-        if found is None or not found.leads(position.leader_epoch):
-            raise NotLeaderError(
-                f"partition {position.partition} is not led here in epoch {position.leader_epoch}",
-                code=ErrorCode.FENCED_LEADER_EPOCH,
-            )
-        if self._follower not in found.state.replicas:
-            raise NotLeaderError(f"node {self._follower} has no replica of {found.name}")
-        return found
-
     def _answer(self, chunk: ReplicaChunk) -> None:
         self._ready.append(chunk)
         self._wake.set()
 
-    def _listen(self, key: TopicPartitionId, found: Partition) -> None:
-        listening = self._listening.get(key)
-        if listening is not None and listening[0] is found:
-            return
-        self._unlisten(key)
-        listener = partial(self._touch, key)
-        self._listening[key] = (found, listener)
-        found.listen(listener)
+    def _feed_of(self, key: TopicPartitionId, found: Partition, feed: Feed | None) -> Feed:
+        if feed is None or feed.partition is not found:
+            self._drop(key)
+            feed = self._feeds[key] = Feed(key, found, self._shared)
+        return feed
 
-    def _unlisten(self, key: TopicPartitionId) -> None:
-        listening = self._listening.pop(key, None)
-        if listening is not None:
-            listening[0].unlisten(listening[1])
+    def _drop(self, key: TopicPartitionId) -> None:
+        feed = self._feeds.pop(key, None)
+        if feed is not None:
+            feed.close()
+            self._due.pop(feed, None)
+            self._news.pop(feed, None)
 
-    def _touch(self, key: TopicPartitionId) -> None:
-        self._touched[key] = None
-        self._wake.set()
+    def _note_due(self, feed: Feed) -> None:
+        if not self._due:
+            self._wake.set()
+        self._due[feed] = None
+
+    def _note_news(self, feed: Feed) -> None:
+        if feed not in self._news:
+            if not self._news:
+                self._wake.set()
+            self._news[feed] = self._clock.monotonic_ms()
 
     # --- chunks ------------------------------------------------------------------------------
 
@@ -244,125 +213,88 @@ class ReplicaSession:
         """Wait for records, news or refusals; an empty list means that the session is closed."""
         while not self._closed:
             self._wake.clear()
-            chunks, self._ready = self._ready, []
-            reads = self._look()
-            if reads:
-                chunks += await self._read_frame(reads)
-            chunks += self._due_news()
+            chunks = await self._next_records() if self._due else []
+            chunks, self._ready = self._ready + chunks, []
+            chunks += self._due_news(joins=bool(chunks))
             if chunks and not self._closed:
                 return chunks
-            if not self._touched:
-                await self._wait()
+            if not self._due:
+                await take_wake(self._wake, self._news_deadline_ms(), self._clock)
         return []
 
-    async def _read_frame(self, reads: list[_Read]) -> list[ReplicaChunk]:
-        """Read as much as a frame holds; the partitions left over are the first of the next."""
-        recent = self._are_recent(reads)
-        results = await self._disk.read(partial(_read_until_full, reads), recent=recent)
-        left_over = [read.asked.position.partition for read in reads[len(results) :]]
-        self._touched = dict.fromkeys(left_over) | self._touched
-        return [chunk for chunk in map(self._chunk, reads, results) if chunk is not None]
-
-    async def _wait(self) -> None:
-        await take_wake(self._wake, self._news_due_ms if self._news else None, self._clock)
-
-    def _look(self) -> list[_Read]:
-        """Go through what was touched: the partitions that have records for the next frame."""
-        reads: list[_Read] = []
-        while self._touched and len(reads) < FRAME_READS_MAX:
-            key = next(iter(self._touched))
-            del self._touched[key]
-            early = self._early.get(key)
-            if early is not None:
-                self.take(early)
-            asked = self._asked.get(key)
-            if asked is None:
-                continue
-            if not asked.partition.leads(asked.position.leader_epoch):
-                del self._asked[key]
-                self._ready.append(_not_led(asked))
-                continue
-            view = asked.partition.view
-            if asked.position.end_offset < view.written_end_offset:
-                reads.append(_Read(asked, view))
-            elif asked.told != _news_of(asked):
-                if not self._news:
-                    self._news_due_ms = self._clock.monotonic_ms() + NEWS_DELAY_MS
-                self._news[key] = None
-        if self._ready:
-            self._wake.set()
-        return reads
-
-    def _are_recent(self, reads: list[_Read]) -> bool:
-        """Whether all that is to be read was written a moment ago, and so is in the page cache."""
+    async def _next_records(self) -> list[ReplicaChunk]:
+        """As much as a frame holds; the partitions left over are the first of the next."""
         now_ms = self._clock.monotonic_ms()
         looked_ms, self._looked_ms = self._looked_ms, now_ms
-        return now_ms - looked_ms <= RECENT_MS and all(read.asked.had_all for read in reads)
+        chunks, reads, room = self._look()
+        if not reads:
+            return chunks
+        # What was written a moment ago is in the page cache.
+        recent = now_ms - looked_ms <= RECENT_MS and all(read.feed.had_all for read in reads)
+        results = await self._disk.read(partial(_read_until_full, reads, room), recent=recent)
+        self._due = dict.fromkeys(read.feed for read in reads[len(results) :]) | self._due
+        return chunks + [chunk for chunk in map(_chunk, reads, results) if chunk is not None]
 
-    def _due_news(self) -> list[ReplicaChunk]:
-        if not self._news or self._clock.monotonic_ms() < self._news_due_ms:
+    def _look(self) -> tuple[list[ReplicaChunk], list[_Read], int]:
+        """Go through what is due: chunks of kept batches, what is to be read, and room for that."""
+        chunks: list[ReplicaChunk] = []
+        reads: list[_Read] = []
+        room = FRAME_BYTES
+        due, self._due = self._due, {}
+        for feed in due:
+            if feed.early is not None:
+                self.take(feed.early)
+            asked = feed.asked
+            if asked is None:
+                continue
+            if not feed.partition.leads(asked.leader_epoch):
+                feed.asked = None
+                error = NotLeaderError(f"{feed.partition.name} is not led here any more")
+                chunks.append(_refusal(asked, error))
+            elif room < CHUNK_BYTES // 2 or len(reads) == FRAME_READS_MAX:
+                self._due[feed] = None
+            elif feed.kept_bytes:
+                room -= feed.kept_bytes
+                chunks.append(feed.kept_chunk())
+                self._news.pop(feed, None)
+            elif feed.lacks_records(asked):
+                reads.append(_Read(feed, asked, feed.partition.view))
+        return chunks, reads, room
+
+    def _news_deadline_ms(self) -> int | None:
+        return next(iter(self._news.values())) + NEWS_DELAY_MS if self._news else None
+
+    def _due_news(self, *, joins: bool) -> list[ReplicaChunk]:
+        """What joins a frame; or all news, once the oldest needs a frame of its own."""
+        deadline_ms, now_ms = self._news_deadline_ms(), self._clock.monotonic_ms()
+        if deadline_ms is None or not (joins or now_ms >= deadline_ms):
             return []
-        chunks = []
-        for key in self._news:
-            asked = self._asked.get(key)
-            if asked is not None and asked.told != _news_of(asked):
-                chunks.append(self._told_chunk(asked, b"", -1))
-        self._news.clear()
-        return chunks
-
-    def _chunk(
-        self, read: _Read, result: tuple[bytes, int, AppendTimes] | LogdError
-    ) -> ReplicaChunk | None:
-        asked = read.asked
-        if self._asked.get(asked.position.partition) is not asked:
-            # Another position came while the disk was read.
-            return None
-        if isinstance(result, LogdError):
-            del self._asked[asked.position.partition]
-            return ReplicaChunk(asked.position.partition, asked.position.leader_epoch, error=result)
-        return self._told_chunk(asked, *result)
-
-    def _told_chunk(
-        self, asked: _Asked, records: bytes, append_time_ms: int, earlier: AppendTimes = ()
-    ) -> ReplicaChunk:
-        key = asked.position.partition
-        told = asked.told = self._told[key] = _news_of(asked)
-        if records:
-            # The follower answers with its next position; to news it has nothing to say.
-            del self._asked[key]
-            self._news.pop(key, None)
-        return ReplicaChunk(
-            key,
-            asked.position.leader_epoch,
-            records=records,
-            append_time_ms=append_time_ms,
-            earlier_times=earlier,
-            high_watermark=told.high_watermark,
-            log_start_offset=told.start_offset,
-            replicated_end=told.replicated_end,
-            forgotten_end=asked.partition.forgotten_end,
-        )
+        news, until_ms = self._news, now_ms - NEWS_JOINS_MS if joins else now_ms
+        feeds = list(takewhile(lambda feed: news[feed] <= until_ms, news))
+        for feed in feeds:
+            del news[feed]
+        return [chunk for chunk in map(Feed.news_chunk, feeds) if chunk is not None]
 
 
-def _news_of(asked: _Asked) -> _News:
-    """What there is to tell in the leadership of the position, which may be over."""
-    partition = asked.partition
-    return _News(
-        asked.position.leader_epoch,
-        partition.high_watermark,
-        partition.view.start_offset,
-        # Only what compacts has a use for it.
-        partition.replicated_end if partition.config.compacts else 0,
-    )
+def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
+    feed = read.feed
+    if feed.asked is not read.asked:
+        # Another position came while the disk was read.
+        return None
+    if isinstance(result, LogdError):
+        feed.asked = None
+        return _refusal(read.asked, result)
+    return feed.chunk(*result)
 
 
-def _not_led(asked: _Asked) -> ReplicaChunk:
-    error = NotLeaderError(f"{asked.partition.name} is not led here any more")
-    return ReplicaChunk(asked.position.partition, asked.position.leader_epoch, error=error)
+def _refusal(position: ReplicaPosition, error: LogdError) -> ReplicaChunk:
+    return ReplicaChunk(position.partition, position.leader_epoch, error=error)
 
 
-def _check(position: ReplicaPosition, found: Partition) -> ReplicaChunk | None:
-    """What a follower is told whose log does not lead up to what comes next here."""
+def _check(position: ReplicaPosition, found: Partition, follower: NodeId) -> ReplicaChunk | None:
+    """What a follower is told that has no replica, or a log that does not lead up to this one."""
+    if follower not in found.state.replicas:
+        return _refusal(position, NotLeaderError(f"node {follower} has no replica of {found.name}"))
     view = found.view
     verdict = check_position(
         view.end_offset_for_epoch,
@@ -371,34 +303,30 @@ def _check(position: ReplicaPosition, found: Partition) -> ReplicaChunk | None:
         position.end_offset,
         position.last_epoch,
     )
-    chunk = partial(
-        ReplicaChunk,
+    if isinstance(verdict, Fits):
+        return None
+    chunk = ReplicaChunk(
         position.partition,
         position.leader_epoch,
         high_watermark=found.high_watermark,
         log_start_offset=view.start_offset,
     )
-    match verdict:
-        case Diverges():
-            return chunk(diverging=EpochEnd(verdict.epoch, verdict.end_offset))
-        case TooLow():
-            return chunk(too_low=True)
-        case _:
-            return None
+    if isinstance(verdict, Diverges):
+        return chunk._replace(diverging=EpochEnd(verdict.epoch, verdict.end_offset))
+    return chunk._replace(too_low=True)
 
 
-def _read_until_full(reads: list[_Read]) -> list[tuple[bytes, int, AppendTimes] | LogdError]:
-    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill a frame."""
-    results: list[tuple[bytes, int, AppendTimes] | LogdError] = []
-    room = FRAME_BYTES
-    for asked, view in reads:
-        offset, bytes_max = asked.position.end_offset, min(CHUNK_BYTES, room)
+def _read_until_full(reads: list[_Read], room: int) -> list[_Found | LogdError]:
+    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill `room`."""
+    results: list[_Found | LogdError] = []
+    for _, asked, view in reads:
+        offset, bytes_max = asked.end_offset, min(CHUNK_BYTES, room)
         try:
             found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
             # Of the last batch: a copy must not take what it has for older than it is.
             last_ms = view.append_time_at(found.next_offset - 1)
             earlier = view.earlier_append_times(offset, found.next_offset, last_ms)
-            results.append((found.records, last_ms, earlier))
+            results.append((found.records, found.next_offset, last_ms, earlier))
             room -= len(found.records)
         except LogdError as error:
             results.append(error)

@@ -1,10 +1,15 @@
-"""The passing of time for partitions: followers out of time, lost contact, damage that was met."""
+"""The passing of time for partitions: followers out of time, lost contact, damage that was met.
+
+A partition is ticked from its last activity until it has no deadline left, so an idle one costs
+nothing. Two things come without activity. A node that is out of service ticks all its partitions.
+Damage may be met by any thread: each tick looks at a few replicated partitions in turn.
+"""
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Final
 
-from logd.model.ids import TopicPartitionId
 from logd.runtime.ports import Clock
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
@@ -13,6 +18,8 @@ from logd.runtime.signal import Signal
 #: How often leaders look for followers out of time, and for how many without a pause for requests.
 TICK_MS: Final = 250
 TICK_PORTION: Final = 500
+#: Idle partitions that one tick looks at for damage.
+PATROL_PARTITIONS: Final = 64
 
 
 class Ticks:
@@ -20,36 +27,57 @@ class Ticks:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._partitions: dict[TopicPartitionId, Partition] = {}
+        #: Partitions with other replicas, in the order of the patrol; and those to be ticked next.
+        self._replicated: dict[Partition, None] = {}
+        self._active: dict[Partition, None] = {}
         self._changed = Signal()
 
     def watch(self, found: Partition) -> None:
         """A partition is new, or is led or copied otherwise than before."""
-        self._partitions[found.id] = found
+        if len(found.state.replicas) > 1:
+            self._replicated[found] = None
+            found.on_activity = self._active.setdefault
+        else:
+            # Once the only replica leads, time changes nothing for it.
+            self.forget(found)
+        self._active[found] = None
         self._changed.set()
 
     def forget(self, found: Partition) -> None:
         """A partition is closed."""
-        self._partitions.pop(found.id, None)
+        found.on_activity = None
+        self._replicated.pop(found, None)
+        self._active.pop(found, None)
 
     async def run(self, fetcher: ReplicaFetcher | None) -> None:
         """Tick until cancelled; `fetcher` is None where there are no other nodes."""
         while True:
-            changed = self._changed.next
-            if not any(map(_needs_ticks, self._partitions.values())):
-                await changed.wait()
+            if not (self._replicated or self._active):
+                await self._changed.next.wait()
             await self._clock.sleep_ms(TICK_MS)
-            every = list(self._partitions.values())
-            for first in range(0, len(every), TICK_PORTION):
+            self._patrol()
+            due = list(self._active)
+            for first in range(0, len(due), TICK_PORTION):
                 if first:
                     await self._clock.sleep_ms(0)
                 now_ms = self._clock.monotonic_ms()
-                for found in every[first : first + TICK_PORTION]:
-                    found.tick(now_ms)
-                    if fetcher is not None and found.must_report:
-                        fetcher.repair(found.id)
+                for found in due[first : first + TICK_PORTION]:
+                    if found in self._active:
+                        self._tick(found, now_ms, fetcher)
 
+    def _patrol(self) -> None:
+        """Add those that need a tick without any activity of their own."""
+        some = list(islice(self._replicated, PATROL_PARTITIONS))
+        if some and not some[0].node_serves:
+            self._active.update(self._replicated)
+        for found in some:
+            self._replicated[found] = self._replicated.pop(found)
+            if found.must_report:
+                self._active[found] = None
 
-def _needs_ticks(found: Partition) -> bool:
-    """Whether time alone changes anything: for the only replica, which leads, it does not."""
-    return len(found.state.replicas) > 1 or found.may_begin_to_lead(found.leader_epoch)
+    def _tick(self, found: Partition, now_ms: int, fetcher: ReplicaFetcher | None) -> None:
+        del self._active[found]
+        if found.tick(now_ms) or found.must_report:
+            self._active[found] = None
+        if fetcher is not None and found.must_report:
+            fetcher.repair(found.id)

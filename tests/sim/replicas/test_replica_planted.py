@@ -46,6 +46,7 @@ PARTITION = "logd/runtime/records/partition.py"
 REASSIGNMENT = "logd/metadata/reassignment.py"
 ELECTIONS = "logd/metadata/elections.py"
 SERVER = "logd/runtime/replicas/replica_server.py"
+FEED = "logd/runtime/replicas/replica_feed.py"
 FETCHER = "logd/runtime/replicas/replica_fetcher.py"
 DRIVER = "logd/runtime/records/disk_driver.py"
 REWRITE = "logd/storage/cleaner/rewrite.py"
@@ -54,17 +55,19 @@ SESSION_TESTS = (
     "tests/unit/runtime/test_replica_session.py",
     "tests/unit/runtime/test_replica_service.py",
 )
+FRAME_TESTS = ("tests/unit/runtime/test_replica_frames.py",)
+TICK_TESTS = ("tests/unit/runtime/test_ticks.py",)
 DRIVER_TESTS = ("tests/unit/runtime/test_disk_driver.py",)
 COPYING_TESTS = ("tests/unit/runtime/test_copied_logs.py",)
 COMPACTED_TESTS = ("tests/integration/runtime/test_compacted_replicas.py",)
 RETAINED_TESTS = ("tests/integration/runtime/test_retention_on_replicas.py",)
 CLUSTER_TESTS = ("tests/integration/runtime/test_replication.py",)
 
-_WRITTEN = "        if self.has_followers:\n            self._notify()\n"
+_WRITTEN = "    def written(self) -> None:\n"
 _WRITTEN_COUNTS = (
+    f"{_WRITTEN}"
     "        end_offset = self.log.view.written_end_offset\n"
     "        self._tell_leader(OwnEnd(end_offset, self._context.monotonic_ms()))\n"
-    "        self._notify()\n"
 )
 _BEGUN = (
     "        began = self._driver.call("
@@ -74,9 +77,9 @@ _BEGUN_BESIDE = (
     "        began = asyncio.get_running_loop().create_future()\n"
     "        began.set_result(self._begin(leader_epoch))\n"
 )
-_CHECKED = "        refusal = _check(position, found)\n"
+_CHECKED = "        refusal = _check(position, found, self._follower)\n"
 _COUNTS = "self._acknowledge(found, position)\n"
-_EARLY = "            self._early[key] = position\n"
+_EARLY = "            self._feed_of(key, expected, self._feeds.get(key)).early = position\n"
 _COPIED_SYNC = "work, target, target.sync_before_ack, future"
 _LOWERED = (
     "            self._ledger.append({target.key: low})\n"
@@ -201,22 +204,71 @@ BUGS = (
     Bug(
         "a chunk is sent for a position that is old",
         SERVER,
-        "        if self._asked.get(asked.position.partition) is not asked:\n",
-        "        if asked.position.partition not in self._asked:\n",
+        "    if feed.asked is not read.asked:\n",
+        "    if feed.asked is None:\n",
         SESSION_TESTS,
     ),
     Bug(
         "news outlive a leadership",
-        SERVER,
-        "        asked.position.leader_epoch,\n        partition.high_watermark,\n",
-        "        0,\n        partition.high_watermark,\n",
+        FEED,
+        "(news := self._news()) == self._told:",
+        "(news := self._news())[1:] == (self._told or ())[1:]:",
         SESSION_TESTS,
+    ),
+    Bug(
+        "kept batches are sent for any position",
+        FEED,
+        "position.end_offset != self._kept_from or ",
+        "",
+        FRAME_TESTS,
+    ),
+    Bug(
+        "kept batches outlive a leadership",
+        FEED,
+        " or position.leader_epoch != self._leader_epoch:",
+        " or self._leader_epoch < 0:",
+        FRAME_TESTS,
+    ),
+    Bug(
+        "a batch is kept behind a gap",
+        FEED,
+        "        if base_offset != self._kept_end:\n",
+        "        if base_offset < self._kept_end:\n",
+        FRAME_TESTS,
+    ),
+    Bug(
+        "a stream keeps any amount",
+        FEED,
+        "            or feeds.kept_bytes + size > STREAM_KEPT_BYTES_MAX\n",
+        "",
+        FRAME_TESTS,
+    ),
+    Bug(
+        "kept batches count as new as the last one",
+        FEED,
+        "            or not 0 <= time_ms - self._first_ms < KEPT_MS_MAX\n",
+        "",
+        FRAME_TESTS,
+    ),
+    Bug(
+        "a partition that was idle is not ticked again",
+        PARTITION,
+        "            self.on_activity(self)\n",
+        "            pass\n",
+        TICK_TESTS,
+    ),
+    Bug(
+        "a partition with a deadline counts as idle",
+        PARTITION,
+        "        return deadline_ms is not None\n",
+        "        return False\n",
+        TICK_TESTS,
     ),
     Bug(
         "a follower is gone although it has connected again",
         SERVER,
-        "            if not any(key in other._listening for other in self._sessions):\n",
-        "            if found:\n",
+        "            if not any(key in other._feeds for other in self._sessions):\n",
+        "            if feed:\n",
         SESSION_TESTS,
     ),
     Bug(
@@ -258,9 +310,9 @@ BUGS = (
     ),
     Bug(
         "followers are not told what was forgotten",
-        SERVER,
-        "            forgotten_end=asked.partition.forgotten_end,\n",
-        "            forgotten_end=0,\n",
+        FEED,
+        "            self.partition.forgotten_end,\n",
+        "            0,\n",
         COMPACTED_TESTS,
     ),
     Bug(

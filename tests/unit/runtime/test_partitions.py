@@ -115,6 +115,7 @@ class Following:
         self.told: list[int | None] = []
 
     def follow(self, state: PartitionImage, nodes: Any, min_isr: int | None) -> None:
+        self.state = state
         self.told.append(min_isr)
 
 

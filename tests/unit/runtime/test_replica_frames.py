@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
-from logd.model.ids import TopicPartitionId
+from logd_wire import read_header
+
+from logd.model.ids import LeaderEpoch, TopicPartitionId
 from logd.runtime.records.fetch_session import RECENT_MS
-from logd.runtime.replicas.replica_server import CHUNK_BYTES, FRAME_BYTES, FRAME_READS_MAX
+from logd.runtime.replicas.replica_feed import KEPT_BYTES_MAX, KEPT_MS_MAX, STREAM_KEPT_BYTES_MAX
+from logd.runtime.replicas.replica_server import (
+    CHUNK_BYTES,
+    FRAME_BYTES,
+    FRAME_READS_MAX,
+    NEWS_JOINS_MS,
+)
+from tests.support.partitions import batch_of, led_by
 from tests.support.replica_sessions import KEY, Rig, offsets
 
 
@@ -49,7 +58,117 @@ async def test_only_what_was_just_written_is_read_on_the_event_loop(rig: Rig) ->
     assert rig.disk.recent[1:] == [False], "a follower that is behind"
 
     rig.at(2)
-    await rig.wrote(1)
+    await rig.wrote(1, size=100_000)
     rig.bench.now_ms += RECENT_MS + 1
     await rig.chunk()
     assert rig.disk.recent[2:] == [False], "a stream that stood still"
+
+
+# --- batches that are kept -----------------------------------------------------------------------
+
+
+def stored(rig: Rig, offset: int) -> bytes:
+    view = rig.partition.view
+    return view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=view.written_end_offset).records
+
+
+async def test_a_follower_that_keeps_up_gets_the_stored_bytes_without_a_read(rig: Rig) -> None:
+    rig.at(0, -1)
+    await rig.wrote(2, 1)
+    first = await rig.chunk()
+    assert (first.records, first.append_time_ms) == (stored(rig, 0), 1_000)
+    await rig.wrote(1)
+    await rig.wrote(3)
+    rig.at(3)
+    assert (await rig.chunk()).records == stored(rig, 3), "written while a chunk was on its way"
+    assert rig.disk.recent == []
+
+
+async def test_a_follower_that_asks_again_gets_the_same_records(rig: Rig) -> None:
+    rig.at(0, -1)
+    await rig.wrote(1)
+    await rig.chunk()
+    await rig.wrote(1)
+    rig.at(0, -1)
+    assert (await rig.chunk()).records == stored(rig, 0)
+
+
+async def test_a_follower_that_has_caught_up_needs_no_more_reads(rig: Rig) -> None:
+    await rig.wrote(1)
+    rig.at(0, -1)
+    await rig.wrote(1)
+    assert offsets(await rig.chunk()) == [0, 1]
+    await rig.wrote(1)
+    rig.at(2)
+    assert offsets(await rig.chunk()) == [2]
+    assert len(rig.disk.recent) == 1
+
+
+async def test_batches_around_a_large_one_are_read_with_it(rig: Rig) -> None:
+    rig.at(0, -1)
+    for size in (10, KEPT_BYTES_MAX, 10):
+        await rig.wrote(1, size=size)
+    assert offsets(await rig.chunk()) == [0, 1, 2]
+    assert len(rig.disk.recent) == 1
+
+
+async def test_batches_of_different_times_are_read_with_their_times(rig: Rig) -> None:
+    rig.at(0, -1)
+    await rig.wrote(1)
+    batch, partition = batch_of(), rig.partition
+    later_ms = 1_000 + KEPT_MS_MAX
+    appended = partition.log.append(batch, read_header(batch), leader_epoch=4, now_ms=later_ms)
+    for listener in partition.write_listeners:
+        listener(batch, appended)
+    chunk = await rig.chunk()
+    assert (chunk.append_time_ms, chunk.earlier_times) == (later_ms, ((1, 1_000),))
+
+
+async def test_a_batch_of_the_next_leadership_is_sent_with_its_epoch(rig: Rig) -> None:
+    rig.at(0, -1)
+    await rig.wrote(1)
+    await rig.chunk()
+    await rig.bench.lead(led_by(1, epoch=5, partition_epoch=1))
+    await rig.wrote(1)
+    rig.at(1, leader_epoch=LeaderEpoch(5))
+    assert read_header((await rig.chunk()).records).leader_epoch == 5
+
+
+async def test_kept_batches_of_any_number_of_partitions_share_a_frame(rig: Rig) -> None:
+    ask(rig, *range(10 * FRAME_READS_MAX))
+    await rig.wrote(1)
+    assert await next_frame(rig) == list(range(10 * FRAME_READS_MAX))
+
+
+async def test_a_stream_keeps_a_bounded_amount_and_reads_the_rest(rig: Rig) -> None:
+    size = KEPT_BYTES_MAX // 2
+    count = 2 * STREAM_KEPT_BYTES_MAX // size
+    ask(rig, *range(count))
+    await rig.wrote(1, size=size)
+    assert STREAM_KEPT_BYTES_MAX // 2 < rig.session._shared.kept_bytes <= STREAM_KEPT_BYTES_MAX
+    sent: list[int] = []
+    while len(sent) < count:
+        sent += await next_frame(rig)
+    assert sorted(sent) == list(range(count))
+    assert rig.session._shared.kept_bytes == 0
+
+
+async def test_a_partition_that_is_not_followed_any_more_gives_its_bytes_back(rig: Rig) -> None:
+    rig.at(0, -1)
+    await rig.wrote(1)
+    assert rig.session._shared.kept_bytes
+    rig.at(0, -1, stop=True)
+    assert rig.session._shared.kept_bytes == 0
+
+
+async def test_news_that_has_waited_joins_the_records_of_another_partition(rig: Rig) -> None:
+    await rig.wrote(1)
+    rig.bench.followers_at(1, 3)
+    rig.at(1)
+    rig.bench.now_ms += NEWS_JOINS_MS - 1
+    ask(rig, 1)
+    assert await next_frame(rig) == [1]
+    rig.bench.now_ms += 1
+    ask(rig, 1)
+    records, news = await rig.session.next_chunks()
+    assert (offsets(records), news.partition, news.high_watermark) == ([0], KEY, 1)

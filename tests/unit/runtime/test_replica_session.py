@@ -194,7 +194,8 @@ async def test_what_cannot_be_read_is_told(rig: Rig) -> None:
         leader_epoch=4,
         leads=rig.partition.leads,
         may_begin_to_lead=rig.partition.may_begin_to_lead,
-        listen=lambda _: None,
+        listen=lambda _, to_writes: None,
+        write_listeners=[],
         unlisten=lambda _: None,
         follower_at=lambda *_: None,
         follower_gone=lambda _: None,
@@ -369,7 +370,7 @@ async def test_a_session_that_is_closed_ends_and_listens_to_nothing(rig: Rig) ->
     waiting = await rig.quiet()
     rig.session.close()
     assert await waiting == []
-    assert rig.partition._listeners == {}
+    assert rig.partition._listeners == {} and rig.partition.write_listeners == []
     rig.at(0, -1)
     assert await rig.session.next_chunks() == []
     assert rig.partition._listeners == {}

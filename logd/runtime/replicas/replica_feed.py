@@ -1,0 +1,191 @@
+"""What a leader knows of one partition on one follower's stream.
+
+Small batches are kept from the moment they are written until they are sent, so a follower that
+keeps up costs no read of the log. Whatever is not kept is read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from logd_wire import stamp
+from logd_wire.limits import KIB, MIB
+from logd_wire.records import Buffer
+
+from logd.model.ids import LeaderEpoch, TopicPartitionId
+from logd.runtime.records.partition import Partition
+from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+from logd.storage import Appended, AppendTimes
+
+#: Bytes that are kept for one partition, and for one stream. Beyond them, a read costs little
+#: beside the bytes themselves.
+KEPT_BYTES_MAX: Final = 32 * KIB
+STREAM_KEPT_BYTES_MAX: Final = 4 * MIB
+#: A chunk has one append time for batches that are less than this apart.
+KEPT_MS_MAX: Final = 1_000
+
+#: Leader epoch, high watermark, log start and replicated end. A follower forgets with a leadership
+#: what it was told in it.
+_News = tuple[LeaderEpoch, int, int, int]
+
+
+@dataclass(slots=True)
+class Feeds:
+    """What the feeds of one stream share."""
+
+    #: Called with a feed that may have records or a refusal for its follower.
+    on_due: Callable[[Feed], None]
+    #: Called with a feed that has no records, and may have news.
+    on_news: Callable[[Feed], None]
+    kept_bytes: int = 0
+
+
+class Feed:
+    """One partition on one follower's stream. It listens to the partition until it is closed."""
+
+    __slots__ = (
+        "_end_offset",
+        "_feeds",
+        "_first_ms",
+        "_kept",
+        "_kept_end",
+        "_kept_from",
+        "_last_ms",
+        "_leader_epoch",
+        "_told",
+        "asked",
+        "early",
+        "had_all",
+        "kept_bytes",
+        "key",
+        "partition",
+    )
+
+    def __init__(self, key: TopicPartitionId, partition: Partition, feeds: Feeds) -> None:
+        self.key = key
+        self.partition = partition
+        self._feeds = feeds
+        #: The position that waits for its chunk.
+        self.asked: ReplicaPosition | None = None
+        #: A position that came before the leadership that it names has begun here.
+        self.early: ReplicaPosition | None = None
+        #: Whether the follower had the whole log when it asked.
+        self.had_all = False
+        self._told: _News | None = None
+        #: Of the last position that was asked.
+        self._leader_epoch = LeaderEpoch(-1)
+        #: Of the log, as far as its batches have been announced.
+        self._end_offset = 0
+        #: The batches from `_kept_from` to `_kept_end`, stamped with `_leader_epoch`. They are sent
+        #: only while that leadership lasts.
+        self._kept: list[bytes] = []
+        self._kept_from = self._kept_end = -1
+        self.kept_bytes = 0
+        self._first_ms = self._last_ms = -1
+        partition.listen(self.look, to_writes=True)
+        partition.write_listeners.append(self._keep)
+
+    def close(self) -> None:
+        self.partition.unlisten(self.look)
+        self.partition.write_listeners.remove(self._keep)
+        self.asked = self.early = None
+        self.keep_from(-1)
+
+    def ask(self, position: ReplicaPosition) -> None:
+        """Take a position that fits the log."""
+        if position.end_offset != self._kept_from or position.leader_epoch != self._leader_epoch:
+            self._leader_epoch = position.leader_epoch
+            self._end_offset = self.partition.view.written_end_offset
+            self.keep_from(position.end_offset)
+        self.asked = position
+        self.had_all = position.end_offset >= self._end_offset
+        self.look()
+
+    def look(self) -> None:
+        """Say what the follower may have to be sent by now."""
+        asked = self.asked
+        if asked is None:
+            if self.early is not None:
+                self._feeds.on_due(self)
+        elif asked.end_offset < self._end_offset or not self.partition.leads(asked.leader_epoch):
+            self._feeds.on_due(self)
+        else:
+            self._feeds.on_news(self)
+
+    def lacks_records(self, asked: ReplicaPosition) -> bool:
+        return asked.end_offset < self._end_offset
+
+    def keep_from(self, offset: int) -> None:
+        """Drop what is kept: the follower needs `offset` next."""
+        self._feeds.kept_bytes -= self.kept_bytes
+        self.kept_bytes = 0
+        self._kept.clear()
+        self._kept_from = self._kept_end = offset
+
+    def _keep(self, batch: Buffer, appended: Appended) -> None:
+        base_offset, next_offset, time_ms, _ = appended
+        self._end_offset = max(self._end_offset, next_offset)
+        if base_offset != self._kept_end:
+            return
+        if not self._kept:
+            self._first_ms = time_ms
+        size, feeds = len(batch), self._feeds
+        if (
+            self.kept_bytes + size > KEPT_BYTES_MAX
+            or feeds.kept_bytes + size > STREAM_KEPT_BYTES_MAX
+            or not 0 <= time_ms - self._first_ms < KEPT_MS_MAX
+        ):
+            # One read gets all of them.
+            self.keep_from(self._kept_from)
+            return
+        self._kept.append(stamp(batch, base_offset, self._leader_epoch))
+        self._kept_end, self._last_ms = next_offset, time_ms
+        self.kept_bytes += size
+        feeds.kept_bytes += size
+
+    def kept_chunk(self) -> ReplicaChunk:
+        """Answer the position with the batches that are kept."""
+        return self.chunk(b"".join(self._kept), self._kept_end, self._last_ms, ())
+
+    def chunk(
+        self, records: bytes, next_offset: int, append_time_ms: int, earlier: AppendTimes
+    ) -> ReplicaChunk:
+        """Answer the position with records; the follower then sends the next one."""
+        self.asked = None
+        self.keep_from(next_offset)
+        return self._tell(self._news(), records, append_time_ms, earlier)
+
+    def news_chunk(self) -> ReplicaChunk | None:
+        """A chunk without records, which leaves the position waiting; None: nothing is new."""
+        if self.asked is None or (news := self._news()) == self._told:
+            return None
+        return self._tell(news, b"", -1, ())
+
+    def _news(self) -> _News:
+        """What there is to tell in the leadership of the position, which may be over."""
+        partition = self.partition
+        return (
+            self._leader_epoch,
+            partition.high_watermark,
+            partition.log.start_offset,
+            # Only what compacts has a use for it.
+            partition.replicated_end if partition.config.compacts else 0,
+        )
+
+    def _tell(
+        self, news: _News, records: bytes, append_time_ms: int, earlier: AppendTimes
+    ) -> ReplicaChunk:
+        leader_epoch, high_watermark, start_offset, replicated_end = self._told = news
+        return ReplicaChunk(
+            self.key,
+            leader_epoch,
+            records,
+            append_time_ms,
+            high_watermark,
+            start_offset,
+            replicated_end,
+            self.partition.forgotten_end,
+            earlier_times=earlier,
+        )
