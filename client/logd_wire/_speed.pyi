@@ -21,6 +21,8 @@ from logd_wire._pure_outlet import shortcut as shortcut
 from logd_wire._pure_receipts import Receipt as Receipt
 from logd_wire._pure_receipts import call_back as call_back
 from logd_wire._pure_receipts import locate as locate
+from logd_wire.flat import pack_flat as pack_flat
+from logd_wire.flat import unpack_flat as unpack_flat
 from logd_wire.partitioner import murmur2 as murmur2
 from logd_wire.partitioner import partition_for_key as partition_for_key
 from logd_wire.uptime import uptime_ms as uptime_ms

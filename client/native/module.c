@@ -50,6 +50,11 @@ static PyMethodDef speed_methods[] = {
      "filter_batch($module, buffer, position, keep, *, delete_horizon=None, level=None,\n"
      "             verify=True)\n--\n\n"
      "Return the batch at `position` with those records for which keep(...) is true."},
+    {"pack_flat", speed_pack_flat, METH_VARARGS,
+     "pack_flat($module, layout, rows, /)\n--\n\nReturn the message of `rows`, or None."},
+    {"unpack_flat", speed_unpack_flat, METH_VARARGS,
+     "unpack_flat($module, layout, data, row, key, rows_max, /)\n--\n\n"
+     "Return the rows of a message, or None."},
     {"murmur2", speed_murmur2, METH_O,
      "murmur2($module, data, /)\n--\n\nReturn the 32-bit hash of `data` as a signed number."},
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,

@@ -212,6 +212,10 @@ extern PyType_Spec speed_intake_spec;
 /* The type RecordFields, a new reference. */
 PyTypeObject *speed_fields_type(PyObject *module);
 
+/* flat.c */
+PyObject *speed_pack_flat(PyObject *module, PyObject *args);
+PyObject *speed_unpack_flat(PyObject *module, PyObject *args);
+
 /* receipts.c */
 extern PyType_Spec speed_receipt_spec;
 PyObject *speed_call_back(PyObject *module, PyObject *const *args, Py_ssize_t nargs);

@@ -1,12 +1,17 @@
-"""Positions and chunks of replicas ⇄ protobuf; strict about everything that comes in."""
+"""Positions and chunks of replicas ⇄ protobuf; strict about everything that comes in.
+
+`encode_*` and `decode_*` are the definition. `pack_*` and `unpack_*` give the same results, through
+the compiled shortcut where a frame is ordinary.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 
 from logd_proto.v1 import peer_pb2 as pb
-from logd_wire.joined import JoinedMessage
+from logd_wire.flat import RawMessage, flat_layout, pack_flat, unpack_flat
+from logd_wire.joined import JoinedMessage, Outgoing
 from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd.model.ids import LeaderEpoch, TopicId, TopicPartitionId
@@ -18,6 +23,48 @@ from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
 
 #: Positions or chunks of one frame.
 FRAME_PARTITIONS_MAX: Final = 1_000
+
+
+def _layout(entries: int, entry: Any, names: Sequence[str], kinds: str) -> bytes:
+    """`names` and `kinds` are of the items of a row; the first item is its partition."""
+    fields = entry.DESCRIPTOR.fields_by_name
+    items = enumerate(zip(names[1:], kinds, strict=True), 1)
+    return flat_layout(entries, [(at, fields[name].number, kind) for at, (name, kind) in items])
+
+
+_POSITIONS: Final = _layout(
+    pb.ReplicateRequest.POSITIONS_FIELD_NUMBER,
+    pb.ReplicaPosition,
+    ReplicaPosition._fields,
+    "iqqsobb",
+)
+_CHUNKS: Final = _layout(
+    pb.ReplicateResponse.CHUNKS_FIELD_NUMBER, pb.ReplicaChunk, ReplicaChunk._fields, "iyzqqqqnbnt"
+)
+
+
+def pack_positions(positions: Sequence[ReplicaPosition]) -> Outgoing:
+    data = pack_flat(_POSITIONS, tuple(positions))
+    return encode_positions(positions) if data is None else RawMessage(data)
+
+
+def unpack_positions(frame: pb.ReplicateRequest) -> list[ReplicaPosition]:
+    # Writing the frame out again takes far less time than reading its fields from Python.
+    data = frame.SerializeToString()
+    rows = unpack_flat(_POSITIONS, data, ReplicaPosition, TopicPartitionId, FRAME_PARTITIONS_MAX)
+    return decode_positions(frame) if rows is None else rows
+
+
+def pack_chunks(chunks: Sequence[ReplicaChunk]) -> Outgoing:
+    data = pack_flat(_CHUNKS, tuple(chunks))
+    return encode_chunks(chunks) if data is None else RawMessage(data)
+
+
+def unpack_chunks(frame: pb.ReplicateResponse, *, broker: str) -> list[ReplicaChunk]:
+    """For small chunks: their records are copied twice more than by `decode_chunks`."""
+    data = frame.SerializeToString()
+    rows = unpack_flat(_CHUNKS, data, ReplicaChunk, TopicPartitionId, FRAME_PARTITIONS_MAX)
+    return decode_chunks(frame, broker=broker) if rows is None else rows
 
 
 def encode_positions(positions: Sequence[ReplicaPosition]) -> pb.ReplicateRequest:

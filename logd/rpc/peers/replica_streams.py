@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from typing import Final
 
 from logd_client._transport.api import Channel
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import InvalidRequestError, NetworkError
+from logd_wire.joined import Outgoing
+from logd_wire.limits import KIB
 
 from logd.rpc.api import ServerStream
 from logd.rpc.peers.codec import REPLICATE, Route
@@ -20,13 +23,19 @@ from logd.rpc.peers.replica_codec import (
     decode_chunks,
     decode_positions,
     decode_replica_introduction,
-    encode_chunks,
     encode_positions,
     frames_of,
     introduce,
+    pack_chunks,
+    pack_positions,
+    unpack_chunks,
+    unpack_positions,
 )
 from logd.rpc.peers.values import malformed
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+
+#: Up to this mean size, copying a chunk costs less than reading its fields from Python.
+_SMALL_CHUNK_BYTES: Final = 8 * KIB
 
 
 class PeerReplicaStream:
@@ -37,19 +46,26 @@ class PeerReplicaStream:
         self._channel = channel
         self._stream = channel.stream(REPLICATE)
         self._introduced = False
+        #: Of the last frame: protobuf does not tell the size of one without copying it.
+        self._chunks_are_small = False
 
     async def write(self, positions: Sequence[ReplicaPosition]) -> None:
         for first in range(0, len(positions), FRAME_PARTITIONS_MAX):
-            frame = encode_positions(positions[first : first + FRAME_PARTITIONS_MAX])
-            if not self._introduced:
-                self._introduced = True
-                introduce(frame, self._route)
+            frame = self._frame(positions[first : first + FRAME_PARTITIONS_MAX])
             try:
                 await self._stream.write(frame)
             except asyncio.CancelledError:
                 if is_cancelled():
                     raise
                 raise self._closed() from None
+
+    def _frame(self, positions: Sequence[ReplicaPosition]) -> Outgoing:
+        if self._introduced:
+            return pack_positions(positions)
+        self._introduced = True
+        frame = encode_positions(positions)
+        introduce(frame, self._route)
+        return frame
 
     async def read(self) -> Sequence[ReplicaChunk] | None:
         try:
@@ -62,10 +78,15 @@ class PeerReplicaStream:
             return None
         assert isinstance(frame, pb.ReplicateResponse)
         address = self._channel.address
+        decode = unpack_chunks if self._chunks_are_small else decode_chunks
         try:
-            return decode_chunks(frame, broker=address)
+            chunks = decode(frame, broker=address)
         except InvalidRequestError as error:
             raise NetworkError(error.message, hint=error.hint, broker=address) from None
+        size = sum([len(chunk.records) for chunk in chunks])
+        if size:
+            self._chunks_are_small = size <= len(chunks) * _SMALL_CHUNK_BYTES
+        return chunks
 
     def _closed(self) -> NetworkError:
         return NetworkError("the connection was closed", broker=self._channel.address)
@@ -101,8 +122,8 @@ class PeerReplicaSource:
         assert isinstance(frame, pb.ReplicateRequest)
         if frame.HasField("sender"):
             malformed("a stream with a second sender")
-        return decode_positions(frame)
+        return unpack_positions(frame)
 
     async def write(self, chunks: Sequence[ReplicaChunk]) -> None:
         for frame in frames_of(chunks):
-            await self._stream.write(encode_chunks(frame))
+            await self._stream.write(pack_chunks(frame))

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 import pytest
+from google.protobuf.message import DecodeError
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_proto.v1 import common_pb2
 from logd_proto.v1 import peer_pb2 as pb
+from logd_wire import CODEC
 from logd_wire.errors import (
     ErrorCode,
     InvalidRequestError,
@@ -16,6 +19,7 @@ from logd_wire.errors import (
     NotLeaderError,
     StorageFailedError,
 )
+from logd_wire.flat import RawMessage, pack_flat, unpack_flat
 from logd_wire.joined import Outgoing
 
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
@@ -224,3 +228,82 @@ def test_an_error_of_a_kind_that_is_not_known_is_an_error() -> None:
     frame = pb.ReplicateResponse(chunks=[chunk(error=error)])
     [arrived] = codec.decode_chunks(frame, broker="node2:1")
     assert arrived.error is not None and arrived.error.message.endswith("odd")
+
+
+# --- the compiled shortcut ------------------------------------------------------------------------
+
+plain_chunks = chunks.map(lambda each: each._replace(diverging=None, earlier_times=()))
+
+
+def outcome(decode, *arguments, **named):
+    """What comes out, with its types; or the words of the refusal."""
+    try:
+        return repr(decode(*arguments, **named))
+    except InvalidRequestError as error:
+        return error.message
+
+
+def check_both_read_alike(data: bytes) -> None:
+    with suppress(DecodeError):
+        frame = pb.ReplicateResponse.FromString(data)
+        defined = outcome(codec.decode_chunks, frame, broker="")
+        assert outcome(codec.unpack_chunks, frame, broker="") == defined
+    with suppress(DecodeError):
+        request = pb.ReplicateRequest.FromString(data)
+        assert outcome(codec.unpack_positions, request) == outcome(codec.decode_positions, request)
+    # Also on bytes that protobuf has not written.
+    rows = unpack_flat(codec._CHUNKS, data, ReplicaChunk, TopicPartitionId, 9)
+    if rows is not None:
+        assert rows == codec.decode_chunks(pb.ReplicateResponse.FromString(data), broker="")
+
+
+@given(st.lists(positions, max_size=5), st.lists(plain_chunks | chunks, max_size=3))
+def test_the_shortcut_makes_the_same_bytes_and_rows(some_positions, some_chunks) -> None:
+    for packed, encoded in (
+        (codec.pack_positions(some_positions), codec.encode_positions(some_positions)),
+        (codec.pack_chunks(some_chunks), codec.encode_chunks(some_chunks)),
+    ):
+        assert packed.SerializeToString() == encoded.SerializeToString()
+        check_both_read_alike(packed.SerializeToString())
+
+
+SOUND_FRAMES = (
+    codec.encode_positions([ReplicaPosition(KEY, INT32_MAX, 300, INT64_MAX, -1, 0, True)] * 2),
+    codec.encode_positions([ReplicaPosition(KEY, 0, 0, 0, INT32_MAX, stop=True)]),
+    codec.encode_chunks([ReplicaChunk(KEY, INT32_MAX, b"abc", -1, 1, 2, 3, 4, too_low=True)] * 2),
+)
+
+
+@pytest.mark.parametrize("frame", SOUND_FRAMES)
+def test_the_shortcut_reads_damaged_frames_as_protobuf_does(frame) -> None:
+    sound = frame.SerializeToString()
+    for place in range(len(sound) + 1):
+        check_both_read_alike(sound[:place])
+        for byte in (0, 2, 3, 8, 0x0F, 0x10, 0x22, 0x42, 0x52, 0x7F, 0x80, 0xFF):
+            check_both_read_alike(sound[:place] + bytes([byte]) + sound[place + 1 :])
+
+
+def test_the_shortcut_refuses_frames_of_too_many() -> None:
+    for frame in SOUND_FRAMES:
+        check_both_read_alike(frame.SerializeToString() * (codec.FRAME_PARTITIONS_MAX + 1))
+
+
+@pytest.mark.skipif(CODEC == "pure", reason="only the compiled codec has the shortcut")
+def test_only_ordinary_frames_take_the_shortcut() -> None:
+    ordinary = ReplicaChunk(KEY, LeaderEpoch(1), b"abc")
+    packed = codec.pack_chunks([ordinary])
+    assert isinstance(packed, RawMessage)
+    rows = unpack_flat(codec._CHUNKS, packed.data, ReplicaChunk, TopicPartitionId, 1)
+    assert rows == [ordinary]
+    for other in (
+        {"error": NotLeaderError("led elsewhere")},
+        {"earlier_times": ((1, 2),)},
+        {"leader_epoch": INT32_MAX + 1},
+        {"high_watermark": INT64_MAX + 1},
+        {"high_watermark": -1},
+        {"records": bytearray(3)},
+        {"partition": (b"short", 0)},
+    ):
+        assert pack_flat(codec._CHUNKS, (ordinary, ordinary._replace(**other))) is None
+    with pytest.raises(ValueError, match="not a layout"):
+        pack_flat(bytes([1, 2, 3, ord("q")]), ())
