@@ -18,6 +18,7 @@ from logd.kafka.primitives import INT16, INT32, MalformedError, Reader, Writer
 from logd.kafka.schema import Field, Schema
 
 Fields = dict[str, Any]
+Side = Literal["request", "response"]
 
 _FIXED: Final = {
     "bool": "?",
@@ -38,6 +39,9 @@ class Codec(NamedTuple):
     write: Callable[[Writer, Any], None]
 
 
+CodecOf = Callable[[Schema, Side, int], Codec]
+
+
 class _Step(NamedTuple):
     """Reads some fields of a struct into its dict, and writes them from it."""
 
@@ -46,9 +50,22 @@ class _Step(NamedTuple):
 
 
 @cache
-def codec_of(schema: Schema, side: Literal["request", "response"], version: int) -> Codec:
+def codec_of(schema: Schema, side: Side, version: int) -> Codec:
     """The codec of a message's body."""
     return _struct(schema.sides[side], version, version in schema.flexible)
+
+
+def codec_with(schema: Schema, side: Side, version: int, name: str, codec: Codec) -> Codec:
+    """The codec of a message's body in which `codec` serves the field `name`."""
+    return _struct(schema.sides[side], version, version in schema.flexible, {name: codec})
+
+
+def codec_of_element(schema: Schema, side: Side, version: int, *path: str) -> Codec:
+    """The codec of one struct of the array that `path` leads to."""
+    field = schema.sides[side]
+    for name in path:
+        field = next(each for each in field.fields if each.name == name)
+    return _struct(field, version, version in schema.flexible)
 
 
 def _value(field: Field, version: int, flexible: bool) -> Codec:
@@ -120,7 +137,9 @@ def _optional(struct: Codec) -> Codec:
     return Codec(lambda data: None if data.take(1)[0] & 0x80 else struct.read(data), write)
 
 
-def _struct(struct: Field, version: int, flexible: bool) -> Codec:
+def _struct(
+    struct: Field, version: int, flexible: bool, given: dict[str, Codec] | None = None
+) -> Codec:
     defaults = {field.name: field.default for field in struct.fields}
     present = [field for field in struct.fields if version in field.versions]
     steps: list[_Step] = []
@@ -129,7 +148,9 @@ def _struct(struct: Field, version: int, flexible: bool) -> Codec:
         if is_fixed:
             steps.append(_fixed_run(list(run)))
         else:
-            steps += [_named(field.name, _value(field, version, flexible)) for field in run]
+            for field in run:
+                codec = (given or {}).get(field.name) or _value(field, version, flexible)
+                steps.append(_named(field.name, codec))
     if flexible:
         steps.append(_tagged(present, version))
 
@@ -139,8 +160,8 @@ def _struct(struct: Field, version: int, flexible: bool) -> Codec:
             step.read(data, values)
         return values
 
-    def write(out: Writer, given: Fields | None) -> None:
-        values = defaults | given if given else defaults
+    def write(out: Writer, fields: Fields | None) -> None:
+        values = defaults | fields if fields else defaults
         if len(values) != len(defaults):
             raise KeyError(f"{struct.name} has no field {values.keys() - defaults.keys()}")
         for step in steps:

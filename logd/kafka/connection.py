@@ -219,7 +219,7 @@ class Connection:
 
     async def _call(self, api: Api, frame: Buffer) -> None:
         begun_ns = self._clock.monotonic_ns()
-        header, request = framing.decode_request(frame)
+        header, request = framing.decode_request(frame, api.codec_of)
         session = self.session
         session.client_id = header.client_id
         if api.waits and (self.stream.ended or self._stopping):
@@ -235,10 +235,10 @@ class Connection:
                 # The response may be a refusal that a new login would not get.
                 login.check_login(session)
             await self._answer_all()
-            self.stream.write(self._encode(header, begun_ns, response))
+            self.stream.write(self._encode(api, header, begun_ns, response))
         else:
             self._written = header.schema
-            encode = partial(self._encode, header, begun_ns)
+            encode = partial(self._encode, api, header, begun_ns)
             self._outbox.add(_Later(response, encode, len(frame), self._outbox))
 
     # --- responses ---------------------------------------------------------------------------
@@ -248,9 +248,9 @@ class Connection:
             self._enter(Phase.WORKING)
             await self._outbox.drain()
 
-    def _encode(self, header: Header, begun_ns: int, response: Fields) -> list[Buffer]:
+    def _encode(self, api: Api, header: Header, begun_ns: int, response: Fields) -> list[Buffer]:
         """Also counts the request's outcome."""
-        parts = framing.encode_response(header, response)
+        parts = framing.encode_response(header, response, api.codec_of)
         meter = self.session.edge.requests.of(f"kafka.{header.schema.name}")
         duration_ns = self._clock.monotonic_ns() - begun_ns
         if code := response.get("error_code"):

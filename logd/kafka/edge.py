@@ -10,7 +10,9 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from logd_wire.records import Buffer
 
-from logd.kafka.codec import Fields
+from logd.kafka import codec
+from logd.kafka.codec import CodecOf, Fields
+from logd.kafka.fetch_cache import FetchCache
 from logd.kafka.outbox import Outbox
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
@@ -41,6 +43,7 @@ class KafkaEdge:
     clock: Clock
     addresses: Mapping[NodeId, str] = field(default_factory=dict)
     requests: RequestMeters = field(default_factory=RequestMeters)
+    fetch_cache: FetchCache = field(default_factory=FetchCache)
     warn: Warnings = field(init=False)
     _warned_once: set[str] = field(default_factory=set, init=False)
 
@@ -85,6 +88,8 @@ class Session:
     client_id: str = ""
     #: Called once the current response is sent or the connection is gone.
     after_response: Callable[[], None] | None = None
+    #: Called when the connection is gone.
+    closers: list[Callable[[], None]] = field(default_factory=list)
     _state: dict[object, Any] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -108,6 +113,8 @@ class Session:
         return kept
 
     def close(self) -> None:
+        while self.closers:
+            self.closers.pop()()
         self._state.clear()
 
 
@@ -135,6 +142,7 @@ class Api(NamedTuple):
     handler: Callable[[Call, Fields], Awaitable[Fields | Pending]]
     #: The handler may wait long, and is cancelled when the client leaves or the node stops.
     waits: bool = False
+    codec_of: CodecOf = codec.codec_of
 
 
 class FramesApi(NamedTuple):

@@ -1,83 +1,178 @@
-"""Fetch. There are no fetch sessions: the session id stays 0, and clients name all partitions."""
+"""Fetch, with sessions (KIP-227) and without. See decision 38.
+
+A connection remembers its partitions in either case. A session only lets request and response
+leave out those that have not changed.
+"""
 
 from __future__ import annotations
 
-from typing import Final
+from operator import attrgetter
+from typing import Final, cast
 
 from logd_wire.errors import ErrorCode, LogdError
+from logd_wire.records import Buffer
 
+from logd.kafka import fetch_codec
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call, Session
 from logd.kafka.errors import Code, code_of
+from logd.kafka.fetch_codec import FIRST_VERSION_BY_ID, Form, form_of
+from logd.kafka.fetch_table import FetchTable, Listing, Row
 from logd.kafka.leaders import name_leader
-from logd.node.poller import Poller, Position
+from logd.kafka.primitives import COPIED_BYTES_MAX, INT32, encoded_length
 
-_FIRST_VERSION_BY_ID: Final = 13
+#: The epochs of a full request that asks for a session, and of one that does not.
+_INITIAL_EPOCH: Final = 0
+_FINAL_EPOCH: Final = -1
+_EPOCH_MAX: Final = 2**31 - 1
 #: Clients take any other code in a partition's answer for a fatal error.
 _INSTEAD: Final = {
     Code.INVALID_TOPIC_EXCEPTION: Code.UNKNOWN_TOPIC_OR_PARTITION,
     Code.REQUEST_TIMED_OUT: Code.NOT_LEADER_OR_FOLLOWER,
 }
+_answer_of: Final = attrgetter("answer")
+
+_News = dict[Row, bytes | LogdError]
 
 
-def _poller(session: Session) -> Poller:
-    return session.edge.services.records.poller(session.caller)
+class _Fetching:
+    """The read path of one connection, with at most one fetch session."""
+
+    def __init__(self, session: Session) -> None:
+        self._edge = session.edge
+        self._poller = session.edge.services.records.poller(session.caller)
+        self._table: FetchTable | None = None
+        self._session_id = 0
+        self._next_epoch = 0
+        session.closers.append(self.clear)
+
+    def clear(self) -> None:
+        self._edge.fetch_cache.remove(self)
+        self._poller.clear()
+        self._table, self._session_id = None, 0
+
+    async def fetch(self, call: Call, request: Fields) -> Fields:
+        form = form_of(call.version, bool(request["isolation_level"]))
+        self._poller.check_count(sum(len(entries) for _, entries in request["topics"]))
+        listing: Listing | None = None
+        if request["session_epoch"] in (_INITIAL_EPOCH, _FINAL_EPOCH):
+            listing = self._begin(request, form)
+        elif code := self._continue(request, form):
+            return {"error_code": code}
+        table, cache, clock = self._table, self._edge.fetch_cache, self._edge.clock
+        assert table is not None
+        is_kept = bool(table) and not table.has_long_name
+        is_kept = is_kept and cache.admit(self, len(table), clock.monotonic_ms())
+        if not is_kept:
+            cache.remove(self)
+        call.session.after_response = self._poller.sent
+        news = await self._poller.poll(
+            min_bytes=request["min_bytes"],
+            max_wait_ms=request["max_wait_ms"],
+            bytes_max=request["max_bytes"],
+        )
+        response = _respond(call, form, cast("_News", news), listing)
+        if is_kept:
+            cache.rest(self, clock.monotonic_ms())
+        else:
+            self.clear()
+        response["session_id"] = self._session_id
+        return response
+
+    def _begin(self, request: Fields, form: Form) -> Listing:
+        """A full request ends the connection's session, and may open another."""
+        if self._table is None or self._table.form is not form:
+            self.clear()
+            self._table = FetchTable(self._poller, form)
+        opens = request["session_epoch"] == _INITIAL_EPOCH
+        self._session_id = self._edge.fetch_cache.new_session_id() if opens else 0
+        self._next_epoch = 1
+        return self._table.replace(request["topics"])
+
+    def _continue(self, request: Fields, form: Form) -> Code:
+        """Follow an incremental request. After any error the client sends a full one."""
+        table, by_id = self._table, form.version >= FIRST_VERSION_BY_ID
+        if table is None or not self._session_id or request["session_id"] != self._session_id:
+            return Code.FETCH_SESSION_ID_NOT_FOUND
+        if request["session_epoch"] != self._next_epoch:
+            return Code.INVALID_FETCH_SESSION_EPOCH
+        if by_id != (table.form.version >= FIRST_VERSION_BY_ID):
+            return Code.FETCH_SESSION_TOPIC_ID_ERROR
+        if form is not table.form:
+            return Code.FETCH_SESSION_ID_NOT_FOUND
+        self._next_epoch = self._next_epoch % _EPOCH_MAX + 1
+        table.update(request["topics"])
+        for topic in request["forgotten_topics_data"] or ():
+            table.forget(topic["topic_id" if by_id else "topic"], topic["partitions"])
+        self._poller.check_count(len(self._poller.positions))
+        return Code.NONE
 
 
-async def fetch(call: Call, request: Fields) -> Fields:
-    if request["session_epoch"] > 0:
-        return {"error_code": Code.FETCH_SESSION_ID_NOT_FOUND}
-    poller = call.session.state(_poller)
-    call.session.after_response = poller.sent
-    naming = "topic_id" if call.version >= _FIRST_VERSION_BY_ID else "topic"
-    found = await poller.poll(
-        [(topic[naming], list(map(_position, topic["partitions"]))) for topic in request["topics"]],
-        min_bytes=request["min_bytes"],
-        max_wait_ms=request["max_wait_ms"],
-        bytes_max=request["max_bytes"],
-    )
-    results = iter(found)
-    response: Fields = {"responses": []}
-    for topic in request["topics"]:
-        answers = []
-        for asked, result in zip(topic["partitions"], results, strict=False):
-            if isinstance(result, LogdError):
-                answer = _refusal(call, asked, result)
-                name_leader(call.edge, result, answer, response)
+def _respond(call: Call, form: Form, news: _News, listing: Listing | None) -> Fields:
+    """Answer the rows of `listing`, or without one those that have news."""
+    response: Fields = {}
+    #: The answers that rows keep after this response, and the records that are not copied.
+    later: list[tuple[Row, bytes]] = []
+    large: dict[Row, bytes] = {}
+    for row, result in news.items():
+        if isinstance(result, LogdError):
+            row.answer = form.answer(_refusal(call, row, result, response))
+            continue
+        head = form.answer_head(row.number, row.high_watermark, row.log_start_offset)
+        row.answer = head + form.no_records
+        if result:
+            later.append((row, row.answer))
+            head += encoded_length(INT32, len(result), form.flexible)
+            if len(result) > COPIED_BYTES_MAX:
+                row.answer, large[row] = head, result
             else:
-                answer = {
-                    "partition_index": asked["partition"],
-                    "high_watermark": result.high_watermark,
-                    "last_stable_offset": result.high_watermark,
-                    "log_start_offset": result.log_start_offset,
-                    "aborted_transactions": () if request["isolation_level"] else None,
-                    "records": result.records,
-                }
-            answers.append(answer)
-        response["responses"].append({naming: topic[naming], "partitions": answers})
+                row.answer = b"".join((head, result, form.tags))
+    if listing is None:
+        by_topic: dict[str | bytes, list[Row]] = {}
+        for row in news:
+            by_topic.setdefault(row.topic, []).append(row)
+        listing = list(by_topic.items())
+    response["responses"] = len(listing), _encode(form, listing, large)
+    for row, answer in later:
+        row.answer = answer
     return response
 
 
-def _position(asked: Fields) -> Position:
-    return Position(
-        asked["partition"],
-        asked["fetch_offset"],
-        asked["current_leader_epoch"],
-        asked["partition_max_bytes"],
-    )
+def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[Buffer]:
+    parts: list[Buffer] = []
+    small: list[bytes] = []
+    for topic, rows in listing:
+        small.append(form.topic_head(topic, len(rows)))
+        if not large:
+            small += map(_answer_of, rows)
+        else:
+            for row in rows:
+                small.append(row.answer)
+                if row in large:
+                    parts += (b"".join(small), large[row])
+                    small = [form.tags]
+        small.append(form.tags)
+    parts.append(b"".join(small))
+    return parts
 
 
-def _refusal(call: Call, asked: Fields, error: LogdError) -> Fields:
-    code = code_of(error, asked_epoch=asked["current_leader_epoch"])
-    if error.code is ErrorCode.UNKNOWN_TOPIC and call.version >= _FIRST_VERSION_BY_ID:
+def _refusal(call: Call, row: Row, error: LogdError, response: Fields) -> Fields:
+    code = code_of(error, asked_epoch=row.leader_epoch)
+    if error.code is ErrorCode.UNKNOWN_TOPIC and call.version >= FIRST_VERSION_BY_ID:
         code = Code.UNKNOWN_TOPIC_ID
     elif error.code is ErrorCode.DATA_LOSS:
         call.edge.warn(error.message, f"a Kafka consumer cannot read on: {error}")
-    return {
-        "partition_index": asked["partition"],
+    answer = {
+        "partition_index": row.number,
         "error_code": _INSTEAD.get(code, code),
         "high_watermark": -1,
     }
+    name_leader(call.edge, error, answer, response)
+    return answer
 
 
-APIS: Final = {"Fetch": Api(fetch, waits=True)}
+async def fetch(call: Call, request: Fields) -> Fields:
+    return await call.session.state(_Fetching).fetch(call, request)
+
+
+APIS: Final = {"Fetch": Api(fetch, waits=True, codec_of=fetch_codec.codec_of)}

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.records import Buffer
 
-from logd.kafka.codec import Fields, codec_of
+from logd.kafka.codec import CodecOf, Fields, codec_of
 from logd.kafka.primitives import INT16, INT32, MalformedError, Reader, Writer
 from logd.kafka.schema import SCHEMAS, Schema
 
@@ -72,7 +72,7 @@ def schema_of(prefix: Buffer) -> Schema:
     return schema
 
 
-def decode_request(frame: Buffer) -> tuple[Header, Fields]:
+def decode_request(frame: Buffer, codecs: CodecOf = codec_of) -> tuple[Header, Fields]:
     """Decode a whole frame. Raises MalformedError."""
     data = Reader(frame)
     _, _, version, correlation_id = data.unpack(_FIXED_HEADER)
@@ -81,10 +81,10 @@ def decode_request(frame: Buffer) -> tuple[Header, Fields]:
     if version in schema.flexible:
         data.flexible = True
         data.tags()
-    return header, codec_of(schema, "request", _spoken(header)).read(data)
+    return header, codecs(schema, "request", _spoken(header)).read(data)
 
 
-def encode_response(header: Header, response: Fields) -> list[Buffer]:
+def encode_response(header: Header, response: Fields, codecs: CodecOf = codec_of) -> list[Buffer]:
     """The frame of a response, in parts."""
     schema, version = header.schema, _spoken(header)
     out = Writer(flexible=version in schema.flexible)
@@ -93,7 +93,7 @@ def encode_response(header: Header, response: Fields) -> list[Buffer]:
     # A client reads the header of ApiVersions before it knows the response's version.
     if out.flexible and schema is not _API_VERSIONS:
         out.varint(0)
-    codec_of(schema, "response", version).write(out, response)
+    codecs(schema, "response", version).write(out, response)
     INT32.pack_into(first, 0, sum(map(len, out.parts)) - INT32.size)
     return out.parts if out.tail else out.parts[:-1]
 

@@ -214,11 +214,10 @@ def test_every_call_has_a_row():
     assert {name.split()[0] for name in KAFKA} == APIS.keys() - BEFORE_THE_LOGIN
 
 
-def over_the_wire(schema, part, fields):
+def over_the_wire(schema, part, fields, writing=codec_of, reading=codec_of):
     version = schema.versions[-1]
-    codec, out = codec_of(schema, part, version), Writer(flexible=version in schema.flexible)
-    codec.write(out, fields)
-    return codec.read(Reader(b"".join(out.parts), flexible=out.flexible))
+    writing(schema, part, version).write(out := Writer(flexible=version in schema.flexible), fields)
+    return reading(schema, part, version).read(Reader(b"".join(out.parts), flexible=out.flexible))
 
 
 async def kafka(cluster, caller, api, /, **fields):
@@ -234,10 +233,10 @@ async def kafka(cluster, caller, api, /, **fields):
         body = Reader(b"".join(sent)[9:], flexible=True)
         return codec_of(schema, "response", schema.versions[-1]).read(body)
     call = Call(edge, caller, session, schema.versions[-1], "test")
-    response = await APIS[api].handler(call, over_the_wire(schema, "request", fields))
-    return over_the_wire(
-        schema, "response", await response if asyncio.isfuture(response) else response
-    )
+    own = APIS[api].codec_of
+    response = await APIS[api].handler(call, over_the_wire(schema, "request", fields, reading=own))
+    response = await response if asyncio.isfuture(response) else response
+    return over_the_wire(schema, "response", response, writing=own)
 
 
 def codes_in(value):

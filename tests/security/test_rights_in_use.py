@@ -10,9 +10,9 @@ import pytest
 from logd_wire.errors import AuthError, LogdError
 
 from logd.metadata import SetUser
-from logd.node.poller import Position
 from logd.node.writer import Batch
 from logd.observe import RequestMeters
+from logd.runtime.records.fetch_once import Position
 from logd.testing import run
 from tests.support.kafka import batch
 from tests.support.rights import ANN, BOB, PASSWORD, ROOT, errors_in, rpc, rule, secure, services_of
@@ -55,10 +55,9 @@ def test_open_streams_and_waiting_reads_notice_a_loss(loss):
         assert (await write()).base_offset == 0
         with reading(services, ann) as reader:
             assert (await reader.next_frames())[0].records
-            at_end, poller = [("t", [Position(0, 1, -1, 999)])], services.records.poller(ann)
-            polled = asyncio.create_task(
-                poller.poll(at_end, min_bytes=1, max_wait_ms=9_000, bytes_max=999)
-            )
+            poller = services.records.poller(ann)
+            poller.move(Position("t", 0), 1, -1, 999)
+            polled = asyncio.create_task(poller.poll(min_bytes=1, max_wait_ms=9_000, bytes_max=999))
             read = asyncio.create_task(services.records.read(ann, "t", 0, 1, wait_ms=9_000))
             if loss == "user":
                 await services.security.remove_user(ROOT, "ann")
@@ -67,7 +66,7 @@ def test_open_streams_and_waiting_reads_notice_a_loss(loss):
             await secure(cluster, *BOTH * (loss == "user"))
             [frame] = await asyncio.wait_for(reader.next_frames(), 1)
         await writing(services, ROOT)()
-        outcomes = [frame.error, await write(), *await polled]
+        outcomes = [frame.error, await write(), *(await polled).values()]
         outcomes += await asyncio.gather(read, return_exceptions=True)
         expected = "UNAUTHENTICATED" if loss == "user" else "AUTHORIZATION_FAILED"
         assert [each.code.name for each in outcomes] == [expected] * 4
@@ -197,3 +196,25 @@ def test_an_operator_limits_the_partitions_of_a_topic():
             assert told.hint == "ask for 1 to 2 (limits.partitions_per_topic)"
 
     run(scenario, config={"limits.partitions_per_topic": "2"})
+
+
+@pytest.mark.parametrize("while_waiting", [False, True])
+def test_an_idle_position_of_a_poller_follows_the_right(while_waiting):
+    async def scenario(cluster):
+        services = services_of(cluster)
+        await cluster.create_topic("t")
+        await secure(cluster, *BOTH)
+        poller, position = services.records.poller(ANN), Position("t", 0)
+        poller.move(position, 0, -1, 999)
+
+        def poll():
+            return asyncio.create_task(poller.poll(min_bytes=1, max_wait_ms=9_000, bytes_max=999))
+
+        assert [await poll(), await poll()] == [{position: b""}, {}]
+        polled = poll() if while_waiting else None
+        await secure(cluster)
+        assert (await (polled or poll()))[position].code.name == "AUTHORIZATION_FAILED"
+        await secure(cluster, *BOTH)
+        assert await poll() == {position: b""}
+
+    run(scenario)

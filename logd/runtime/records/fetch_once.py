@@ -2,6 +2,9 @@
 
     fetch: wait for `min_bytes`, a refusal or the deadline -> read -> the edge sends -> sent
 
+Positions stay from one fetch to the next, and listen to their partitions. A fetch looks only at
+those that were moved, were notified, or are behind, so an idle partition costs nothing.
+
 Memory is shared with `fetch_session`, by the same rule: a small reserve is always there, and more
 is borrowed from the node's budget until the response is sent.
 """
@@ -9,15 +12,15 @@ is borrowed from the node's budget until the response is sent.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 from logd_wire import iter_headers
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
-from logd.model.ids import TopicPartitionId
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.fetch_session import (
@@ -26,39 +29,70 @@ from logd.runtime.records.fetch_session import (
     RESERVE_BYTES,
     CheckPartition,
 )
-from logd.runtime.records.outcomes import Chunk
 from logd.runtime.records.partition import Partition
 from logd.storage import LogView, ReadResult
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 
 
-class Wanted(NamedTuple):
-    """Records of a partition from `offset` on: `bytes_max`, or one batch if that is larger."""
+class Position:
+    """Where a client reads one partition: `bytes_max` from `offset` on, or one larger batch."""
 
-    partition: Partition
-    offset: int
-    bytes_max: int
+    __slots__ = (
+        "bytes_max",
+        "high_watermark",
+        "leader_epoch",
+        "listener",
+        "log_start_offset",
+        "number",
+        "offset",
+        "partition",
+        "tail",
+        "topic",
+    )
 
-    @property
-    def is_out_of_range(self) -> bool:
-        """An offset that is written but not committed is in range."""
-        view = self.partition.view
-        return not view.start_offset <= self.offset <= view.written_end_offset
+    listener: Callable[[], None]
 
-    def available_bytes(self) -> int:
-        """An estimate of the committed bytes; 0 only if there are none."""
-        end = self.partition.high_watermark
-        return max(self.partition.view.size_from(self.offset, end), 1) if self.offset < end else 0
+    def __init__(self, topic: str | bytes, number: int) -> None:
+        #: A name or an id.
+        self.topic = topic
+        self.number = number
+        self.offset = self.bytes_max = 0
+        #: -1: any.
+        self.leader_epoch = -1
+        #: What the client was told last; -1: nothing, or a refusal.
+        self.high_watermark = self.log_start_offset = -1
+        #: The partition that it listens to.
+        self.partition: Partition | None = None
+        #: What lies at and above it was committed after the last look.
+        self.tail: float = math.inf
 
 
-#: A read for another thread: its number in the request, what is wanted, and the high watermark.
-_Read = tuple[int, Wanted, LogView, int]
-_Results = dict[int, ReadResult | LogdError]
+#: The positions with records, a refusal, or new offsets alone (b"").
+News = dict[Position, bytes | LogdError]
+#: Raises LogdError.
+Find = Callable[[Position], Partition]
+#: A read for another thread: the position, its log, and the high watermark.
+_Read = tuple[Position, LogView, int]
+_Results = dict[Position, ReadResult | LogdError]
+
+
+class _Survey:
+    """What one fetch has found at the positions that it looked at, in the order of their turns."""
+
+    __slots__ = ("available", "is_new", "is_refused", "sizes")
+
+    def __init__(self) -> None:
+        #: An estimate of the committed bytes, 0 only if there are none; or a refusal.
+        self.sizes: dict[Position, int | LogdError] = {}
+        self.available = 0
+        self.is_refused = False
+        #: Whether all of it was committed after the fetch before.
+        self.is_new = True
 
 
 class OnceFetcher:
-    """The fetches of one connection, one at a time."""
+    """The fetches of one connection, one at a time. Positions change only between them."""
 
     def __init__(
         self, *, check: CheckPartition, disk: Disk, clock: Clock, budget: ByteBudget
@@ -68,32 +102,55 @@ class OnceFetcher:
         self._clock = clock
         self._budget = budget
         self._borrowed = 0
-        #: The number of the fetch that last served each partition. The least recent goes first.
-        self._served: dict[TopicPartitionId, int] = {}
-        self._fetches = 0
-        #: Until then, what the client lacks has just been written.
-        self._at_tail_until_ms = -1
+        #: These three are ordered sets.
+        self.positions: dict[Position, None] = {}
+        self._touched: dict[Position, None] = {}
+        #: Refused, or below the high watermark. The least recently served comes first.
+        self._behind: dict[Position, None] = {}
+        self._waiter: asyncio.Future[None] | None = None
+        #: When the `tail` of every position was true.
+        self._looked_ms = 0
 
-    async def fetch(
-        self, wanted: Sequence[Wanted], *, min_bytes: int, max_wait_ms: int, bytes_max: int
-    ) -> list[Chunk | LogdError]:
-        """One result for each of `wanted`. The caller calls `sent` afterwards, in any case."""
+    def move(self, position: Position, offset: int, leader_epoch: int, bytes_max: int) -> None:
+        """Add a position, or change it."""
+        position.offset = offset
+        position.leader_epoch = leader_epoch
+        position.bytes_max = bytes_max
+        self.positions[position] = self._touched[position] = None
+
+    def forget(self, position: Position) -> None:
+        del self.positions[position]
+        self._touched.pop(position, None)
+        self._behind.pop(position, None)
+        self._listen(position, None)
+
+    def touch_all(self) -> None:
+        """Have the next fetch look at every position."""
+        self._touched.update(self.positions)
+
+    def pending_topics(self) -> Iterable[str | bytes]:
+        """The topics of the positions that the next fetch looks at first."""
+        return {position.topic: None for position in self._behind | self._touched}
+
+    async def fetch(self, find: Find, *, min_bytes: int, max_wait_ms: int, bytes_max: int) -> News:
+        """The caller calls `sent` afterwards, in any case."""
         bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
-        if max_wait_ms > 0:
-            await self._wait(wanted, min(min_bytes, bytes_max), max_wait_ms)
-        results: _Results = {}
-        reads: list[_Read] = []
-        for number, each in enumerate(wanted):
-            partition = each.partition
-            if (refusal := self._refusal(partition)) is not None:
-                results[number] = refusal
-            elif each.offset < partition.high_watermark or each.is_out_of_range:
-                reads.append((number, each, partition.view, partition.high_watermark))
-        if reads:
-            reads.sort(key=lambda read: self._served.get(read[1].partition.id, 0))
-            results |= await self._read(reads, bytes_max)
-            self._note_served(reads, results)
-        return [_outcome(each, results.get(number)) for number, each in enumerate(wanted)]
+        min_bytes = min(min_bytes, bytes_max)
+        survey = _Survey()
+        self._touched = self._behind | self._touched
+        self._look(find, survey)
+        if max_wait_ms > 0 and survey.available < min_bytes and not survey.is_refused:
+            await self._wait(find, survey, min_bytes, max_wait_ms)
+        reads = [
+            (position, partition.view, partition.high_watermark)
+            for position, size in survey.sizes.items()
+            if size and (partition := position.partition)
+        ]
+        before_ms, self._looked_ms = self._looked_ms, self._clock.monotonic_ms()
+        is_fresh = survey.is_new and self._looked_ms - before_ms <= RECENT_MS
+        recent = is_fresh and survey.available <= RECENT_BYTES_MAX
+        results = await self._read(reads, bytes_max, recent=recent) if reads else {}
+        return self._news(survey, results)
 
     def sent(self) -> None:
         """Give back the memory of the last response."""
@@ -101,47 +158,70 @@ class OnceFetcher:
             self._budget.release(self._borrowed)
             self._borrowed = 0
 
-    def _refusal(self, partition: Partition) -> LogdError | None:
+    def _listen(self, position: Position, partition: Partition | None) -> None:
+        if position.partition is not None:
+            position.partition.unlisten(position.listener)
+            del position.listener
+        position.partition, position.tail = partition, math.inf
+        if partition is not None:
+            position.listener = partial(self._touch, position)
+            partition.listen(position.listener)
+
+    def _touch(self, position: Position) -> None:
+        self._touched[position] = None
+        if self._waiter is not None:
+            self._wake()
+
+    def _wake(self) -> None:
+        waiter, self._waiter = self._waiter, None
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
+
+    def _look(self, find: Find, survey: _Survey) -> None:
+        touched, self._touched, sizes = self._touched, {}, survey.sizes
+        for position in touched:
+            try:
+                partition = find(position)
+                self._check(partition)
+            except LogdError as error:
+                self._listen(position, None)
+                sizes[position], survey.is_refused = error.with_traceback(None), True
+                continue
+            if partition is not position.partition:
+                self._listen(position, partition)
+            offset, end, size = position.offset, partition.high_watermark, 0
+            view = partition.view
+            if not view.start_offset <= offset <= view.written_end_offset:
+                # The read says so. An offset that is written but not committed is in range.
+                size, survey.is_refused = 1, True
+            elif offset < end:
+                size = view.size_from(offset, end) or 1
+                survey.is_new &= offset >= position.tail
+            position.tail = end
+            before = sizes.get(position, 0)
+            survey.available += size - (before if isinstance(before, int) else 0)
+            sizes[position] = size
+
+    async def _wait(self, find: Find, survey: _Survey, min_bytes: int, max_wait_ms: int) -> None:
+        loop, is_late = asyncio.get_running_loop(), False
+
+        def time_is_up() -> None:
+            nonlocal is_late
+            is_late = True
+            self._wake()
+
+        timer = loop.call_later(max_wait_ms / 1000, time_is_up)
         try:
-            self._check(partition)
-        except LogdError as error:
-            return error
-        return None
-
-    async def _wait(self, wanted: Sequence[Wanted], min_bytes: int, max_wait_ms: int) -> None:
-        sizes = [min_bytes if each.is_out_of_range else each.available_bytes() for each in wanted]
-        lacking = min_bytes - sum(sizes)
-        if lacking <= 0:
-            return
-        due = asyncio.Event()
-
-        def look(number: int) -> None:
-            nonlocal lacking
-            each = wanted[number]
-            size = each.available_bytes()
-            lacking -= size - sizes[number]
-            sizes[number] = size
-            if lacking <= 0 or each.is_out_of_range or self._refusal(each.partition):
-                due.set()
-
-        listeners = [(each.partition, partial(look, number)) for number, each in enumerate(wanted)]
-        for partition, listener in listeners:
-            partition.listen(listener)
-        timer = asyncio.get_running_loop().call_later(max_wait_ms / 1000, due.set)
-        try:
-            await due.wait()
+            while not is_late and survey.available < min_bytes and not survey.is_refused:
+                self._waiter = loop.create_future()
+                await self._waiter
+                self._look(find, survey)
         finally:
             timer.cancel()
-            for partition, listener in listeners:
-                partition.unlisten(listener)
         if min_bytes == 1:
-            self._at_tail_until_ms = self._clock.monotonic_ms() + RECENT_MS
+            self._looked_ms = self._clock.monotonic_ms()
 
-    async def _read(self, reads: list[_Read], bytes_max: int) -> _Results:
-        recent = (
-            self._clock.monotonic_ms() <= self._at_tail_until_ms
-            and sum(each.available_bytes() for _, each, _, _ in reads) <= RECENT_BYTES_MAX
-        )
+    async def _read(self, reads: list[_Read], bytes_max: int, *, recent: bool) -> _Results:
         if not recent:
             # A quarter of what is free, so that stalled clients leave some to the others.
             free = self._budget.bytes_max - self._budget.held
@@ -167,30 +247,46 @@ class OnceFetcher:
         self._borrowed += count
         return True
 
-    def _note_served(self, reads: list[_Read], results: _Results) -> None:
-        self._fetches += 1
-        before, self._served = self._served, {}
-        for number, each, _, end in reads:
-            key, result = each.partition.id, results.get(number)
-            if not isinstance(result, ReadResult) or result.next_offset < end:
-                self._at_tail_until_ms = -1
-            self._served[key] = before.get(key, 0) if result is None else self._fetches
+    def _news(self, survey: _Survey, results: _Results) -> News:
+        """Also notes what the client is told, and whose turn it is next."""
+        news: News = {}
+        waiting: dict[Position, None] = {}
+        served: dict[Position, None] = {}
+        for position, size in survey.sizes.items():
+            partition = position.partition
+            result = size if isinstance(size, LogdError) else results.get(position)
+            if isinstance(result, LogdError):
+                news[position] = partition.read_failed(result) if partition else result
+                position.high_watermark, served[position] = -1, None
+                continue
+            assert partition is not None
+            end, start = partition.high_watermark, partition.view.start_offset
+            if result is not None:
+                news[position], served[position] = result.records, None
+                partition.traffic.fetched(result.next_offset - position.offset, len(result.records))
+            elif size:
+                waiting[position] = None
+            if end != position.high_watermark or start != position.log_start_offset:
+                position.high_watermark, position.log_start_offset = end, start
+                news.setdefault(position, b"")
+        self._behind = waiting | served
+        return news
 
 
 def _read_all(reads: list[_Read], room: int) -> tuple[_Results, int]:
     """Read until `room` is full; returns the size too. Only the first batch may exceed it."""
     results: _Results = {}
     size = 0
-    for number, each, view, end in reads:
-        bytes_max = max(min(each.bytes_max, room - size), 1)
+    for position, view, end in reads:
+        bytes_max = max(min(position.bytes_max, room - size), 1)
         try:
-            result = _read_records(view, each.offset, bytes_max, end)
+            result = _read_records(view, position.offset, bytes_max, end)
         except LogdError as error:
-            results[number] = error
+            results[position] = error
             continue
         if size and size + len(result.records) > room:
             break
-        results[number] = result
+        results[position] = result
         size += len(result.records)
         if room - size < len(result.records):
             break
@@ -204,14 +300,3 @@ def _read_records(view: LogView, offset: int, bytes_max: int, end: int) -> ReadR
         offset = result.next_offset
         if offset >= end or any(header.records_count for _, header in iter_headers(result.records)):
             return result
-
-
-def _outcome(each: Wanted, result: ReadResult | LogdError | None) -> Chunk | LogdError:
-    partition = each.partition
-    if isinstance(result, LogdError):
-        return partition.read_failed(result)
-    records, next_offset = result or (b"", each.offset)
-    if records:
-        partition.traffic.fetched(next_offset - each.offset, len(records))
-    start = partition.view.start_offset
-    return Chunk(records, next_offset, partition.high_watermark, start, partition.leader_epoch)

@@ -1,0 +1,54 @@
+"""The bound on what the connections of one listener remember between their Fetch requests."""
+
+from __future__ import annotations
+
+from typing import Final, Protocol
+
+#: Partitions and topics of all connections.
+ENTRIES_MAX: Final = 100_000
+#: A connection that has not fetched for this long gives way to others.
+STALE_MS: Final = 120_000
+_SESSION_ID_MAX: Final = 2**31 - 1
+
+
+class Evictable(Protocol):
+    """What one connection remembers."""
+
+    def clear(self) -> None:
+        """Forget it, and call `FetchCache.remove`."""
+
+
+class FetchCache:
+    """Counts entries by owner. Owners that still fetch are never evicted, so none thrashes."""
+
+    def __init__(self, entries_max: int = ENTRIES_MAX) -> None:
+        self.entries_max = entries_max
+        self.entries = 0
+        self._sizes: dict[Evictable, int] = {}
+        #: The owners without a request under way, and since when; the oldest first.
+        self._idle: dict[Evictable, int] = {}
+        self._session_id = 0
+
+    def new_session_id(self) -> int:
+        self._session_id = self._session_id % _SESSION_ID_MAX + 1
+        return self._session_id
+
+    def admit(self, owner: Evictable, size: int, now_ms: int) -> bool:
+        """Whether `owner` may keep `size` entries after the request that it begins."""
+        self.remove(owner)
+        while self.entries + size > self.entries_max:
+            oldest, since_ms = next(iter(self._idle.items()), (owner, now_ms))
+            if now_ms - since_ms < STALE_MS:
+                return False
+            oldest.clear()
+        self._sizes[owner] = size
+        self.entries += size
+        return True
+
+    def rest(self, owner: Evictable, now_ms: int) -> None:
+        """The request of an admitted owner has ended."""
+        self._idle[owner] = now_ms
+
+    def remove(self, owner: Evictable) -> None:
+        self.entries -= self._sizes.pop(owner, 0)
+        self._idle.pop(owner, None)

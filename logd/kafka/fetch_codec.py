@@ -1,0 +1,127 @@
+"""The partitions of Fetch as bytes, so that an unchanged one is neither decoded nor encoded.
+
+An *entry* is what a request says about one partition, and an *answer* what a response says. The
+tables serve everything else, and stay the definition: a test compares the two. No I/O.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache, lru_cache
+from struct import Struct
+from typing import Final
+
+from logd_wire.records import Buffer
+
+from logd.kafka.codec import Codec, Fields, Side, codec_of_element, codec_with
+from logd.kafka.primitives import INT16, INT32, MalformedError, Reader, Writer, encoded_length
+from logd.kafka.schema import SCHEMAS, Schema
+
+FIRST_VERSION_BY_ID: Final = 13
+_FETCH: Final = SCHEMAS["Fetch"]
+_FIRST_VERSION_WITH_LOG_START: Final = 5
+_FIRST_VERSION_WITH_EPOCH: Final = 9
+_FIRST_VERSION_WITH_READ_REPLICA: Final = 11
+_UUID_BYTES: Final = 16
+#: A longer list of entries is split in several steps, which bounds the cached layouts.
+_SPLIT_MAX: Final = 1_024
+
+#: A topic's name or id, and its entries.
+Asked = tuple[str | bytes, Sequence[bytes]]
+
+
+class Form:
+    """The layout of entries and answers in one version and isolation level."""
+
+    def __init__(self, version: int, reads_committed: bool) -> None:
+        self.version = version
+        self.flexible = flexible = version in _FETCH.flexible
+        #: What ends an answer or a topic.
+        self.tags = b"\0" * flexible
+        has_start = version >= _FIRST_VERSION_WITH_LOG_START
+        self._has_epoch = version >= _FIRST_VERSION_WITH_EPOCH
+        skipped = 4 * flexible + 8 * has_start
+        self.entry = Struct(f">i{'i' * self._has_epoch}q{skipped}xi")
+        self._offsets = Struct(">i2xqqq")
+        self._offsets_size = self._offsets.size - 8 * (not has_start)
+        self._no_transactions = encoded_length(INT32, 0 if reads_committed else -1, flexible)
+        self._no_transactions += b"\xff\xff\xff\xff" * (version >= _FIRST_VERSION_WITH_READ_REPLICA)
+        #: What follows `answer_head` in an answer without records.
+        self.no_records = encoded_length(INT32, 0, flexible) + self.tags
+        self._answer = codec_of_element(_FETCH, "response", version, "responses", "partitions")
+
+    def read_entry(self, entry: bytes) -> tuple[int, ...]:
+        """Partition, leader epoch, offset, and the most bytes."""
+        values = self.entry.unpack(entry)
+        return values if self._has_epoch else (values[0], -1, *values[1:])
+
+    def answer_head(self, partition: int, high_watermark: int, log_start_offset: int) -> bytes:
+        """An answer without an error, up to the length of its records."""
+        offsets = self._offsets.pack(partition, high_watermark, high_watermark, log_start_offset)
+        return offsets[: self._offsets_size] + self._no_transactions
+
+    def answer(self, fields: Fields) -> bytes:
+        """Any answer."""
+        self._answer.write(out := Writer(flexible=self.flexible), fields)
+        return b"".join(out.parts)
+
+    def topic_head(self, topic: str | bytes, answers: int) -> bytes:
+        """What precedes the answers of a topic."""
+        if isinstance(topic, str):
+            topic = topic.encode()
+            topic = encoded_length(INT16, len(topic), self.flexible) + topic
+        return topic + encoded_length(INT32, answers, self.flexible)
+
+
+form_of: Final = cache(Form)
+
+
+@cache
+def codec_of(schema: Schema, side: Side, version: int) -> Codec:
+    """As the tables' codec, but a request's `topics` are read as a list of `Asked`, and a
+    response's `responses` are written from a count and their encoded parts."""
+    form = form_of(version, False)
+    codec = Codec(lambda data: _read_topics(data, form), _write_topics)
+    return codec_with(schema, side, version, "topics" if side == "request" else "responses", codec)
+
+
+def _read_topics(data: Reader, form: Form) -> list[Asked]:
+    topics: list[Asked] = []
+    for _ in data.array("topics"):
+        topic: str | bytes
+        if form.version >= FIRST_VERSION_BY_ID:
+            topic = bytes(data.take(_UUID_BYTES))
+        elif (size := data.length(INT16)) >= 0:
+            topic = data.text(size)
+        else:
+            raise MalformedError("the field topic is null")
+        topics.append((topic, _read_entries(data, len(data.array("partitions")), form)))
+        if form.flexible:
+            data.tags()
+    return topics
+
+
+def _read_entries(data: Reader, count: int, form: Form) -> list[bytes]:
+    """The entries without their tagged fields, which only replicas send."""
+    size, entries = form.entry.size, []
+    step = size + form.flexible
+    if form.flexible and bytes(data.peek(count * step))[size::step] != bytes(count):
+        for _ in range(count):
+            entries.append(bytes(data.take(size)))
+            data.tags()
+        return entries
+    for at in range(0, count, _SPLIT_MAX):
+        entries += data.unpack(_splitter(size, form.flexible, min(count - at, _SPLIT_MAX)))
+    return entries
+
+
+@lru_cache(maxsize=128)
+def _splitter(size: int, flexible: bool, count: int) -> Struct:
+    return Struct(f"{size}s{'x' * flexible}" * count)
+
+
+def _write_topics(out: Writer, topics: tuple[int, list[Buffer]] | None) -> None:
+    count, parts = topics or (0, [])
+    out.length(INT32, count)
+    for part in parts:
+        out.put(part)

@@ -1,0 +1,111 @@
+"""The partitions that one connection fetches, each with its last entry and answer.
+
+An incremental request names its changes. A full request is compared with the table by the bytes
+of its entries, in whatever order they come: librdkafka rotates them. The steps that pass over all
+entries are single calls of the interpreter's built-ins; Python runs only for those that changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import compress, count
+from operator import not_
+from typing import Final, cast
+
+from logd_wire.limits import NAME_CHARACTERS_MAX
+
+from logd.kafka.fetch_codec import Asked, Form
+from logd.node.poller import Poller
+from logd.runtime.records.fetch_once import Position
+
+
+class Row(Position):
+    """A position, the entry that set it, and the answer that says what the client was told."""
+
+    __slots__ = ("answer", "entry")
+
+    answer: bytes
+    entry: bytes
+
+
+#: The rows of each topic of a response, in their order.
+Listing = list[tuple[str | bytes, list[Row]]]
+_NO_ROWS: Final[dict[bytes, Row]] = {}
+
+
+class FetchTable:
+    """Keeps the positions of a poller equal to what the client asks for."""
+
+    def __init__(self, poller: Poller, form: Form) -> None:
+        self.form = form
+        self._poller = poller
+        self._by_number: dict[str | bytes, dict[int, Row]] = {}
+        self._by_entry: dict[str | bytes, dict[bytes, Row]] = {}
+        #: Whether it has had a name that is too long for a topic, and so for the cache.
+        self.has_long_name = False
+
+    def __len__(self) -> int:
+        """Its partitions and topics."""
+        return len(self._poller.positions) + len(self._by_number)
+
+    def replace(self, topics: Sequence[Asked]) -> Listing:
+        """Follow a full request. A partition that it names twice is listed once."""
+        listing: Listing = []
+        named: set[Row] = set()
+        entries_count = 0
+        for topic, entries in topics:
+            found = list(map(self._by_entry.get(topic, _NO_ROWS).get, entries))
+            for at in compress(count(), map(not_, found)):
+                found[at] = self._put(topic, entries[at])
+            rows = cast("list[Row]", found)
+            listing.append((topic, rows))
+            named.update(rows)
+            entries_count += len(rows)
+        if len(named) < len(self._poller.positions):
+            for row in [each for each in self._poller.positions if each not in named]:
+                self._drop(cast("Row", row))
+        return listing if len(named) == entries_count else _without_repeats(listing)
+
+    def update(self, topics: Sequence[Asked]) -> None:
+        """Add or change the partitions of an incremental request."""
+        for topic, entries in topics:
+            for entry in entries:
+                self._put(topic, entry)
+
+    def forget(self, topic: str | bytes, numbers: Iterable[int]) -> None:
+        for number in numbers:
+            if row := self._by_number.get(topic, {}).get(number):
+                self._drop(row)
+
+    def _put(self, topic: str | bytes, entry: bytes) -> Row:
+        number, leader_epoch, offset, bytes_max = self.form.read_entry(entry)
+        if topic not in self._by_number:
+            self._by_number[topic], self._by_entry[topic] = {}, {}
+            self.has_long_name |= len(topic) > NAME_CHARACTERS_MAX
+        by_number, by_entry = self._by_number[topic], self._by_entry[topic]
+        row = by_number.get(number)
+        if row is None:
+            # The rows of a topic share one object for its name.
+            shared = next(iter(by_number.values())).topic if by_number else topic
+            row = by_number[number] = Row(shared, number)
+        else:
+            del by_entry[row.entry]
+        by_entry[entry] = row
+        row.entry = entry
+        self._poller.move(row, offset, leader_epoch, bytes_max)
+        return row
+
+    def _drop(self, row: Row) -> None:
+        self._poller.forget(row)
+        del self._by_number[row.topic][row.number], self._by_entry[row.topic][row.entry]
+        if not self._by_number[row.topic]:
+            del self._by_number[row.topic], self._by_entry[row.topic]
+
+
+def _without_repeats(listing: Listing) -> Listing:
+    seen: set[Row] = set()
+    unique: Listing = []
+    for topic, rows in listing:
+        unique.append((topic, [row for row in dict.fromkeys(rows) if row not in seen]))
+        seen.update(rows)
+    return unique

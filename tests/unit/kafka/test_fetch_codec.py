@@ -1,0 +1,107 @@
+"""The specialised codec of Fetch agrees with the tables; the cache evicts only stale owners."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from logd.kafka.fetch_cache import STALE_MS, FetchCache
+from logd.kafka.fetch_codec import codec_of, form_of
+from logd.kafka.framing import decode_request
+from logd.kafka.primitives import INT32, MalformedError, encoded_length
+from logd.kafka.schema import SCHEMAS
+from tests.support.kafka import frame
+
+VERSIONS = SCHEMAS["Fetch"].versions
+READ = ("partition", "current_leader_epoch", "fetch_offset", "partition_max_bytes")
+
+
+def random_frame(rng, version):
+    def partition(tagged):
+        fields = {name: rng.randrange(-1, 2**31) for name in (*READ, "log_start_offset")}
+        return fields | ({"replica_directory_id": rng.randbytes(16)} if tagged else {})
+
+    def topic():
+        count, share = rng.choice([0, 1, 2, 3, 5, 1_030]), rng.choice([0, 0.3])
+        partitions = [partition(rng.random() < share) for _ in range(count)]
+        return {"topic": "é" * 70, "topic_id": rng.randbytes(16), "partitions": partitions}
+
+    return frame("Fetch", version, topics=[topic() for _ in range(rng.randrange(3))], rack_id="r")
+
+
+def by_tables(data):
+    header, fields = decode_request(data)
+    naming = "topic_id" if header.version >= 13 else "topic"
+    fields["topics"] = [
+        (topic[naming], [tuple(map(each.get, READ)) for each in topic["partitions"]])
+        for topic in fields["topics"]
+    ]
+    return fields
+
+
+def by_entries(data):
+    header, fields = decode_request(data, codec_of)
+    read = form_of(header.version, False).read_entry
+    fields["topics"] = [(topic, list(map(read, entries))) for topic, entries in fields["topics"]]
+    return fields
+
+
+def outcome_of(read, data):
+    try:
+        return read(data)
+    except MalformedError:
+        return "refused"
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_requests_are_read_or_refused_alike(version):
+    rng = random.Random(version)
+    for _ in range(8):
+        data = random_frame(rng, version)
+        assert by_entries(data) == by_tables(data)
+        assert outcome_of(by_entries, data[: rng.randrange(14, len(data))]) == "refused"
+        damaged = bytearray(data)
+        damaged[rng.randrange(8, min(len(data), 70))] = rng.choice([0, 1, 0x7F, 0x80, 0xFF])
+        assert outcome_of(by_entries, damaged) == outcome_of(by_tables, damaged)
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("reads_committed", [False, True])
+def test_answers_have_the_same_bytes(version, reads_committed):
+    form = form_of(version, reads_committed)
+    head, records = form.answer_head(7, 2**40, 2**33), bytes(300)
+    fields = {
+        "partition_index": 7,
+        "high_watermark": 2**40,
+        "last_stable_offset": 2**40,
+        "log_start_offset": 2**33,
+        "aborted_transactions": () if reads_committed else None,
+    }
+    assert head + form.no_records == form.answer(fields)
+    length = encoded_length(INT32, len(records), form.flexible)
+    assert head + length + records + form.tags == form.answer(fields | {"records": records})
+
+
+class Owner:
+    def __init__(self, cache):
+        self.cache, self.is_evicted = cache, False
+
+    def clear(self):
+        self.is_evicted = True
+        self.cache.remove(self)
+
+
+def test_only_stale_owners_give_way():
+    cache = FetchCache(10)
+    owners = waiting, old, young, new = [Owner(cache) for _ in range(4)]
+    cache.rest(waiting, 0)
+    for each in (waiting, old, young):
+        assert cache.admit(each, 3, 0)
+    cache.rest(old, 0)
+    cache.rest(young, 1)
+    assert not cache.admit(new, 2, STALE_MS - 1)
+    assert cache.admit(new, 4, STALE_MS + 1)
+    assert [each.is_evicted for each in owners] == [False, True, False, False]
+    assert not cache.admit(new, 8, 9 * STALE_MS)
+    assert (waiting.is_evicted, cache.entries) == (False, 3)
