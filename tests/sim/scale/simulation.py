@@ -12,8 +12,6 @@ from dataclasses import dataclass, field
 from logd_client._transport.methods import GET_METADATA
 from logd_proto.v1 import log_pb2
 
-from logd.metadata import CreateTopic
-from logd.model.ids import TopicId
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing.cluster import MemoryCluster, address_of
 from tests.sim.scale.loop import MeteredLoop, Usage
@@ -127,11 +125,12 @@ class Scenario:
         return self._report
 
     async def _create_topics(self):
-        size, metadata = self._size, self._controller.node._membership.metadata
+        size, admin = self._size, self._cluster.admin(node=self._size.nodes)
         for number in range(size.topics):
-            topic_id = TopicId((number + 1).to_bytes(16))
-            name = f"topic-{number}"
-            await metadata.submit(CreateTopic(topic_id, name, size.partitions_per_topic, REPLICAS))
+            await admin.create_topic(
+                f"topic-{number}", partitions=size.partitions_per_topic, replication_factor=REPLICAS
+            )
+        await admin.close()
         await self._until(lambda image: len(image.topics) == size.topics)
         for process in self._cluster.processes.values():
             await process.node._membership.metadata.wait_followed()
