@@ -173,7 +173,7 @@ def _fault(header: BatchHeader, position: int) -> CorruptBatchError:
 def whole_header(buffer: Buffer, position: int = 0, *, exact: bool = False) -> BatchHeader:
     """`read_header`, and the whole batch is present; with `exact` nothing is behind it."""
     header = read_header(buffer, position)
-    behind = len(buffer) - position - header.size
+    behind = len(buffer) - position - header.batch_length - LENGTH_PREFIX_BYTES
     if behind < 0:
         raise CorruptBatchError(
             f"batch at position {position} (offset {header.base_offset}) is cut: {-behind} of"
@@ -227,8 +227,8 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
             f" {header.max_timestamp}",
             code=ErrorCode.INVALID_TIMESTAMP,
         )
-    producer = (header.producer_id, header.producer_epoch, header.base_sequence)
-    if header.has_producer and min(producer) < 0:
+    if header.producer_id >= 0 and (header.producer_epoch < 0 or header.base_sequence < 0):
+        producer = (header.producer_id, header.producer_epoch, header.base_sequence)
         raise InvalidRecordError(
             "the batch has producer id {}, epoch {} and sequence {}".format(*producer),
             hint="set all three, or leave the id at -1",

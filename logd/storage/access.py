@@ -41,19 +41,6 @@ class LogContext:
     opened_ms: int
     damage: DamageMap = field(default_factory=DamageMap)
 
-    def copy(self) -> LogContext:
-        """A shallow copy. Every view takes one, and `dataclasses.replace` is much slower."""
-        return LogContext(
-            self.files,
-            self.directory,
-            self.identity,
-            self.handles,
-            self.index_interval,
-            self.epochs,
-            self.opened_ms,
-            self.damage,
-        )
-
 
 def new_context(
     files: Files, path: str, index_interval: int, now_ms: int, handles: HandleCache | None

@@ -27,7 +27,7 @@ from __future__ import annotations
 
 import errno
 import struct
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
@@ -61,8 +61,9 @@ def _sealed(body: bytes) -> bytes:
     return body + _CRC.pack(crc32c(body))
 
 
-def _line(key: LogKey, end_offset: int) -> bytes:
-    return _sealed(_LINE.pack(key[0], key[1], end_offset))
+def _lines(ends: Iterable[tuple[LogKey, int]]) -> bytes:
+    bodies = [_LINE.pack(*key, end_offset) for key, end_offset in ends]
+    return b"".join([body + _CRC.pack(crc32c(body)) for body in bodies])
 
 
 def _floor_key(key: LogKey) -> LogKey:
@@ -150,7 +151,7 @@ class Ledger:
 
         Raises OSError; after ENOSPC the ledger is as before and usable.
         """
-        data = b"".join(_line(key, end_offset) for key, end_offset in ends.items())
+        data = _lines(ends.items())
         if self._stale_lines() > _STALE_LINES_MAX:
             self._rewrite_if_room()
         file = self._opened()
@@ -213,10 +214,8 @@ class Ledger:
 
     def _rewrite(self) -> None:
         """Replace the file by one with a single line a log."""
-        lines = [_sealed(_HEADER.pack(_MAGIC, VERSION))]
-        lines += [_line(key, end_offset) for key, end_offset in sorted(self.ends.items())]
-        lines += [_line(_floor_key(key), floor) for key, floor in sorted(self.floors.items())]
-        data = b"".join(lines)
+        floors = {_floor_key(key): floor for key, floor in self.floors.items()}
+        data = _sealed(_HEADER.pack(_MAGIC, VERSION)) + _lines(sorted((self.ends | floors).items()))
         write_atomic(self._files, self._path, data)
         self._has_floor_lines = bool(self.floors)
         self.close()

@@ -14,8 +14,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from copy import copy
 
-from logd_wire import BatchHeader, Buffer, stamped_parts
+from logd_wire import BatchHeader, Buffer
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 
 from logd.storage.access import LogContext, new_context
@@ -65,6 +66,7 @@ class PartitionLog:
         self._writer = BatchWriter(context, self._sync)
         self.journaling = Journaling(context, self._sync)
         self.cleaning = CleaningControl(context, self._deletion, self._sync, self)
+        self._publish_context()
         # Counts the changes; a view made of an older version is not kept.
         self._version = 0
         self._view: tuple[int, LogView] | None = None
@@ -104,16 +106,21 @@ class PartitionLog:
         # The end first: what is read after it can only be further.
         written_end, durable_end = self._end, self._durable_end
         view = LogView(
-            # A copy: when the log is cut, older views keep the epochs and the damage they knew.
-            self._context.copy(),
+            self._seen_context,
             self._segments,
-            start_offset=self.start_offset,
-            durable_end_offset=durable_end,
-            written_end_offset=written_end,
+            self._log_start.offset or 0,
+            durable_end,
+            written_end,
             size_bytes=self._sealed_bytes + self._active.size,
         )
         self._view = (version, view)
         return view
+
+    def _publish_context(self) -> None:
+        # A copy: when the log is cut, older views keep the epochs and the damage they knew.
+        self._seen_context = copy(self._context)
+        #: The newest epoch, -1 before the first.
+        self.leader_epoch = self._context.epochs.latest
 
     @property
     def start_offset(self) -> int:
@@ -133,11 +140,6 @@ class PartitionLog:
     def is_empty(self) -> bool:
         """Whether there is no batch, not even one that a trim has left below the start."""
         return not self._active.size and len(self._segments) == 1
-
-    @property
-    def leader_epoch(self) -> int:
-        """The newest epoch, -1 before the first."""
-        return self._context.epochs.latest
 
     @property
     def producer_ids(self) -> int:
@@ -174,6 +176,7 @@ class PartitionLog:
     def _replace_epochs(self, epochs: LeaderEpochs) -> None:
         self._sync.guarded(lambda: store_epochs(self._files, self._context.directory, epochs))
         self._context.epochs = epochs
+        self._publish_context()
         self._version += 1
 
     def append(
@@ -185,7 +188,7 @@ class PartitionLog:
         (nothing was changed; may be tried again), StorageFailedError and OSError (the log writes
         no more).
         """
-        if self._sync.failed or leader_epoch != self._context.epochs.latest:
+        if self._sync.failed or leader_epoch != self.leader_epoch:
             self.begin_epoch(leader_epoch)
         if header.producer_id >= 0 and header.base_sequence >= 0:
             known = self._producers.check(header)
@@ -201,7 +204,7 @@ class PartitionLog:
         else has them. Raises as `append`.
         """
         assert header.base_offset == self._end, "the caller has checked that"
-        if self._sync.failed or header.leader_epoch != self._context.epochs.latest:
+        if self._sync.failed or header.leader_epoch != self.leader_epoch:
             self.begin_stored_epoch(header.leader_epoch)
         self._store(batch, header, header.leader_epoch, append_ms)
 
@@ -243,19 +246,12 @@ class PartitionLog:
             self._roll()
             segment = self._active
         append_ms = max(now_ms, segment.last_append_ms)
-        self._writer.add(
-            segment,
-            header,
-            stamped_parts(batch, base_offset, leader_epoch),
-            base_offset=base_offset,
-            leader_epoch=leader_epoch,
-            append_ms=append_ms,
-        )
+        self._writer.add(segment, batch, header, leader_epoch, append_ms)
         if header.producer_id >= 0 and header.base_sequence >= 0:
             self._producers.record(header, base_offset, append_ms)
         self._end = segment.next_offset
         self._version += 1
-        return Appended(base_offset, segment.next_offset, append_ms, False)
+        return tuple.__new__(Appended, (base_offset, segment.next_offset, append_ms, False))
 
     def prepare_sync(self) -> SyncPoint | None:
         """Take down what a sync must cover now; None: everything written is durable."""
@@ -274,12 +270,13 @@ class PartitionLog:
         if self._durable_end == self._end:
             self._sync.stage(self._active)
 
-    def complete_staged(self) -> None:
-        """Publish the end: what is staged is durable in the journal."""
+    def complete_staged(self) -> int:
+        """Publish and return the end: what is staged is durable in the journal."""
         if (handle := self._sync.complete_staged()) is not None:
             self._writer.release(handle)
         self._durable_end = self._end
         self._version += 1
+        return self._end
 
     def _sync_now(self) -> None:
         point = self.prepare_sync()
@@ -449,6 +446,7 @@ class PartitionLog:
         self._sealed_bytes = sum(segment.size for segment in segments[:-1])
         self._snapshots.newest_end = -1
         self._context.damage = self._context.damage.below(self._end)
+        self._publish_context()
         self._version += 1
         self._producers = rebuild_producers(
             self._context,
@@ -473,6 +471,7 @@ class PartitionLog:
         """Take other settings from now on."""
         self._config = config
         self._context.index_interval = config.index_interval_bytes
+        self._publish_context()
         self._producers.ids_max = config.producer_ids_max
 
     def close(self, *, clean: bool) -> None:

@@ -67,10 +67,6 @@ class _Producer:
     def __iter__(self) -> Iterator[RememberedBatch]:
         return map(RememberedBatch._make, _BATCH.iter_unpack(self.window))
 
-    def last_sequence(self) -> int:
-        last: int = _BATCH.unpack_from(self.window, -_BATCH.size)[1]
-        return last
-
     def newest(self) -> RememberedBatch:
         return RememberedBatch._make(
             _BATCH.unpack_from(self.window, len(self.window) - _BATCH.size)
@@ -106,7 +102,7 @@ class ProducerState:
         if header.producer_epoch != producer.epoch:
             _check_new_epoch(header, producer.epoch)
             return None
-        expected = (producer.last_sequence() + 1) & _SEQUENCE_MASK
+        expected = (_BATCH.unpack_from(producer.window, -_BATCH.size)[1] + 1) & _SEQUENCE_MASK
         if first == expected:
             return None
         last = header.last_sequence

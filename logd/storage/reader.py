@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import struct
 from bisect import bisect_right
+from dataclasses import dataclass
+from operator import attrgetter
 from typing import NamedTuple
 
 from logd_wire import decode_batch, read_header
@@ -37,6 +39,7 @@ _CRC_FROM = 21
 _LARGE_READ_BYTES = 128 * 1024
 #: Append times closer together than this are one to a replica that copies them.
 _TIME_STEP_MS = 1_000
+_base_offset = attrgetter("base_offset")
 
 #: (offset, ms), ascending: batches that begin below the offset were appended by then.
 AppendTimes = tuple[tuple[int, int], ...]
@@ -49,7 +52,8 @@ class ReadResult(NamedTuple):
     next_offset: int
 
 
-class _Want(NamedTuple):
+@dataclass(slots=True)
+class _Want:
     """What a read is to return: from `offset` on, below `limit`, and where to begin looking.
 
     `position` and `expected` are of a batch at or below `offset`, as the index has them.
@@ -82,10 +86,10 @@ class LogView:
         self,
         context: LogContext,
         segments: tuple[Segment, ...],
-        *,
         start_offset: int,
         durable_end_offset: int,
         written_end_offset: int,
+        *,
         size_bytes: int,
     ) -> None:
         self._context = context
@@ -162,13 +166,14 @@ class LogView:
         self, handle: Handle, index: int, offset: int, bytes_max: int, limit: int
     ) -> ReadResult:
         segment = handle.segment
-        relative, position = index_of(self._context, handle).find_offset(
-            offset - segment.base_offset
-        )
+        expected, position = segment.newest
+        if offset < expected:
+            entries = index_of(self._context, handle)
+            relative, position = entries.find_offset(offset - segment.base_offset)
+            expected = segment.base_offset + relative
         if self._context.damage.ranges and self._context.damage.find(offset) is not None:
             raise self._data_loss(offset)
-        end = min(limit, self._segment_end(index))
-        want = _Want(offset, bytes_max, end, position, segment.base_offset + relative)
+        want = _Want(offset, bytes_max, min(limit, self._segment_end(index)), position, expected)
         try:
             return self._read_fast(handle, want)
         except _Unreadable:
@@ -458,10 +463,6 @@ class LogView:
             Damage(segment.base_offset, end, segment.base_offset, 0, "the file is missing")
         )
         return self._data_loss(offset)
-
-
-def _base_offset(segment: Segment) -> int:
-    return segment.base_offset
 
 
 def _batch_size(data: bytes, at: int) -> int:

@@ -188,7 +188,13 @@ class RealFiles:
             flags |= os.O_EXCL
         with _named(path):
             parent, name = self._split(path)
-            return RealFile(os.open(name, flags, 0o600, dir_fd=parent.fd), path, self._synced)
+            try:
+                # Else each read of a new batch writes the file's time of access.
+                fd = os.open(name, flags | os.O_NOATIME, 0o600, dir_fd=parent.fd)
+            except PermissionError:
+                # Only its owner may ask for that.
+                fd = os.open(name, flags, 0o600, dir_fd=parent.fd)
+        return RealFile(fd, path, self._synced)
 
     def list_dir(self, path: str) -> list[Entry]:
         directory = self._directories.get(path)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import struct
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader
+from logd_wire.batch import LENGTH_PREFIX_BYTES
 from logd_wire.checksum import crc32c
 
 from logd.storage.access import LogContext, index_of
@@ -17,6 +19,8 @@ from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
 
 #: Append times this far ahead of now were made by a clock that has been set back since.
 _AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
+#: Base offset, length, leader epoch, magic and CRC: the `HEAD_BYTES` of a batch.
+_HEAD: Final = struct.Struct(">qiibI")
 
 Buffer = bytes | memoryview
 
@@ -44,7 +48,8 @@ class BatchWriter:
             return self._handle
         handle = self._context.handles.acquire(segment)
         try:
-            index_of(self._context, handle)
+            if segment.index is None:
+                index_of(self._context, handle)
         except BaseException:
             self._context.handles.release(handle)
             raise
@@ -52,26 +57,19 @@ class BatchWriter:
         return handle
 
     def add(
-        self,
-        segment: Segment,
-        header: BatchHeader,
-        parts: tuple[Buffer, Buffer],
-        *,
-        base_offset: int,
-        leader_epoch: int,
-        append_ms: int,
+        self, segment: Segment, batch: Buffer, header: BatchHeader, leader_epoch: int, at_ms: int
     ) -> None:
-        """Write a batch behind the last and count it; not durable yet.
+        """Stamp a batch, write it behind the last and count it; not durable yet.
 
-        `parts` are the stamped head (offset, length, epoch) and the rest. Raises StorageFullError
-        (nothing was changed), and OSError (the log writes no more).
+        Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
         """
         handle = self._handle or self.open(segment)
-        head, rest = parts
-        position = segment.size
+        base_offset, position, sync = segment.next_offset, segment.size, self._sync
+        head = _HEAD.pack(base_offset, header.batch_length, leader_epoch, header.magic, header.crc)
+        parts = (head, memoryview(batch)[HEAD_BYTES:])
         try:
-            written = handle.file.pwrite((head, rest), position)
-            if written != len(head) + len(rest):
+            written = handle.file.pwrite(parts, position)
+            if written != len(batch):
                 _write_rest(handle, parts, position, written)
         except OSError as error:
             raise self._cut_back(handle, position, error) from error
@@ -80,16 +78,16 @@ class BatchWriter:
             base_offset,
             leader_epoch,
             position=position,
-            append_ms=append_ms,
-            header_crc=crc32c(rest[: HEAD_BYTES - len(head)], crc32c(head, segment.header_crc)),
+            append_ms=at_ms,
+            header_crc=crc32c(head, segment.header_crc),
             index_interval=self._context.index_interval,
         )
-        self._sync.dirty[segment] = handle
-        if (staged := self._sync.staged) is not None:
+        sync.dirty[segment] = handle
+        if (staged := sync.staged) is not None:
             staged.parts += parts
             staged.size = segment.size - staged.position
             if staged.size > STAGED_BYTES_MAX:
-                self._sync.staged = None
+                sync.staged = None
 
     def _cut_back(self, handle: Handle, position: int, error: OSError) -> Exception:
         """Take a batch back that was not written whole; return what the caller is to raise."""
@@ -140,7 +138,7 @@ def is_full(
     """Whether the batch, which begins at `end_offset`, belongs into another segment."""
     relative_end = end_offset + header.last_offset_delta - segment.base_offset
     return (
-        segment.size + header.size > config.segment_bytes
+        segment.size + header.batch_length + LENGTH_PREFIX_BYTES > config.segment_bytes
         or roll_is_due(segment, config, now_ms)
         or relative_end > RELATIVE_OFFSET_MAX
     )

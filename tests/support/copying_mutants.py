@@ -85,8 +85,8 @@ COPYING_MUTANTS = (
     Mutant(
         "readers-of-a-cut-log-mark-what-comes-after",
         "partition_log",
-        "            self._context.copy(),\n",
-        "            self._context,\n",
+        "= copy(self._context)\n",
+        "= self._context\n",
     ),
     Mutant(
         "damage-below-the-cut-forgotten",

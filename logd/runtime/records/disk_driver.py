@@ -225,20 +225,21 @@ class DiskDriver:
 
     def note_durable(self, target: WrittenLog) -> None:
         """A log was opened: its end is durable, and the ledger is told with the next line."""
-        self._owe_ledger(target)
+        self._owe_ledger(target, target.log.view.durable_end_offset)
         self._wake.set()
 
-    def _owe_ledger(self, target: WrittenLog) -> None:
+    def _owe_ledger(self, target: WrittenLog, end_offset: int) -> None:
         if not self._ledger_due:
             self._ledger_ms = self._clock.monotonic_ms() + LEDGER_DELAY_MS
-        self._ledger_due[target.key] = target.log.view.durable_end_offset
+        self._ledger_due[target.key] = end_offset
 
     def _enqueue(self, operation: Operation) -> None:
         if self._failed is not None:
             operation.future.set_exception(self._stopped_error())
             return
+        if not self._queue:
+            self._wake.set()
         self._queue.append(operation)
-        self._wake.set()
 
     async def empty_journal(self) -> None:
         """Wait until a checkpoint has covered all that is queued. Raises LogdError."""
@@ -287,18 +288,19 @@ class DiskDriver:
         size = 0
         #: Logs that the round touches; what has no target may touch any.
         touched: set[int] = set()
-        touches_any = False
+        touches_any, apart = False, self._apart.under_way
         while self._queue and size < ROUND_BYTES_MAX and len(touched) < self.handles.round_max:
             operation = self._queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None
-            if (target is None and self._apart.under_way) or (call is not None and touches_any):
+            if (target is None and apart) or (call is not None and touches_any):
                 break
             self._queue.popleft()
-            if target is not None and self._apart.is_busy(target):
+            if apart and target is not None and self._apart.is_busy(target):
                 self._apart.hold(operation)
             elif call is not None and id(target) not in touched:
                 self._apart.begin(call, self._spawn)
+                apart = True
             else:
                 touches_any = touches_any or target is None
                 touched.add(id(target))
@@ -399,8 +401,7 @@ class DiskDriver:
             await self._run_sync(written.frame.run)
         if self._failed is None:
             for target in written.journaled:
-                target.log.complete_staged()
-                self._owe_ledger(target)
+                self._owe_ledger(target, target.log.complete_staged())
                 self._publish(target, by_target)
 
     async def _sync(self, points: Points, by_target: dict[int, list[Operation]]) -> None:
@@ -410,7 +411,7 @@ class DiskDriver:
             for target, point in points:
                 if point is not None:
                     target.log.complete_sync(point)
-                    self._owe_ledger(target)
+                    self._owe_ledger(target, target.log.view.durable_end_offset)
                 self._publish(target, by_target)
 
     async def _run_sync(self, sync: Callable[[], None]) -> None:
