@@ -87,6 +87,12 @@ class WorkRequest(NamedTuple):
         others = self.retried or self.failed or self.progress or self.pull or self.leave
         return bool(self.settled) and not others
 
+    @property
+    def only_offers(self) -> bool:
+        """Whether it states a window, and has nothing to confirm."""
+        answers = self.settled or self.retried or self.failed or self.progress
+        return not (answers or self.pull or self.leave)
+
 
 class WorkResponse(NamedTuple):
     heard: int = 0

@@ -31,6 +31,8 @@ class Session:
     window: int = 0
     pull: int = 0
     terms: Terms = WORKER
+    #: The leader's own process holds the stream, so silence does not end the session.
+    is_local: bool = False
 
 
 class Sessions:
@@ -100,6 +102,9 @@ class Sessions:
         return [tiers[rank] for rank in sorted(tiers)]
 
     def detach(self, session: Session, now_ms: int, *, broken: bool) -> None:
+        if session.is_local:
+            session.is_local, session.deadline_ms = False, now_ms + session.timeout_ms
+            self._watch(session)
         if broken and session.attached:
             session.deadline_ms = min(session.deadline_ms, now_ms + GRACE_MS)
             self._watch(session)
@@ -107,6 +112,7 @@ class Sessions:
         self.hungry.pop(session, None)
 
     def remove(self, session: Session) -> None:
+        session.is_local = False
         self.detach(session, 0, broken=False)
         del self.by_id[session.id]
         self.consumers.pop(session.id, None)
@@ -115,7 +121,7 @@ class Sessions:
         """The caller removes them."""
         if self.deadline_ms is None or now_ms < self.deadline_ms:
             return []
-        known = self.by_id.values()
+        known = [each for each in self.by_id.values() if not each.is_local]
         later = (each.deadline_ms for each in known if each.deadline_ms > now_ms)
         self.deadline_ms = min(later, default=None)
         return [each for each in known if each.deadline_ms <= now_ms]

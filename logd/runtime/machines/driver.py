@@ -89,6 +89,8 @@ class Leadership(ABC, Generic[S]):
         self._last: asyncio.Future[ProduceOutcome] | None = None
         self._unsettled = 0
         self._news = Signal()
+        #: Asks for a tick. A driver that `rests` calls it when something has happened.
+        self.stir: Callable[[], None] = lambda: None
 
     @property
     def leads(self) -> bool:
@@ -99,6 +101,11 @@ class Leadership(ABC, Generic[S]):
     def machine(self) -> S | None:
         """The state as it will be once everything on its way is committed; None: not loaded."""
         return self._machine
+
+    @property
+    def rests(self) -> bool:
+        """Whether the last tick has left nothing for the next one to do."""
+        return False
 
     # --- hooks -------------------------------------------------------------------------------
 
@@ -118,7 +125,7 @@ class Leadership(ABC, Generic[S]):
 
     async def run(self) -> None:
         """Load, coordinate, and begin again, until the leadership ends."""
-        self.partition.listen(self._news.set)
+        self.partition.listen(self._partition_changed)
         try:
             while self.leads:
                 await self._come_to_load()
@@ -130,7 +137,11 @@ class Leadership(ABC, Generic[S]):
         finally:
             self._machine = None
             self._on_unloaded()
-            self.partition.unlisten(self._news.set)
+            self.partition.unlisten(self._partition_changed)
+
+    def _partition_changed(self) -> None:
+        if self._machine is None or not self.leads:
+            self._news.set()
 
     async def _come_to_load(self) -> None:
         """Until everything in the log is committed, so that what is read there is so."""
@@ -198,6 +209,7 @@ class Leadership(ABC, Generic[S]):
         self._machine = self._last = None
         self._on_unloaded()
         self._news.set()
+        self.stir()
 
     # --- decisions ---------------------------------------------------------------------------
 
@@ -229,7 +241,7 @@ class Leadership(ABC, Generic[S]):
             self._append_failed(failure)
         elif failure is None:
             self._unwritten = ""
-        self._news.set()
+        self._partition_changed()
 
     # --- time --------------------------------------------------------------------------------
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from logd.runtime.machines.driver import Leadership
@@ -12,17 +14,27 @@ D = TypeVar("D", bound=Leadership[Any])
 
 #: How often drivers look at the clock.
 TICK_MS: Final = 100
+#: After a longer pause the machine may have been suspended, which delays the loop's timers.
+_PAUSE_MS_MAX: Final = 5 * TICK_MS
 
 
 class Drivers(Generic[D]):
-    """Runs drivers and ticks them. `name` is that of their tasks. `start` comes first."""
+    """Runs drivers, and ticks those that do not rest. `start` comes first.
 
-    def __init__(self, name: str, clock: Clock, spawn: Spawn) -> None:
+    `name` is that of their tasks. No driver rests while `serving` says no.
+    """
+
+    def __init__(
+        self, name: str, clock: Clock, spawn: Spawn, serving: Callable[[], bool] = lambda: True
+    ) -> None:
+        self._serving = serving
         self._name = name
         self._clock = clock
         self._spawn = spawn
         #: By topic and partition number. A leadership may just have ended.
         self.running: dict[tuple[str, int], D] = {}
+        self._awake: dict[tuple[str, int], None] = {}
+        self._all_are_stirred = False
         self._added = Signal()
 
     def start(self) -> None:
@@ -34,8 +46,14 @@ class Drivers(Generic[D]):
         found = driver.partition
         key = (found.topic, found.id.partition)
         self.running[key] = driver
+        driver.stir = partial(self._awake.setdefault, key)
+        driver.stir()
         self._spawn(self._run(key, driver), f"{self._name} {found.name}")
         self._added.set()
+
+    def stir_all(self) -> None:
+        """Give every driver the next tick."""
+        self._all_are_stirred = True
 
     def leading(self, topic: str, number: int) -> D | None:
         """The driver of a partition, if its leadership lasts."""
@@ -52,7 +70,18 @@ class Drivers(Generic[D]):
             added = self._added.next
             if not self.running:
                 await added.wait()
+            late_ms = self._clock.monotonic_ms() + _PAUSE_MS_MAX
             await self._clock.sleep_ms(TICK_MS)
             now_ms = self._clock.monotonic_ms()
-            for driver in list(self.running.values()):
+            if self._all_are_stirred or now_ms > late_ms or not self._serving():
+                self._all_are_stirred = False
+                self._awake.update(dict.fromkeys(self.running))
+            self._tick(now_ms)
+
+    def _tick(self, now_ms: int) -> None:
+        for key in list(self._awake):
+            driver = self.running.get(key)
+            if driver is not None:
                 driver.tick(now_ms)
+            if driver is None or driver.rests:
+                del self._awake[key]

@@ -105,8 +105,11 @@ class Host:
 class Visit:
     """The calls of one node that are under way."""
 
-    def __init__(self, host: Host, answer: Callable[[int, Answer], None]) -> None:
+    def __init__(
+        self, host: Host, answer: Callable[[int, Answer], None], *, is_local: bool = False
+    ) -> None:
         self._host = host
+        self._is_local = is_local
         self._answer = answer
         self._tasks: dict[int, Task] = {}
         self._links: dict[int, Link] = {}
@@ -142,7 +145,9 @@ class Visit:
 
     async def _work(self, number: int, call: calls.Attach) -> Answer:
         dispatcher = await self._host.dispatcher(call.attach.topic_id)
-        link = dispatcher.attach(call.attach, call.first, self._host.budget, call.terms)
+        link = dispatcher.attach(
+            call.attach, call.first, self._host.budget, call.terms, is_local=self._is_local
+        )
         link.credit_bytes = CREDIT_BYTES
         self._links[number] = link
         try:

@@ -9,7 +9,7 @@ refuse one of an earlier move.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
@@ -36,6 +36,8 @@ _PLAN_BYTES: Final = 256 * KIB
 
 
 class Keeper:
+    """The caretaker of one loaded queue. It repeats `on_unused` until the queue is gone."""
+
     def __init__(
         self, queue_id: bytes, dispatcher: Dispatcher, relay: Relay, new_producer: NewProducer
     ) -> None:
@@ -44,23 +46,42 @@ class Keeper:
         self._state = dispatcher.queue.state
         self._relay = relay
         self._new_producer = new_producer
-        self._running = False
+        self._running = self._was_in_use = False
+        self.on_unused: Callable[[], None] = lambda: None
+        dispatcher.listeners.append(self.stir)
         dispatcher.queue.sessions.used_ms = dispatcher.clock.monotonic_ms()
         dispatcher.on_owed = self._start
 
-    def is_unused(self, now_ms: int) -> bool:
-        """Whether auto-delete or expiry ends the queue. Its dead letters are moved first."""
+    def stir(self) -> None:
+        """Look in a moment whether auto-delete or expiry ends the queue."""
+        config = self.dispatcher.config
+        if self.dispatcher.closed:
+            self._relay.alarms.cancel(self._look)
+        elif config.expires_ms >= 0 or config.auto_delete:
+            self._relay.alarms.set(self._look)
+
+    def _look(self, now_ms: int) -> None:
         config, sessions = self.dispatcher.queue.config, self.dispatcher.queue.sessions
-        if config.expires_ms < 0 and not config.auto_delete:
-            return False
         # A queue that cannot commit may have consumers that wait, or another leader.
-        if sessions.consumers or self.dispatcher.obstacle():
+        is_blocked = self.dispatcher.obstacle() is not None
+        is_in_use = is_blocked or bool(sessions.consumers)
+        if is_in_use or self._was_in_use:
             sessions.used_ms = now_ms
-            return False
-        if self._state.owed or now_ms < sessions.complete_ms:
-            return False
-        has_expired = 0 <= config.expires_ms <= now_ms - sessions.used_ms
-        return has_expired or (config.auto_delete and sessions.had_consumer)
+        self._was_in_use = is_in_use
+        if is_blocked:
+            self.stir()
+        elif not is_in_use and not self._state.owed:
+            # Its dead letters are moved first, and the turn that ends a move stirs this keeper.
+            if config.auto_delete and sessions.had_consumer:
+                self._end_at(sessions.complete_ms, now_ms)
+            elif config.expires_ms >= 0:
+                expiry_ms = sessions.used_ms + config.expires_ms
+                self._end_at(max(sessions.complete_ms, expiry_ms), now_ms)
+
+    def _end_at(self, end_ms: int, now_ms: int) -> None:
+        self._relay.alarms.set(self._look, end_ms)
+        if end_ms <= now_ms:
+            self.on_unused()
 
     def _start(self) -> None:
         if not self._running:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -29,7 +30,6 @@ from logd.runtime.records.disk_driver import ClockNow
 from logd.runtime.relay_frames import Count, Done, Follow, Purge
 
 SPREAD_MS: Final = 1_000
-_TICK_MS: Final = 100
 
 
 class Messages:
@@ -56,17 +56,16 @@ class Messages:
         )
         self.memory = ByteBudget(config.limits.memory_queue_bytes)
         self._outboxes: dict[bytes, Outbox] = {}
-        self._subscriptions: dict[bytes, list[Subscription]] = {}
-        self._keepers: list[Keeper] = []
+        self._subscriptions: dict[bytes, dict[Subscription, None]] = {}
+        self._keepers: dict[Keeper, None] = {}
         self._deleting: set[bytes] = set()
-        self._is_ticking = False
         self._topology = metadata.image.topology
         host.queues.tell_loaded(self._keep)
 
     def stop(self) -> None:
         """End whatever would start a task after the node has cancelled its tasks."""
         why = ShuttingDownError("the node is shutting down")
-        for each in chain.from_iterable(self._subscriptions.values()):
+        for each in list(chain.from_iterable(self._subscriptions.values())):
             each.end(why)
         for queue in self._host.in_memory.values():
             queue.close(why)
@@ -111,14 +110,21 @@ class Messages:
         made = Subscription(queue.queue_id, session, terms, self._relay, self._host.budget)
         if queue.config.auto_delete and terms.consumes:
             made.after_stop = lambda: self._delete_if_unused(queue)
-        self._subscriptions.setdefault(queue.queue_id, []).append(made)
-        self._start_ticking()
+        if not made.ended:
+            self._subscriptions.setdefault(queue.queue_id, {})[made] = None
+            made.on_end = partial(self._forget, queue.queue_id, made)
         try:
             await made.settled()
         except BaseException:
             made.stop(leave=True)
             raise
         return made
+
+    def _forget(self, queue_id: bytes, ended: Subscription) -> None:
+        others = self._subscriptions[queue_id]
+        del others[ended]
+        if not others:
+            del self._subscriptions[queue_id]
 
     async def _delete_if_unused(self, queue: QueueRef) -> None:
         """The keeper would do it too, but only after the client has its answer."""
@@ -141,6 +147,9 @@ class Messages:
     def follow(self, image: ClusterImage) -> None:
         """The metadata has changed."""
         self._relay.follow(image)
+        self._host.queues.follow(self._metadata.wait_followed)
+        if self._keepers:
+            self._relay.alarms.set(self._stir_keepers)
         topology, in_memory = image.topology, self._host.in_memory
         if topology is self._topology:
             return
@@ -148,7 +157,7 @@ class Messages:
         for queue_id in [*self._outboxes, *self._subscriptions, *in_memory]:
             if topology.queue_by_id(queue_id) is None:
                 self._outboxes.pop(queue_id, None)
-                for each in self._subscriptions.pop(queue_id, ()):
+                for each in list(self._subscriptions.get(queue_id, ())):
                     each.end(QueueGoneError())
                 if queue_id in in_memory:
                     in_memory.pop(queue_id).close(QueueGoneError())
@@ -159,32 +168,25 @@ class Messages:
                 self._keep(queue_id, in_memory[queue_id].dispatcher)
 
     def _keep(self, queue_id: bytes, dispatcher: Dispatcher) -> None:
-        self._keepers.append(Keeper(queue_id, dispatcher, self._relay, self._new_producer))
+        keeper = Keeper(queue_id, dispatcher, self._relay, self._new_producer)
+        self._keepers[keeper] = None
+
+        def forget_if_closed() -> None:
+            if dispatcher.closed:
+                self._keepers.pop(keeper, None)
+
+        def delete() -> None:
+            if queue_id not in self._deleting:
+                self._host.spawn(self._delete(queue_id), "unused queue")
+
+        keeper.on_unused = delete
+        dispatcher.listeners.append(forget_if_closed)
         dispatcher.wake()
-        self._start_ticking()
 
-    def _start_ticking(self) -> None:
-        if not self._is_ticking:
-            self._is_ticking = True
-            self._host.spawn(self._tick_loop(), "messages")
-
-    async def _tick_loop(self) -> None:
-        while self._keepers or self._subscriptions:
-            await self._ports.clock.sleep_ms(_TICK_MS)
-            self._tick(self._ports.clock.monotonic_ms())
-        self._is_ticking = False
-
-    def _tick(self, now_ms: int) -> None:
-        for queue_id, some in list(self._subscriptions.items()):
-            some[:] = [each for each in some if not each.ended]
-            for each in some:
-                each.tick(now_ms)
-            if not some:
-                del self._subscriptions[queue_id]
-        self._keepers = [each for each in self._keepers if not each.dispatcher.closed]
+    def _stir_keepers(self, _now_ms: int) -> None:
+        """A queue may have lost the replicas that it needs to commit."""
         for keeper in self._keepers:
-            if keeper.is_unused(now_ms) and keeper.queue_id not in self._deleting:
-                self._host.spawn(self._delete(keeper.queue_id), "unused queue")
+            keeper.stir()
 
     async def _delete(self, queue_id: bytes) -> None:
         self._deleting.add(queue_id)

@@ -17,6 +17,7 @@ from logd_wire.errors import (
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicId
 from logd.model.work import WorkResponse
+from logd.runtime.messages.alarms import Alarms
 from logd.runtime.messages.host import Host, Visit
 from logd.runtime.peers import PeerTransport
 from logd.runtime.ports import Clock, Spawn
@@ -134,8 +135,10 @@ class Relay:
         self.image = image
         self.clock = clock
         self.spawn: Spawn = host.spawn
+        self.alarms = Alarms(clock, host.spawn)
         self._transport = transport
-        own: Way = Way(Visit(host, lambda *answer: own.answered(*answer)).take)  # noqa: PLW0108
+        visit = Visit(host, lambda *answer: own.answered(*answer), is_local=True)  # noqa: PLW0108
+        own: Way = Way(visit.take)
         self._ways = {own_id: own}
         self._cancels: dict[NodeId, Callable[[], object]] = {}
 

@@ -97,6 +97,7 @@ class Subscription:
         self.ended: LogdError | None = None
         #: Runs once, when the consumer is cancelled or closed.
         self.after_stop: Callable[[], Awaitable[None]] | None = None
+        self.on_end: Callable[[], None] = lambda: None
         self._connect()
 
     # --- the client --------------------------------------------------------------------------
@@ -202,11 +203,32 @@ class Subscription:
 
     # --- the queue ---------------------------------------------------------------------------
 
-    def tick(self, now_ms: int) -> None:
+    @property
+    def _heartbeat_ms(self) -> int:
+        return self._said_ms + (PATIENCE_MS if self._leaving else _HEARTBEAT_MS)
+
+    def _set_alarm(self) -> None:
+        if not self.ended:
+            self._relay.alarms.set(self._ring, self._heartbeat_ms)
+            if self._reserved_bytes:
+                self._relay.alarms.set(self._ring, self._reserved_ms + 1)
+
+    def _ring(self, now_ms: int) -> None:
         if self._reserved_bytes and now_ms > self._reserved_ms:
             self._unreserve()
-        if now_ms - self._said_ms < (PATIENCE_MS if self._leaving else _HEARTBEAT_MS):
-            return
+        if now_ms >= self._heartbeat_ms:
+            self._beat(now_ms)
+            # This node's own queue has heard what has arrived, and needs no sign of life.
+            if (
+                self._call
+                and self._call[0].is_local
+                and self._attached
+                and not self._reserved_bytes
+            ):
+                return
+        self._set_alarm()
+
+    def _beat(self, now_ms: int) -> None:
         if self._leaving:
             self.end(OutcomeUnknownError("the queue is not available"))
         elif self._attached:
@@ -226,6 +248,7 @@ class Subscription:
 
     def _connect(self) -> None:
         self._disconnect()
+        self._set_alarm()
         try:
             way = self._relay.way_to(self._attach.topic_id)
         except LogdError as error:
@@ -251,7 +274,10 @@ class Subscription:
             self._connect()
 
     def end(self, why: LogdError) -> None:
-        self.ended = self.ended or why
+        if not self.ended:
+            self.ended = why
+            self._relay.alarms.cancel(self._ring)
+            self.on_end()
         self._disconnect()
         self._empty_inbox()
         self._held.clear()
@@ -341,6 +367,7 @@ class Subscription:
     def _take(self, response: WorkResponse) -> None:
         offsets, size = response.offsets, len(response.records)
         self._received = response.lease
+        self._set_alarm()
         self._used_bytes += size
         earlier = map(add, response.failures, response.losses) if response.failures else repeat(0)
         records = decode_batch(response.records, verify=False)

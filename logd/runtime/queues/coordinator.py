@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Final
 
@@ -14,7 +14,7 @@ from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
 from logd.queues.lengths import check_room, refuses
 from logd.runtime.machines.driver import LeaderContext
-from logd.runtime.machines.drivers import Drivers
+from logd.runtime.machines.drivers import TICK_MS, Drivers
 from logd.runtime.ports import Spawn
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.driver import QueueDriver
@@ -43,8 +43,10 @@ class QueueCoordinator:
         self._context = replace(context, serving=lambda: not self._stopped and context.serving())
         self._image = image
         self._spawn = spawn
-        self._drivers: Drivers[QueueDriver] = Drivers("queues", context.clock, spawn)
-        self._stopped = False
+        self._drivers: Drivers[QueueDriver] = Drivers(
+            "queues", context.clock, spawn, self._context.serving
+        )
+        self._stopped = self._is_behind = self._is_following = False
         self._loaded: Callable[[bytes, Dispatcher], None] = lambda *_: None
         self.watch = QueueWatch(
             metrics,
@@ -71,6 +73,25 @@ class QueueCoordinator:
             driver = QueueDriver(found, self._context, exists, self.watch)
             driver.on_loaded = lambda dispatcher: self._loaded(found.id.topic_id, dispatcher)
             self._drivers.add(driver)
+
+    def follow(self, followed: Callable[[], Awaitable[None]]) -> None:
+        """The metadata has changed. `followed` waits until the partitions have their settings."""
+        self._drivers.stir_all()
+        self._is_behind = True
+        if not (self._is_following or self._stopped):
+            self._is_following = True
+            self._spawn(self._follow(followed), "queue settings")
+
+    async def _follow(self, followed: Callable[[], Awaitable[None]]) -> None:
+        while self._is_behind:
+            self._is_behind = False
+            try:
+                await followed()
+            except LogdError:
+                self._is_behind = True
+                await self._context.clock.sleep_ms(TICK_MS)
+            self._drivers.stir_all()
+        self._is_following = False
 
     def tell_loaded(self, listener: Callable[[bytes, Dispatcher], None]) -> None:
         """Call `listener` with the topic id of each queue that is loaded, and of each later one."""

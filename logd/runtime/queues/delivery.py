@@ -34,6 +34,10 @@ class JobReader:
         self._kept: Mapping[int, RecordView] = {}
         self._used = False
 
+    @property
+    def keeps_batch(self) -> bool:
+        return bool(self._kept)
+
     def tick(self) -> None:
         """Free the batch if nobody has read since the last call."""
         if not self._used:

@@ -23,12 +23,12 @@ from logd.queues.queue import Queue
 from logd.queues.sessions import Session
 from logd.queues.steps import JobState, Turn
 from logd.queues.work import Reply
-from logd.runtime.queues.link import Link
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.queues.link import Budget, Link
 from logd.runtime.records.disk_driver import ClockNow
 
 #: How long settlements that nothing waits for may wait for the commit of the next jobs.
 SETTLED_DELAY_MS: Final = 5
+_TIMER_SLACK_MS: Final = 100
 
 _Callers = list[asyncio.Future[LogdError | None]]
 
@@ -72,12 +72,22 @@ class Dispatcher:
         self._callers: _Callers = []
         #: By job: functions that get the offset of the turn that ends it, or -1 to look again.
         self._watchers: dict[int, dict[Callable[[int], None], None]] = {}
-        self._woken = self._blocked = False
+        self._woken = False
+        #: An obstacle has prevented the last turn.
+        self.is_blocked = False
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_ms = 0
+        #: When it is due, by the node's clock and by the loop's, which stops during a suspend.
+        self._timer_ms, self._timer_s = 0, 0.0
         self.closed: LogdError | None = None
         #: Called in each turn while dead letters are to be moved.
         self.on_owed: Callable[[], None] = lambda: None
+        #: Called before each turn, also one that an obstacle prevents, and at the end.
+        self.listeners: list[Callable[[], None]] = []
+
+    @property
+    def config(self) -> QueueConfig:
+        """As the next turn will have it."""
+        return self._store.config
 
     # --- turns -------------------------------------------------------------------------------
 
@@ -88,16 +98,22 @@ class Dispatcher:
 
     def tick(self) -> None:
         """Notice what sends no news: settings, the end of an obstacle, a suspended machine."""
-        is_late = self._timer is not None and self._timer_ms < self.clock.monotonic_ms()
-        if self._blocked or is_late or self._store.config is not self.queue.config:
+        if self._timer is not None:
+            left_ms = max(self._timer_s - self._loop.time(), 0) * 1000
+            if self.clock.monotonic_ms() + left_ms > self._timer_ms + _TIMER_SLACK_MS:
+                self._timer.cancel()
+                self._ring()
+        if self.is_blocked or self._store.config is not self.queue.config:
             self.wake()
 
     def _take_turn(self) -> None:
         self._woken = False
         if self.closed or self._unwritten:
             return
+        for listener in self.listeners:
+            listener()
         obstacle = self._store.obstacle()
-        self._blocked = obstacle is not None
+        self.is_blocked = obstacle is not None
         if obstacle is not None:
             is_settled = self._appended == self._committed and not self.queue.has_decided
             callers, self._callers = self._callers, []
@@ -135,7 +151,7 @@ class Dispatcher:
             self._timer.cancel()
             self._timer = None
         if wait_ms is not None:
-            self._timer_ms = now_ms + wait_ms
+            self._timer_ms, self._timer_s = now_ms + wait_ms, self._loop.time() + wait_ms / 1000
             self._timer = self._loop.call_later(max(wait_ms, 1) / 1000, self._ring)
 
     def _ring(self) -> None:
@@ -177,6 +193,8 @@ class Dispatcher:
         while self._uncommitted:
             _answer(self._uncommitted.popleft()[2], error)
         _answer(self._callers, error)
+        for listener in self.listeners:
+            listener()
         self._tell_all_watchers()
 
     # --- callers -----------------------------------------------------------------------------
@@ -228,13 +246,20 @@ class Dispatcher:
     # --- workers -----------------------------------------------------------------------------
 
     def attach(
-        self, attach: WorkAttach, first: WorkRequest, budget: ByteBudget, terms: Terms = WORKER
+        self,
+        attach: WorkAttach,
+        first: WorkRequest,
+        budget: Budget,
+        terms: Terms = WORKER,
+        *,
+        is_local: bool = False,
     ) -> Link:
-        """Raises LogdError."""
+        """`is_local`: see `Session`. Raises LogdError."""
         before = self.queue.sessions.by_id.get(attach.session)
         session = self.queue.attach(
             attach, first, self.clock.monotonic_ms(), self.clock.wall_ms(), terms
         )
+        session.is_local = is_local
         if before is not None and before in self._links:
             self._links[before].fail(StaleEpochError("the session has attached on another stream"))
         link = self._links[session] = Link(self, session, budget, first.ping * first.sequence)
@@ -244,6 +269,8 @@ class Dispatcher:
     def hear(self, session: Session, frame: WorkRequest, *, at_once: bool) -> None:
         now_ms = self.clock.monotonic_ms()
         self.queue.hear(session, frame, now_ms, self.clock.wall_ms())
+        if frame.only_offers and not (self.queue.state.waiting or self.queue.config.rate):
+            return
         is_awaited = at_once or self._watchers or self.queue.state.waiting
         is_due = self._timer is not None and self._timer_ms <= now_ms
         if frame.only_settles and not (is_awaited or is_due):

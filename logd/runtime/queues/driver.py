@@ -75,6 +75,9 @@ class QueueDriver(Leadership[Dispatcher]):
         self._since = _SinceCheckpoint(0)
         #: The queue that is loaded, or has been until a moment ago.
         self._open: Dispatcher | None = None
+        #: Stirs this driver when a checkpoint is due by its age, and that time.
+        self._alarm: asyncio.TimerHandle | None = None
+        self._alarm_ms = 0
 
     @property
     def leads(self) -> bool:
@@ -85,6 +88,14 @@ class QueueDriver(Leadership[Dispatcher]):
         """Whether `dispatcher` will succeed soon."""
         is_hindered = self._failure is not None or not self._context.serving()
         return self.leads and self._machine is None and not is_hindered
+
+    @property
+    def rests(self) -> bool:
+        dispatcher = self._machine
+        if dispatcher is None or dispatcher.is_blocked or self.reader.keeps_batch:
+            return False
+        is_kept = self._alarm is not None or dispatcher.queue.state.work == self._since.work
+        return is_kept and not self._since.under_way
 
     def dispatcher(self) -> Dispatcher:
         """Raises NotCoordinatorError, CoordinatorLoadingError, or why the log cannot be loaded."""
@@ -125,6 +136,7 @@ class QueueDriver(Leadership[Dispatcher]):
         queue.lead(steady.monotonic_ms(), steady.wall_ms())
         self._since = _SinceCheckpoint(steady.monotonic_ms())
         self._open = Dispatcher(queue, self, steady)
+        self._open.listeners.append(self.stir)
         self._watch.loaded(found, queue, self._context.clock.monotonic_ns() - began_ns)
         self.on_loaded(self._open)
         self._open.wake()
@@ -174,6 +186,7 @@ class QueueDriver(Leadership[Dispatcher]):
 
     def _on_unloaded(self) -> None:
         self._turn_batches.clear()
+        self._set_alarm(None)
         dispatcher, self._open = self._open, None
         if dispatcher is not None:
             self._watch.unloaded(dispatcher.queue)
@@ -230,7 +243,10 @@ class QueueDriver(Leadership[Dispatcher]):
         self._append_failed(error)
 
     async def frame(self, offsets: Sequence[int]) -> tuple[bytes, int]:
-        return await self.reader.frame(offsets)
+        try:
+            return await self.reader.frame(offsets)
+        finally:
+            self.stir()
 
     # --- time and checkpoints ----------------------------------------------------------------
 
@@ -240,23 +256,39 @@ class QueueDriver(Leadership[Dispatcher]):
             return
         self.reader.tick()
         machine.tick()
-        if self._checkpoint_is_due(machine.queue.state.work, now_ms) and self.obstacle() is None:
+        self._watch.changed(machine.queue)
+        due_ms = self._checkpoint_due_ms(machine.queue.state.work)
+        is_due = due_ms is not None and due_ms <= now_ms
+        self._set_alarm(None if is_due else due_ms)
+        if is_due and self.obstacle() is None:
             try:
                 self._checkpoint(machine, now_ms)
             except Exception as error:
                 self.broke(error)
 
-    def _checkpoint_is_due(self, work: int, now_ms: int) -> bool:
+    def _set_alarm(self, due_ms: int | None) -> None:
+        if self._alarm is not None and due_ms != self._alarm_ms:
+            self._alarm.cancel()
+            self._alarm = None
+        if self._alarm is None and due_ms is not None:
+            wait_s = (due_ms - self._context.clock.monotonic_ms()) / 1000
+            self._alarm = asyncio.get_running_loop().call_later(wait_s, self._ring)
+            self._alarm_ms = due_ms
+
+    def _ring(self) -> None:
+        self._alarm = None
+        self.stir()
+
+    def _checkpoint_due_ms(self, work: int) -> int | None:
         since = self._since
         if work == since.work or since.under_way:
-            return False
+            return None
         work += since.log_bytes // _LOG_BYTES_PER_WORK - since.work
+        if work >= max(CHECKPOINT_WORK, since.size_bytes // _CHECKPOINT_BYTES_PER_WORK):
+            return since.at_ms
         retention_ms = self.partition.config.retention_ms
         age_ms = max(retention_ms, _CHECKPOINT_MS_MIN) if retention_ms >= 0 else CHECKPOINT_MS_MAX
-        is_old = now_ms - since.at_ms >= min(age_ms, CHECKPOINT_MS_MAX)
-        return is_old or work >= max(
-            CHECKPOINT_WORK, since.size_bytes // _CHECKPOINT_BYTES_PER_WORK
-        )
+        return since.at_ms + min(age_ms, CHECKPOINT_MS_MAX)
 
     def _checkpoint(self, dispatcher: Dispatcher, now_ms: int) -> None:
         """Copy the state at once, and compress it part by part while the queue goes on."""

@@ -121,7 +121,11 @@ class Inspection:
         if not jobs:
             return []
         read = self._read(self._partition.view, jobs, turns, records=records)
-        return await self._disk.read(partial(_one_page, read))
+        try:
+            return await self._disk.read(partial(_one_page, read))
+        finally:
+            # Its tick frees the batch that the reader keeps.
+            self._driver.stir()
 
     def _read(
         self, view: LogView, jobs: list[JobDescription], turns: Mapping[int, int], *, records: bool

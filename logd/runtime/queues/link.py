@@ -21,13 +21,15 @@ from logd_wire.limits import KIB
 from logd.model.work import LEASES_MAX, WorkRequest, WorkResponse
 from logd.queues.sessions import Session
 from logd.queues.work import Reply
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.records.budget import ByteBudget, ConnectionBudget
 
 #: A single record may be larger.
 FRAME_BYTES: Final = 256 * KIB
 FRAME_JOBS_MAX: Final = 2_000
 #: Reading the record again does not help after these.
 UNREADABLE: Final = (DataLossError, CorruptBatchError, InvalidRecordError, RecordTooLargeError)
+
+Budget = ByteBudget | ConnectionBudget
 
 
 def frame_of(records: Iterable[RecordView]) -> tuple[bytes, int]:
@@ -58,7 +60,7 @@ class Leader(Protocol):
 class Link:
     """The edge passes frames to `say`, sends what `next` returns, and calls `close` at the end."""
 
-    def __init__(self, leader: Leader, session: Session, budget: ByteBudget, heard: int) -> None:
+    def __init__(self, leader: Leader, session: Session, budget: Budget, heard: int) -> None:
         self._leader = leader
         self._session = session
         self._budget = budget

@@ -19,7 +19,7 @@ from logd.queues.queue import Queue
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.records.partition import Partition
 
-#: How often the age of the oldest waiting jobs is read from the logs.
+#: How often the age of the oldest waiting job is read from the log of a queue that changes.
 INTERVAL_MS: Final = 5_000
 STATES: Final = ("waiting", "leased", "delayed", "failed", "done")
 
@@ -43,6 +43,8 @@ class _Watched:
     #: The queue's totals when it was loaded.
     inherited: Counter[str]
     oldest_waiting_ms: int = 0
+    #: When that was measured; None: the queue has changed since.
+    measured_ms: int | None = None
 
 
 class QueueWatch:
@@ -65,6 +67,7 @@ class QueueWatch:
         self._watched: dict[Queue, _Watched] = {}
         #: By label: what happened under leaderships that have ended.
         self._earlier: dict[str, Counter[str]] = {}
+        self._changed: dict[Queue, None] = {}
         self._is_running = False
         self.turns = Histogram()
         self._loads = Histogram()
@@ -76,12 +79,22 @@ class QueueWatch:
         label = found.topic if has_room or found.topic in self._earlier else OTHERS
         self._earlier.setdefault(label, Counter())
         self._watched[queue] = _Watched(found, label, _totals(queue))
+
+    def changed(self, queue: Queue) -> None:
+        """Another job may be the oldest that waits."""
+        watched = self._watched[queue]
+        watched.measured_ms = None
+        if not queue.state.waiting:
+            watched.oldest_waiting_ms = 0
+            return
+        self._changed[queue] = None
         if not self._is_running:
             self._is_running = True
             self._spawn(self._measure_ages(), "queue ages")
 
     def unloaded(self, queue: Queue) -> None:
         watched = self._watched.pop(queue)
+        self._changed.pop(queue, None)
         if watched.label in self._earlier:
             self._earlier[watched.label] += _totals(queue) - watched.inherited
 
@@ -101,16 +114,25 @@ class QueueWatch:
             now, level = counts(queue), levels.setdefault(watched.label, Counter())
             level.update({key: getattr(now, key) for key in (*STATES, "sessions")})
             age_ms = watched.oldest_waiting_ms if now.waiting else 0
+            if now.waiting and watched.measured_ms is not None:
+                age_ms += self._clock.monotonic_ms() - watched.measured_ms
             level["oldest_waiting_ms"] = max(level["oldest_waiting_ms"], age_ms)
         return QueueGauges(levels, totals, self.turns.copy(), self._loads.copy())
 
     async def _measure_ages(self) -> None:
-        while self._watched:
+        while self._changed:
+            changed, self._changed = self._changed, {}
+            for queue in changed:
+                await self._measure_age(queue)
             await self._clock.sleep_ms(INTERVAL_MS)
-            for watched in list(self._watched.values()):
-                with contextlib.suppress(LogdError):
-                    watched.oldest_waiting_ms = await self._oldest_waiting_ms(watched.partition)
         self._is_running = False
+
+    async def _measure_age(self, queue: Queue) -> None:
+        if watched := self._watched.get(queue):
+            with contextlib.suppress(LogdError):
+                watched.oldest_waiting_ms = await self._oldest_waiting_ms(watched.partition)
+                if queue not in self._changed:
+                    watched.measured_ms = self._clock.monotonic_ms()
 
 
 def _totals(queue: Queue) -> Counter[str]:
