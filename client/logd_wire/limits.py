@@ -34,6 +34,8 @@ DECOMPRESSED_BYTES_MAX: Final = 64 * MIB
 ANY_HEADERS_AREA_BYTES_MAX: Final = 2 * HEADERS_MAX * BATCH_RECORDS_MAX
 #: One gRPC message, on both ends.
 MESSAGE_BYTES_MAX: Final = 16 * MIB
+#: Sessions on one stream of Queue.WorkMany.
+WORK_LANES_MAX: Final = 1_000
 
 #: Topic names, and the ids of groups, members and instances.
 NAME_CHARACTERS_MAX: Final = 249

@@ -18,7 +18,8 @@ from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition,
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.steps import JobState
 from logd.runtime.queues.inspection import Inspection
-from logd.runtime.queues.link import Link
+from logd.runtime.queues.link import FRAME_BYTES, Budget, Link
+from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.records.partition import Partition
 
 PAGE_JOBS: Final = 100
@@ -26,6 +27,7 @@ PAGE_JOBS_MAX: Final = 1_000
 CHANGED_JOBS_MAX: Final = 5_000
 AWAITED_JOBS_MAX: Final = 1_000
 AWAIT_MS_MAX: Final = 30_000
+SHARED_BYTES_MAX: Final = 8 * FRAME_BYTES
 
 _RIGHTS: Final = {
     "retry": Operation.WRITE,
@@ -91,7 +93,13 @@ class QueueService:
         found = self._partition(caller, operation, name, partition)
         return await self._broker.queues.inspect(found)
 
-    async def work(self, caller: Caller, attach: WorkAttach, first: WorkRequest) -> Work:
+    def shared_budget(self) -> Budget:
+        """For the sessions of one stream, so that a worker that does not read holds little."""
+        return ConnectionBudget(self._broker.budgets["fetch"], SHARED_BYTES_MAX)
+
+    async def work(
+        self, caller: Caller, attach: WorkAttach, first: WorkRequest, budget: Budget | None = None
+    ) -> Work:
         """Attach a session with its first frame; the edge closes the result."""
         found = self._partition(caller, Operation.READ, attach.topic_id, attach.partition)
         rights = self._broker.image.access
@@ -104,7 +112,7 @@ class QueueService:
         dispatcher = (await self._broker.queues.driver_of(found)).dispatcher()
         if rights is not self._broker.image.access:
             self._access.check_topic(caller, Operation.READ, found.topic)
-        link = dispatcher.attach(attach, first, self._broker.budgets["fetch"])
+        link = dispatcher.attach(attach, first, budget or self._broker.budgets["fetch"])
         return Work(caller, found.topic, link, self._access)
 
     async def counts(self, caller: Caller, name: str, partition: int) -> Counts:

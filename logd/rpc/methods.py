@@ -50,6 +50,7 @@ def build_methods(edge: Edge) -> Methods:
     }
     queue = QueueHandlers(edge)
     work = StreamMethod(queue_pb2.WorkRequest, queue_pb2.WorkResponse, queue.work)
+    many = StreamMethod(queue_pb2.WorkManyRequest, queue_pb2.WorkManyResponse, queue.work_many)
     return Methods(
         unary={
             **{f"/{LOG_SERVICE}/{name}": method for name, method in log.items()},
@@ -61,6 +62,7 @@ def build_methods(edge: Edge) -> Methods:
         streams={
             **{f"/{LOG_SERVICE}/{name}": method for name, method in streams.items()},
             f"/{QUEUE_SERVICE}/Work": work,
+            f"/{QUEUE_SERVICE}/WorkMany": many,
         },
     )
 

@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import asdict, fields
-from functools import cache
 
 from logd_proto.v1 import common_pb2, queue_pb2
-from logd_wire.errors import InvalidRequestError, ShuttingDownError
+from logd_wire.errors import ShuttingDownError
 
-from logd.model.work import WorkAttach, WorkRequest
 from logd.node.caller import Caller
 from logd.node.queues import Work
 from logd.queues.listing import JobDescription
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
-from logd.runtime.by_type import Converter, Schema
+from logd.rpc.work_frames import first_frame, later_frame, message_of
+from logd.rpc.work_lanes import WorkLanes
 from logd.runtime.signal import until_either_ends
-
-
-@cache
-def _converter(kind: type) -> Converter:
-    return Schema({}, {}).converter(kind)
 
 
 class QueueHandlers:
@@ -31,15 +25,11 @@ class QueueHandlers:
 
     async def work(self, stream: ServerStream) -> None:
         """Serve one stream of a session."""
-        first = await _read(stream, attaches=True)
+        first = await _read(stream)
         if first is None:
             return
-        attach, frame = (
-            _converter(WorkAttach).read(first.attach),
-            _converter(WorkRequest).read(first),
-        )
-        work = await self._queues.work(stream.caller, attach, frame)
-        del first, attach
+        work = await self._queues.work(stream.caller, *first_frame(first))
+        del first
         try:
             await until_either_ends(_pass_frames(stream, work), _pass_responses(work, stream))
         except ShuttingDownError:
@@ -47,6 +37,10 @@ class QueueHandlers:
             raise
         finally:
             work.close()
+
+    async def work_many(self, stream: ServerStream) -> None:
+        """Serve one stream of several sessions."""
+        await WorkLanes(self._queues, stream).serve()
 
     async def describe(
         self, request: queue_pb2.DescribeQueueRequest, caller: Caller
@@ -84,23 +78,15 @@ class QueueHandlers:
         return queue_pb2.AwaitResponse(jobs=map(_job, jobs))
 
 
-async def _read(stream: ServerStream, *, attaches: bool) -> queue_pb2.WorkRequest | None:
+async def _read(stream: ServerStream) -> queue_pb2.WorkRequest | None:
     request = await stream.read()
-    if request is None:
-        return None
-    assert isinstance(request, queue_pb2.WorkRequest)
-    if request.HasField("attach") != attaches:
-        raise InvalidRequestError(
-            "a frame of Queue.Work " + ("lacks its attach" if attaches else "attaches again"),
-            hint="the first frame of a stream attaches, and no other",
-        )
+    assert request is None or isinstance(request, queue_pb2.WorkRequest)
     return request
 
 
 async def _pass_frames(stream: ServerStream, work: Work) -> None:
-    read = _converter(WorkRequest).read
-    while (request := await _read(stream, attaches=False)) is not None:
-        work.say(read(request))
+    while (request := await _read(stream)) is not None:
+        work.say(later_frame(request))
 
 
 async def _pass_responses(work: Work, stream: ServerStream) -> None:
@@ -108,7 +94,7 @@ async def _pass_responses(work: Work, stream: ServerStream) -> None:
     while not ended:
         response = await work.next()
         ended = response.ended
-        await stream.write(queue_pb2.WorkResponse(**response._asdict()))
+        await stream.write(message_of(response))
         del response
 
 

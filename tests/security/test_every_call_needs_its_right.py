@@ -55,6 +55,7 @@ def needs(rights, /, *then, **fields):
 G, T = {"group_id": "g"}, {"topic_id": ID}
 COMMIT = {**G, "member_epoch": -1, "offsets": [T]}
 JOIN = {**G, "member_id": "m", "rebalance_timeout_ms": 60_000}
+ATTACH = {"attach": {**T, "session": 1, "attempt": 1, "timeout_ms": 9_000}, "sequence": 1}
 CONSUMER = "READ group g, READ topic t"
 #: What follows a space tells several rows of one call apart.
 GRPC = {
@@ -109,9 +110,8 @@ GRPC = {
         "DELETE group g, READ topic t", **G, topics=[{**T, "partitions": [0]}]
     ),
     "Group/DeleteGroup": needs("DELETE group g", **G),
-    "Queue/Work": needs(
-        "READ topic t", attach={**T, "session": 1, "attempt": 1, "timeout_ms": 9_000}, sequence=1
-    ),
+    "Queue/Work": needs("READ topic t", **ATTACH),
+    "Queue/WorkMany": needs("READ topic t", frames=[{"lane": 1, "frame": ATTACH}]),
     "Queue/Describe": needs("DESCRIBE topic t", queue="t"),
     "Queue/Jobs": needs("READ topic t", queue="t", state="waiting"),
     "Queue/Jobs one": needs("READ topic t", queue="t", history=True),

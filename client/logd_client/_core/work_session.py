@@ -267,13 +267,22 @@ class Session:
 
     # ---- frames ------------------------------------------------------------------------------
 
+    def has_frame(self, now_ms: float) -> bool:
+        """Whether `frame` has one."""
+        if not self.connected or self._leave_sent:
+            return False
+        return self._sequence == 0 or now_ms >= self._ping_ms() or self._is_told_now()
+
+    def _is_told_now(self) -> bool:
+        return not self._waits_for_starts() and self._has_news()
+
     def frame(self, now_ms: float) -> Frame | None:
         """The frame to send at this moment, if there is one."""
         if not self.connected or self._leave_sent:
             return None
         first = self._sequence == 0
         ping = first or now_ms >= self._ping_ms()
-        has_news = first or (not self._waits_for_starts() and self._has_news())
+        has_news = first or self._is_told_now()
         if not (ping or has_news):
             return None
         self._sequence += 1

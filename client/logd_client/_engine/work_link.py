@@ -1,4 +1,4 @@
-"""Carries one session over `Queue.Work` streams to whichever node leads its partition."""
+"""Carries one session to whichever node leads its partition."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from logd_client._core.work_session import SILENT_MS, Frame, Run, Session
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Rng
-from logd_client._transport.methods import QUEUE_WORK
+from logd_client._engine.work_streams import Lane, Party, WorkStreams
 
 #: A failover is over within so many quick tries; later ones are further apart.
 _QUICK_TRIES: Final = 100
@@ -26,10 +26,11 @@ class Holder(Protocol):
 
     cluster: Cluster
     rng: Rng
+    streams: WorkStreams
     now_ms: Callable[[], float]
 
-    def attend_by(self, when_ms: float) -> None: ...
-    def received(self, runs: list[Run], size: int) -> None: ...
+    def attend_by(self, link: WorkLink, when_ms: float) -> None: ...
+    def received(self, link: WorkLink, runs: list[Run], size: int) -> None: ...
     def broken(self, link: WorkLink, error: LogdError) -> None: ...
 
 
@@ -42,7 +43,7 @@ class WorkLink:
         #: Streams that have broken since a leader last confirmed an attach.
         self.failures = 0
         self._holder = holder
-        self._stream: Conversation | None = None
+        self._stream: Lane | Conversation | None = None
         self._leader: Leader | None = None
         self._retry_ms = 0.0
 
@@ -54,10 +55,13 @@ class WorkLink:
             assert self._leader is not None
             has_moved = leader is not None and leader.address != self._leader.address
             # A leader ends the session soon after a break, so mere silence is given its full time.
-            if has_moved or session.silent_ms(now_ms) >= session.timeout_ms:
-                self._stream.cancel()
-            else:
-                self._stream.news()
+            stream = self._stream
+            if session.silent_ms(now_ms) >= session.timeout_ms:
+                (stream.stream.conversation if isinstance(stream, Lane) else stream).cancel()
+            elif has_moved:
+                stream.cancel()
+            elif session.has_frame(now_ms):
+                stream.news()
         elif now_ms < self._retry_ms:
             return min(self._retry_ms, session.next_ms(now_ms))
         elif leader is not None and leader.topic_id == self.topic_id and not session.left:
@@ -72,20 +76,14 @@ class WorkLink:
     def _open(self, leader: Leader) -> None:
         self._leader = leader
         self.session.connect()
-        self._stream = Conversation(
-            self._holder.cluster.connection(leader.address),
-            QUEUE_WORK,
-            "work",
-            due=self._due,
-            heard=self._heard,
-            ended=self._ended,
-        )
+        party = Party(self._due, self._heard, self._ended)
+        self._stream = self._holder.streams.open(leader.address, party)
 
     def _due(self) -> queue_pb2.WorkRequest | None:
         frame = self.session.frame(self._holder.now_ms())
         if frame is None:
             return None
-        self._holder.attend_by(self.session.next_ms(self._holder.now_ms()))
+        self._holder.attend_by(self, self.session.next_ms(self._holder.now_ms()))
         return request_of(frame, self.topic_id, self.session.partition)
 
     def _heard(self, response: queue_pb2.WorkResponse) -> None:
@@ -96,12 +94,15 @@ class WorkLink:
         runs = self.session.receive(response, self._holder.now_ms(), records)
         if self.session.attached:
             self.failures = 0
-        self._holder.received(runs, len(batch))
+        self._holder.received(self, runs, len(batch))
 
-    def _ended(self, error: LogdError) -> None:
+    def _ended(self, error: LogdError | None) -> None:
         session, holder = self.session, self._holder
         self._stream = None
         session.disconnect()
+        if error is None:
+            holder.attend_by(self, holder.now_ms())
+            return
         self.failures += 1
         if not holder.cluster.apply_hint(session.queue, self.topic_id, session.partition, error):
             backoff = METADATA_BACKOFF if self.failures < _QUICK_TRIES else Backoff()

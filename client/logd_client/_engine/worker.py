@@ -13,11 +13,13 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd_client._core.refusals import is_refusal
+from logd_client._core.work_agenda import Agenda
 from logd_client._core.work_session import RETURNED, SILENT_MS, Answer, Run, Session
 from logd_client._core.work_windows import RECENT_MS, Windows
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.ports import Rng
 from logd_client._engine.work_link import WorkLink
+from logd_client._engine.work_streams import WorkStreams
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -63,12 +65,18 @@ class Worker:
         self._call_soon = call_soon
         self._queues, self._handlers = queues, handlers
         self._timeout_ms, self._exact = timeout_ms, exact
-        self._links: dict[tuple[bytes, int], WorkLink] = {}
+        self.streams = WorkStreams(cluster, self._on_heard)
+        self._links: dict[Session, WorkLink] = {}
+        #: The same by queue and partition.
+        self._linked: dict[str, dict[int, WorkLink]] = {name: {} for name in queues}
+        #: The sessions to which something has happened since they were attended to.
+        self._touched: dict[Session, None] = {}
+        self._agenda = Agenda()
         self._windows = Windows()
         self._answers: deque[tuple[Run, Answer]] = deque()
         self._progress: dict[Run, bytes] = {}
         self._unanswered = 0
-        self._woken = self._aborted = self._wanted = False
+        self._woken = self._aborted = self._wanted = self._has_arrivals = False
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = self._give_up_ms = math.inf
         self._refusal: LogdError | None = None
@@ -122,8 +130,9 @@ class Worker:
             await asyncio.gather(following, return_exceptions=True)
             if self._timer is not None:
                 self._timer.cancel()
-            for key in list(self._links):
-                await self._drop(key)
+            for link in list(self._links.values()):
+                await self._drop(link)
+            await self.streams.close()
             self.ended.set()
             self.news()
         if self._refusal is not None:
@@ -146,9 +155,10 @@ class Worker:
             self._wanted = False
         return not self.ended.is_set()
 
-    def received(self, runs: list[Run], size: int) -> None:
+    def received(self, link: WorkLink, runs: list[Run], size: int) -> None:
+        session = link.session
+        self._touched[session] = None
         if runs:
-            session = runs[0].session
             self._unanswered += len(runs)
             self._windows.arrived(session, len(runs), size)
             head = self._head()
@@ -156,13 +166,19 @@ class Worker:
                 self.ready.extendleft(reversed(runs))
             else:
                 self.ready.extend(runs)
+            self._has_arrivals = True
+
+    def _on_heard(self) -> None:
+        if self._has_arrivals:
+            self._has_arrivals = False
             self.news()
         self._attend()
 
     def broken(self, link: WorkLink, error: LogdError) -> None:
         session = link.session
-        if session.left or link not in self._links.values():
+        if session.left or session not in self._links:
             return
+        self._touched[session] = None
         if is_refusal(error):
             self._refusal, self.stopping = error, True
             session.leave()
@@ -176,7 +192,11 @@ class Worker:
             self._return_ready()
         self._attend()
 
-    def attend_by(self, when_ms: float) -> None:
+    def attend_by(self, link: WorkLink, when_ms: float) -> None:
+        self._agenda.add(link.session, when_ms)
+        self._ring_by(when_ms)
+
+    def _ring_by(self, when_ms: float) -> None:
         if when_ms < self._timer_ms:
             if self._timer is not None:
                 self._timer.cancel()
@@ -196,29 +216,34 @@ class Worker:
         # Read first: the answers given before an abort are still collected.
         aborted = self._aborted
         self._collect(now_ms)
-        for link in self._links.values():
-            self._note_lost(link.session, now_ms)
+        self._touched.update(dict.fromkeys(self._agenda.take_due(now_ms)))
+        for session in list(self._touched):
+            self._note_lost(session, now_ms)
         times = [self._return_stale(now_ms), self._deal(now_ms)]
         if self.stopping:
             self._return_ready()
             if aborted or not self._unanswered:
                 hurries = aborted and not self._exact
                 times.append(self._leave(now_ms, _ABORT_MS if hurries else _LEAVE_MS))
-        for link in self._links.values():
-            times.append(link.attend(now_ms))
+        touched, self._touched = self._touched | self._windows.changed, {}
+        self._windows.changed.clear()
+        for link in filter(None, map(self._links.get, touched)):
+            self._agenda.add(link.session, link.attend(now_ms))
             if link.lacks_leader(now_ms):
                 self._look_up.set()
-        self.attend_by(min(times))
+        self._ring_by(min(*times, self._agenda.next_ms))
 
     def _collect(self, now_ms: float) -> None:
         answers = [self._answers.popleft() for _ in range(len(self._answers))]
         for run in list(self._progress):
             run.session.report(run, self._progress.pop(run))
+            self._touched[run.session] = None
         if not answers:
             return
         self._unanswered -= len(answers)
         for run, answer in answers:
             run.session.answer(run, answer)
+            self._touched[run.session] = None
         if not self._exact:
             since_ms = now_ms - RECENT_MS
             quick = [run.session for run, _ in answers if run.started and run.time_ms > since_ms]
@@ -241,11 +266,9 @@ class Worker:
         handlers = self._handlers
         if self._exact and any(link.session.limited for link in self._links.values()):
             handlers = min(handlers, self._unanswered + (self._wanted and not self.ready))
-        again_ms = self._windows.deal(handlers, self._unanswered, now_ms)
         if self.stalled or self.stopping:
-            for link in self._links.values():
-                link.session.window = 0
-        return again_ms
+            handlers = 0
+        return self._windows.deal(handlers, self._unanswered, now_ms)
 
     def _head(self) -> Run | None:
         try:
@@ -278,16 +301,20 @@ class Worker:
                 runs.append(self.ready.pop())
         for run in runs:
             run.session.answer(run, RETURNED)
+            self._touched[run.session] = None
         self._unanswered -= len(runs)
         return runs
 
     def _leave(self, now_ms: float, patience_ms: float) -> float:
+        if self._give_up_ms == math.inf:
+            for session in self._links:
+                session.leave()
+                self._touched[session] = None
         self._give_up_ms = min(self._give_up_ms, now_ms + patience_ms)
-        pending = False
-        for link in self._links.values():
-            session = link.session
-            session.leave()
-            pending |= not (session.left or (session.is_empty() and link.lacks_leader(now_ms)))
+        pending = not all(
+            session.left or (session.is_empty() and link.lacks_leader(now_ms))
+            for session, link in self._links.items()
+        )
         if pending and now_ms >= self._give_up_ms:
             logger.warning("no leader has confirmed the last answers: those jobs may run again")
             pending = False
@@ -309,9 +336,9 @@ class Worker:
                 return
             for name in self._queues:
                 await self._link(name)
+            self._touched.update(dict.fromkeys(self._links))
             self._attend()
-            linked = {link.session.queue for link in self._links.values()}
-            age_s = _METADATA_AGE_S if linked.issuperset(self._queues) else _MISSING_AGE_S
+            age_s = _METADATA_AGE_S if all(self._linked.values()) else _MISSING_AGE_S
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(age_s):
                     await self._look_up.wait()
@@ -323,20 +350,22 @@ class Worker:
             if state is not None and state.error is not None and is_refusal(state.error):
                 self._refusal, self.stopping = state.error, True
             return
-        for key, link in list(self._links.items()):
-            if link.session.queue == name and link.topic_id != state.topic_id:
-                logger.warning("%s[%d] was deleted; work resumes when it is back", name, key[1])
-                await self._drop(key)
+        linked = self._linked[name]
+        for partition, link in list(linked.items()):
+            if link.topic_id != state.topic_id:
+                logger.warning("%s[%d] was deleted; work resumes when it is back", name, partition)
+                await self._drop(link)
         for partition in state.partitions:
-            if (state.topic_id, partition) not in self._links and not self.stopping:
+            if partition not in linked and not self.stopping:
                 number = 1 + int(self.rng.random() * 2**53)
                 session = Session(number, self._timeout_ms, name, partition)
-                self._links[state.topic_id, partition] = WorkLink(self, session, state.topic_id)
+                linked[partition] = self._links[session] = WorkLink(self, session, state.topic_id)
                 self._windows.add(session)
 
-    async def _drop(self, key: tuple[bytes, int]) -> None:
-        link = self._links.pop(key)
-        link.session.end()
-        self._note_lost(link.session, self.now_ms())
-        self._windows.remove(link.session)
+    async def _drop(self, link: WorkLink) -> None:
+        session = link.session
+        del self._links[session], self._linked[session.queue][session.partition]
+        session.end()
+        self._note_lost(session, self.now_ms())
+        self._windows.remove(session)
         await link.close()

@@ -51,6 +51,7 @@ SET_MODE: Final = "/logd.v1.Access/SetMode"
 DESCRIBE_SECURITY: Final = "/logd.v1.Access/DescribeSecurity"
 LIST_DENIALS: Final = "/logd.v1.Access/ListDenials"
 QUEUE_WORK: Final = "/logd.v1.Queue/Work"
+QUEUE_WORK_MANY: Final = "/logd.v1.Queue/WorkMany"
 QUEUE_DESCRIBE: Final = "/logd.v1.Queue/Describe"
 QUEUE_JOBS: Final = "/logd.v1.Queue/Jobs"
 QUEUE_CHANGE: Final = "/logd.v1.Queue/Change"
@@ -101,6 +102,7 @@ RESPONSES: Final[dict[str, type[Message]]] = {
     DESCRIBE_SECURITY: access_pb2.DescribeSecurityResponse,
     LIST_DENIALS: access_pb2.ListDenialsResponse,
     QUEUE_WORK: queue_pb2.WorkResponse,
+    QUEUE_WORK_MANY: queue_pb2.WorkManyResponse,
     QUEUE_DESCRIBE: queue_pb2.DescribeQueueResponse,
     QUEUE_JOBS: queue_pb2.JobsResponse,
     QUEUE_CHANGE: queue_pb2.ChangeQueueResponse,

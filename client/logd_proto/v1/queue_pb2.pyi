@@ -109,6 +109,38 @@ class WorkResponse(_message.Message):
     waiting: int
     def __init__(self, heard: _Optional[int] = ..., confirmed: _Optional[int] = ..., lost: _Optional[_Iterable[int]] = ..., lease: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., records: _Optional[bytes] = ..., failures: _Optional[_Iterable[int]] = ..., losses: _Optional[_Iterable[int]] = ..., limited: bool = ..., ended: bool = ..., waiting: _Optional[int] = ...) -> None: ...
 
+class WorkManyRequest(_message.Message):
+    __slots__ = ("frames", "closed")
+    FRAMES_FIELD_NUMBER: _ClassVar[int]
+    CLOSED_FIELD_NUMBER: _ClassVar[int]
+    frames: _containers.RepeatedCompositeFieldContainer[LaneRequest]
+    closed: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, frames: _Optional[_Iterable[_Union[LaneRequest, _Mapping]]] = ..., closed: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class LaneRequest(_message.Message):
+    __slots__ = ("lane", "frame")
+    LANE_FIELD_NUMBER: _ClassVar[int]
+    FRAME_FIELD_NUMBER: _ClassVar[int]
+    lane: int
+    frame: WorkRequest
+    def __init__(self, lane: _Optional[int] = ..., frame: _Optional[_Union[WorkRequest, _Mapping]] = ...) -> None: ...
+
+class WorkManyResponse(_message.Message):
+    __slots__ = ("responses",)
+    RESPONSES_FIELD_NUMBER: _ClassVar[int]
+    responses: _containers.RepeatedCompositeFieldContainer[LaneResponse]
+    def __init__(self, responses: _Optional[_Iterable[_Union[LaneResponse, _Mapping]]] = ...) -> None: ...
+
+class LaneResponse(_message.Message):
+    __slots__ = ("lane", "response", "error")
+    LANE_FIELD_NUMBER: _ClassVar[int]
+    RESPONSE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    lane: int
+    response: WorkResponse
+    error: _common_pb2.Error
+    def __init__(self, lane: _Optional[int] = ..., response: _Optional[_Union[WorkResponse, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
+
 class DescribeQueueRequest(_message.Message):
     __slots__ = ("queue", "partition")
     QUEUE_FIELD_NUMBER: _ClassVar[int]

@@ -1,0 +1,171 @@
+"""A worker's `Queue.WorkMany` streams: its sessions at one node share a stream, each in a lane."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from logd_proto.v1 import queue_pb2
+from logd_wire.errors import ErrorCode, LogdError, NetworkError
+from logd_wire.limits import MIB, WORK_LANES_MAX
+
+from logd_client._engine.cluster import Cluster, Connection
+from logd_client._engine.conversation import Conversation
+from logd_client._transport.errors import from_proto
+from logd_client._transport.methods import QUEUE_WORK, QUEUE_WORK_MANY
+
+#: A message ends with the frame that takes it beyond this size.
+_MESSAGE_BYTES: Final = MIB
+
+
+class Party(NamedTuple):
+    """The callbacks of one session, as in `Conversation`. `ended` gets None for "open again"."""
+
+    due: Callable[[], queue_pb2.WorkRequest | None]
+    heard: Callable[[queue_pb2.WorkResponse], None]
+    ended: Callable[[LogdError | None], None]
+
+
+class Lane:
+    """One session's part of a shared stream."""
+
+    def __init__(self, stream: SharedStream, number: int, party: Party) -> None:
+        self.stream, self.number, self.party = stream, number, party
+        #: Its first frame is sent, and the node takes no other before it has responded.
+        self.is_attaching = False
+
+    def news(self) -> None:
+        """There may be something to write."""
+        self.stream.news(self)
+
+    def cancel(self) -> None:
+        """Give the lane up without waiting; `ended` follows."""
+        asyncio.get_running_loop().call_soon(self.stream.close_lane, self)
+
+    async def close(self) -> None:
+        self.stream.close_lane(self)
+
+
+class SharedStream:
+    """One `Queue.WorkMany` stream. It ends with its last lane."""
+
+    def __init__(self, owner: WorkStreams, connection: Connection) -> None:
+        self._owner = owner
+        self.address = connection.address
+        self._lanes: dict[int, Lane] = {}
+        self._latest = 0
+        #: New lanes are in the order of their numbers.
+        self._due_lanes: dict[Lane, None] = {}
+        self._closed: list[int] = []
+        self.conversation = Conversation(
+            connection, QUEUE_WORK_MANY, "work", due=self._due, heard=self._heard, ended=self._ended
+        )
+
+    @property
+    def has_room(self) -> bool:
+        is_full = len(self._lanes) + len(self._closed) >= WORK_LANES_MAX
+        return not (is_full or self.conversation.broken)
+
+    def open_lane(self, party: Party) -> Lane:
+        self._latest += 1
+        lane = self._lanes[self._latest] = Lane(self, self._latest, party)
+        self.news(lane)
+        return lane
+
+    def news(self, lane: Lane) -> None:
+        if not lane.is_attaching:
+            self._due_lanes[lane] = None
+            self.conversation.news()
+
+    def close_lane(self, lane: Lane) -> None:
+        if lane.number in self._lanes:
+            self._closed.append(lane.number)
+            self.conversation.news()
+            self._end_lane(lane, NetworkError("the work stream was closed", broker=self.address))
+
+    def _end_lane(self, lane: Lane, error: LogdError | None) -> None:
+        del self._lanes[lane.number]
+        self._due_lanes.pop(lane, None)
+        if not self._lanes:
+            self.conversation.cancel()
+        lane.party.ended(error)
+
+    def _due(self) -> queue_pb2.WorkManyRequest | None:
+        if not (self._due_lanes or self._closed):
+            return None
+        message, size = queue_pb2.WorkManyRequest(closed=self._closed), 0
+        self._closed = []
+        for lane in list(self._due_lanes):
+            del self._due_lanes[lane]
+            if (frame := lane.party.due()) is None:
+                continue
+            message.frames.add(lane=lane.number, frame=frame)
+            lane.is_attaching = frame.sequence == 1
+            self.news(lane)
+            if (size := size + frame.ByteSize()) > _MESSAGE_BYTES:
+                break
+        return message if size or message.closed else None
+
+    def _heard(self, message: queue_pb2.WorkManyResponse) -> None:
+        for each in message.responses:
+            if (lane := self._lanes.get(each.lane)) is None:
+                continue
+            if each.HasField("error"):
+                self._end_lane(lane, from_proto(each.error, broker=self.address))
+                continue
+            lane.is_attaching, response = False, each.response
+            lane.party.heard(response)
+            if response.ended:
+                why = "the work stream was ended by the node"
+                self._end_lane(lane, NetworkError(why, broker=self.address))
+        self._owner.on_heard()
+
+    def _ended(self, error: LogdError) -> None:
+        is_unknown = error.code is ErrorCode.UNSUPPORTED_VERSION
+        self._owner.ended(self, is_unknown=is_unknown)
+        for lane in list(self._lanes.values()):
+            self._end_lane(lane, None if is_unknown else error)
+
+
+class WorkStreams:
+    """The streams of one worker. `on_heard` is called after the responses of each message."""
+
+    def __init__(self, cluster: Cluster, on_heard: Callable[[], None]) -> None:
+        self._cluster = cluster
+        self.on_heard = on_heard
+        self._shared: list[SharedStream] = []
+        #: Addresses of nodes without `WorkMany`, where each session has a `Work` stream.
+        self._unshared: set[str] = set()
+
+    def open(self, address: str, party: Party) -> Lane | Conversation:
+        connection = self._cluster.connection(address)
+        if address in self._unshared:
+            return self._open_alone(connection, party)
+        stream = next((s for s in self._shared if s.address == address and s.has_room), None)
+        if stream is None:
+            stream = SharedStream(self, connection)
+            self._shared.append(stream)
+        return stream.open_lane(party)
+
+    def _open_alone(self, connection: Connection, party: Party) -> Conversation:
+        def heard(response: queue_pb2.WorkResponse) -> None:
+            party.heard(response)
+            self.on_heard()
+
+        def ended(error: LogdError) -> None:
+            if isinstance(error, NetworkError):
+                # The node may come back with another release.
+                self._unshared.discard(connection.address)
+            party.ended(error)
+
+        return Conversation(connection, QUEUE_WORK, "work", due=party.due, heard=heard, ended=ended)
+
+    def ended(self, stream: SharedStream, *, is_unknown: bool) -> None:
+        self._shared.remove(stream)
+        if is_unknown:
+            self._unshared.add(stream.address)
+
+    async def close(self) -> None:
+        for stream in list(self._shared):
+            await stream.conversation.close()

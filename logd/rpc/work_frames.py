@@ -1,0 +1,42 @@
+"""The frames of a worker's session, from and to their messages."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from logd_proto.v1 import queue_pb2
+from logd_wire.errors import InvalidRequestError
+
+from logd.model.work import WorkAttach, WorkRequest, WorkResponse
+from logd.runtime.by_type import Converter, Schema
+
+
+@cache
+def _converter(kind: type) -> Converter:
+    return Schema({}, {}).converter(kind)
+
+
+def _check_attach(request: queue_pb2.WorkRequest, *, is_first: bool) -> None:
+    if request.HasField("attach") != is_first:
+        raise InvalidRequestError(
+            "a frame of Queue.Work " + ("lacks its attach" if is_first else "attaches again"),
+            hint="the first frame of a stream or lane attaches, and no other",
+        )
+
+
+def first_frame(request: queue_pb2.WorkRequest) -> tuple[WorkAttach, WorkRequest]:
+    """Raises InvalidRequestError."""
+    _check_attach(request, is_first=True)
+    return _converter(WorkAttach).read(request.attach), _converter(WorkRequest).read(request)
+
+
+def later_frame(request: queue_pb2.WorkRequest) -> WorkRequest:
+    """Raises InvalidRequestError."""
+    _check_attach(request, is_first=False)
+    frame: WorkRequest = _converter(WorkRequest).read(request)
+    return frame
+
+
+def message_of(response: WorkResponse) -> queue_pb2.WorkResponse:
+    fields = response._asdict()
+    return queue_pb2.WorkResponse(**{name: value for name, value in fields.items() if value})
