@@ -28,7 +28,6 @@ from logd.runtime.records.disk_driver import ClockNow
 
 #: How long settlements that nothing waits for may wait for the commit of the next jobs.
 SETTLED_DELAY_MS: Final = 5
-_TIMER_SLACK_MS: Final = 100
 
 _Callers = list[asyncio.Future[LogdError | None]]
 
@@ -76,8 +75,7 @@ class Dispatcher:
         #: An obstacle has prevented the last turn.
         self.is_blocked = False
         self._timer: asyncio.TimerHandle | None = None
-        #: When it is due, by the node's clock and by the loop's, which stops during a suspend.
-        self._timer_ms, self._timer_s = 0, 0.0
+        self._timer_ms = 0
         self.closed: LogdError | None = None
         #: Called in each turn while dead letters are to be moved.
         self.on_owed: Callable[[], None] = lambda: None
@@ -99,10 +97,10 @@ class Dispatcher:
     def tick(self) -> None:
         """Notice what sends no news: settings, the end of an obstacle, a suspended machine."""
         if self._timer is not None:
-            left_ms = max(self._timer_s - self._loop.time(), 0) * 1000
-            if self.clock.monotonic_ms() + left_ms > self._timer_ms + _TIMER_SLACK_MS:
-                self._timer.cancel()
-                self._ring()
+            # The loop's clock stops during a suspend.
+            self._timer.cancel()
+            left_ms = self._timer_ms - self.clock.monotonic_ms()
+            self._timer = self._loop.call_later(left_ms / 1000, self._ring)
         if self.is_blocked or self._store.config is not self.queue.config:
             self.wake()
 
@@ -151,7 +149,7 @@ class Dispatcher:
             self._timer.cancel()
             self._timer = None
         if wait_ms is not None:
-            self._timer_ms, self._timer_s = now_ms + wait_ms, self._loop.time() + wait_ms / 1000
+            self._timer_ms = now_ms + wait_ms
             self._timer = self._loop.call_later(max(wait_ms, 1) / 1000, self._ring)
 
     def _ring(self) -> None:
