@@ -87,10 +87,11 @@ async def leader_process(cluster):
 
 
 def note_syncs(process, synced):
-    """From here on, `synced` gets the path of each segment that the process syncs."""
+    """From here on, `synced` gets the path of each segment or journal that is synced."""
 
     def note(operation, path):
-        if operation == "sync" and path.startswith("partitions/") and path.endswith(".log"):
+        is_segment = path.startswith("partitions/") and path.endswith(".log")
+        if operation == "sync" and (is_segment or path.startswith("journal")):
             synced.append(path)
 
     process.files.before = note
