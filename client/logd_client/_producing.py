@@ -144,15 +144,16 @@ class Front:
         """Append a record that the intake has declined, or raise what is wrong with it."""
         if value is not None and type(value) is not bytes:
             value = plain_bytes("value", value)
-        if key is not None:
+        if key is not None and type(key) is not bytes:
             key = plain_bytes("key", key)
         queue = queue_for(topic, key, partition)
         stamp = self._wall_ms() if timestamp is None else time_to_ms(timestamp)
-        # A type was all that it minded, for example that of a datetime.
-        number = None if queue is None else queue.partition
-        made = topic.add(value, receipt, time.time_ns, key, headers, number, stamp, callback)
-        if made is not None:
-            return made
+        if queue is None or queue.open is not None:
+            # A type may be all that it minded, for example that of a datetime.
+            number = None if queue is None else queue.partition
+            made = topic.add(value, receipt, time.time_ns, key, headers, number, stamp, callback)
+            if made is not None:
+                return made
         wire = wire_headers(headers) if headers else ()
         check_uninterrupted(self.lock)
         with self.lock:

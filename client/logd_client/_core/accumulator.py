@@ -115,12 +115,16 @@ class Accumulator:
             topic, queue = known, queue and queue_for(known, None, queue.partition)
         while True:
             target = queue or topic.sticky or self._move_sticky(topic)
-            batch = target.open or self._new_batch(target)
+            batch, before = target.open, 0
+            if batch is None:
+                batch = self._new_batch(target)
+            else:
+                # Callers without the lock stay out until the record is counted and its callback
+                # noted.
+                topic.intake.put(None, None, target.partition)
+                before = _cost(batch.builder)
             builder = batch.builder
             assert builder is not None
-            # Callers without the lock stay out until the record is counted and its callback noted.
-            topic.intake.put(None, None, target.partition)
-            before = _cost(builder)
             index = builder.append(timestamp, key, value, headers)
             if index >= 0:
                 break
@@ -304,9 +308,10 @@ def _tell(batch: ProducerBatch) -> None:
             call_back([0, stamp, callback], 1, outcome, _log_raised)
 
 
-def _cost(builder: BatchBuilder) -> int:
-    """What its records take of the buffer."""
-    return builder.size_estimate + builder.count * RECORD_OVERHEAD_BYTES if builder.count else 0
+def _cost(builder: BatchBuilder | None) -> int:
+    """What the records of an open batch take of the buffer."""
+    assert builder is not None
+    return builder.size_estimate + builder.count * RECORD_OVERHEAD_BYTES
 
 
 def _log_raised(raised: BaseException) -> None:
