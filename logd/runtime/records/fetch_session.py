@@ -86,13 +86,8 @@ class _Subscription:
         return not view.start_offset <= self.offset <= view.written_end_offset
 
 
-class _Read(NamedTuple):
-    """One read to do; taken on the loop, done on a reader thread."""
-
-    subscription: _Subscription
-    view: LogView
-    offset: int
-    limit_offset: int
+#: One read to do: whose, of what, from which offset up to which. Taken on the loop.
+_Read = tuple[_Subscription, LogView, int, int]
 
 
 #: Finds the partition that a client names, or raises LogdError.
@@ -230,9 +225,10 @@ class FetchSession:
         while not self._closed:
             self._wake.clear()
             frames, self._failed = self._failed, []
-            # Those that move up in the place of ended ones are checked before they are read.
-            frames += self._moved() or await self._read_ready()
-            frames += self._news()
+            if self._touched or self._behind:
+                # Those that move up in the place of ended ones are checked before they are read.
+                frames += self._moved() or await self._read_ready()
+                frames += self._news()
             if frames and not self._closed:
                 self._count_failures(frames)
                 self._looked_ms = self._clock.monotonic_ms()
@@ -331,7 +327,7 @@ class FetchSession:
         large = min(room // FRAMES_PER_PUSH, room * TURN_PUSHES // behind)
         share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
         reads = [
-            _Read(item, item.partition.view, item.offset, item.partition.high_watermark)
+            (item, item.partition.view, item.offset, item.partition.high_watermark)
             for item in ready
         ]
         return reads, share
@@ -341,10 +337,10 @@ class FetchSession:
     ) -> list[FetchFrame]:
         """What was read; those of `reads` that were not come first next time."""
         frames = []
-        for read, result in zip(reads, results, strict=False):
+        for (subscription, _, _, limit_offset), result in zip(reads, results, strict=False):
             # The client may have removed it while the disk was read.
-            if self._subscriptions.get(read.subscription.id) is read.subscription:
-                frames.append(self._frame(read, result))
+            if self._subscriptions.get(subscription.id) is subscription:
+                frames.append(self._frame(subscription, limit_offset, result))
         return frames
 
     def _ready(self) -> list[_Subscription]:
@@ -382,8 +378,10 @@ class FetchSession:
             return wanted
         return RESERVE_BYTES
 
-    def _frame(self, read: _Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
-        subscription, _, offset, limit_offset = read
+    def _frame(
+        self, subscription: _Subscription, limit_offset: int, result: tuple[bytes, int] | LogdError
+    ) -> FetchFrame:
+        offset = subscription.offset
         if isinstance(result, LogdError):
             self.remove(subscription.id)
             error = subscription.partition.read_failed(result)
@@ -436,11 +434,9 @@ def _read_some(
     """Read one frame of each while another like the last fits into `room`; on a reader thread. A
     batch comes whole, however large: the last frame alone may go beyond the room."""
     results: list[tuple[bytes, int] | LogdError] = []
-    for read in reads:
+    for _, view, offset, limit_offset in reads:
         try:
-            result = read.view.read(
-                read.offset, bytes_max=min(bytes_max, room), limit_offset=read.limit_offset
-            )
+            result = view.read(offset, bytes_max=min(bytes_max, room), limit_offset=limit_offset)
         except LogdError as error:
             results.append(error)
             continue
