@@ -48,8 +48,8 @@ class Producer(Generic[K_contra, V_contra]):
     * `acks`: "all" (every in-sync replica has it durably), 1 (the leader has), 0 (nobody answers).
     * `enable_idempotence`: no duplicates and no reordering through retries (needs answers, so it
       is off with acks=0).
-    * `linger_ms`: how long a record may wait for company while its partition is busy; an idle
-      partition sends at once. With two batches on their way, only a full one follows.
+    * `linger_ms`: how long a record may wait for company while its node is busy; an idle node gets
+      it at once. With two batches of a partition on their way, only a full one follows.
     * `buffer_memory`: records not yet acknowledged; when full, `send` waits `max_block_ms`, then
       raises BufferFullError.
     * `delivery_timeout_ms`: how long a record is tried.

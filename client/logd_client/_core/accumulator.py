@@ -136,7 +136,7 @@ class Accumulator:
             target.open = batch
             self.by_age.append(batch)
             if target.linger is not None and target.linger.holds:
-                self.work[target] = None
+                target.linger.gathered[target] = None
             else:
                 self.attend(target)
         topic.intake.put(builder, batch, target.partition, batch.calls)

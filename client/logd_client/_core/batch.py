@@ -209,7 +209,7 @@ class PartitionQueue:
         self.open: ProducerBatch | None = None
         self.urgent = False
         #: That of the node which led the partition when it was looked at last.
-        self.linger: Linger | None = None
+        self.linger: Linger[PartitionQueue] | None = None
         self.closed: deque[ProducerBatch] = deque()
         self.in_flight: list[ProducerBatch] = []
         self.blocked_until_ms = 0.0
@@ -220,6 +220,11 @@ class PartitionQueue:
         self.identity: tuple[int, int] | None = None
         self.needs_new_identity = False
         self.next_sequence = 0
+
+    def open_bytes(self) -> int:
+        """The size of the open batch; 0: there is none."""
+        builder = None if self.open is None else self.open.builder
+        return 0 if builder is None else builder.size_estimate
 
     def has_room(self, window: int, alone_bytes: int) -> bool:
         """Whether another batch may be in flight. See `BatchingConfig` for `alone_bytes`."""

@@ -8,14 +8,29 @@ sent, batches that are not full therefore gather. They leave with its last answe
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from itertools import accumulate
+from typing import Final, Generic, Protocol, TypeVar
 
-if TYPE_CHECKING:
-    from logd_client._core.batch import PartitionQueue, ProducerBatch
+#: More open batches than this, with more bytes together, are a bulk flow. Its batches wait for all
+#: of `linger_ms`, since their size decides its rate.
+BULK_BATCHES_MIN: Final = 8
+BULK_BYTES_MIN: Final = 64 * 1024
 
 
-class Linger:
-    """The wait of the open batches for one node. Callers only read `holds`."""
+class Filling(Protocol):
+    """The queue of a partition."""
+
+    def open_bytes(self) -> int: ...
+
+
+Q = TypeVar("Q", bound=Filling)
+
+
+class Linger(Generic[Q]):
+    """The wait of the open batches for one node.
+
+    While it `holds`, callers add to `gathered`. That and the end of the wait need the lock.
+    """
 
     __slots__ = ("awaited", "gathered", "holds", "until_ms")
 
@@ -25,24 +40,30 @@ class Linger:
         self.until_ms = math.inf
         #: Sent since the last wait ended, and not answered. Older batches do not count, so a
         #: partition whose answers are slow holds the others up only once.
-        self.awaited: set[ProducerBatch] = set()
-        self.gathered: dict[PartitionQueue, None] = {}
+        self.awaited: set[object] = set()
+        self.gathered: dict[Q, None] = {}
 
     def begin(self, until_ms: float) -> None:
         """The node was sent something. A wait that is under way does not get longer."""
         self.holds = True
         self.until_ms = min(self.until_ms, until_ms)
 
-    def gather(self, queue: PartitionQueue, until_ms: float) -> None:
+    def gather(self, queue: Q, until_ms: float) -> None:
         """The open batch of `queue` waits, no longer than until then."""
         self.gathered[queue] = None
         self.until_ms = min(self.until_ms, until_ms)
 
-    def end_if_over(self, now_ms: float) -> dict[PartitionQueue, None]:
+    def end_if_over(self, now_ms: float) -> dict[Q, None]:
         """Return the queues that wait no more."""
-        if not self.holds or (self.awaited and now_ms < self.until_ms):
+        if not self.holds or (now_ms < self.until_ms and (self.awaited or self._is_bulk())):
             return {}
         self.holds, self.until_ms = False, math.inf
         self.awaited.clear()
         gathered, self.gathered = self.gathered, {}
         return gathered
+
+    def _is_bulk(self) -> bool:
+        if len(self.gathered) <= BULK_BATCHES_MIN:
+            return False
+        sizes = accumulate(queue.open_bytes() for queue in self.gathered)
+        return any(size > BULK_BYTES_MIN for size in sizes)

@@ -114,7 +114,7 @@ class Sender:
         self._linger_ms = accumulator.config.linger_ms
         self._look: dict[PartitionQueue, None] = {}
         #: By the address of the node.
-        self._lingers: defaultdict[str, Linger] = defaultdict(Linger)
+        self._lingers: defaultdict[str, Linger[PartitionQueue]] = defaultdict(Linger)
         self._blocked: dict[PartitionQueue, None] = {}
         self._waiting_identity: dict[PartitionQueue, None] = {}
         self._identity: tuple[int, int] | None = None
@@ -129,9 +129,9 @@ class Sender:
         """Return what is to be sent now; the batches count as in flight from here on."""
         self._expire(now_ms)
         look, self._look = self._look, {}
-        # Before the work is taken: a caller who finds that nothing holds wakes this thread.
-        for linger in self._lingers.values():
-            look.update(linger.end_if_over(now_ms))
+        with self._accumulator.lock:
+            for linger in self._lingers.values():
+                look.update(linger.end_if_over(now_ms))
         look.update(self._accumulator.take_work())
         for queue in [each for each in self._blocked if each.blocked_until_ms <= now_ms]:
             del self._blocked[queue]
@@ -205,7 +205,7 @@ class Sender:
         return leader
 
     def _next(
-        self, queue: PartitionQueue, linger: Linger, now_ms: float, *, holds: bool
+        self, queue: PartitionQueue, linger: Linger[PartitionQueue], now_ms: float, *, holds: bool
     ) -> ProducerBatch | None:
         accumulator, closed = self._accumulator, queue.closed
         # A caller may fill and close a batch, and open the next one, between two looks without it.
@@ -221,7 +221,7 @@ class Sender:
             if not holds or due_ms <= now_ms or queue.urgent or accumulator.space_waiters:
                 accumulator.seal(queue)
                 return batch
-        linger.gather(queue, due_ms)
+            linger.gather(queue, due_ms)
         return None
 
     # ---- producer ids ------------------------------------------------------------------------

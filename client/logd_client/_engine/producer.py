@@ -172,14 +172,15 @@ class ProducerEngine:
         return leader is not None and leader.address != address
 
     def _set_timer(self, now_ms: float) -> None:
-        """A timer that comes too early stays: most deadlines are gone before their time."""
         deadlines = [link.suspect_at_ms for link in self._links.values()]
         deadlines.append(self.sender.next_deadline_ms())
         deadline_ms = min([each for each in deadlines if each is not None], default=math.inf)
-        if deadline_ms < self._timer_ms and not self.closed:
-            if self._timer is not None:
-                self._timer.cancel()
-            self._timer_ms = deadline_ms
+        if deadline_ms == self._timer_ms:
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer, self._timer_ms = None, deadline_ms
+        if deadline_ms < math.inf and not self.closed:
             delay_ms = max(TIMER_MS_MIN, deadline_ms - now_ms)
             self._timer = self._loop.call_later(delay_ms / 1000, self._on_timer)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_client._core.accumulator import Accumulator, BatchingConfig
@@ -92,6 +93,17 @@ def test_a_node_that_does_not_answer_gets_one_request_for_each_linger():
         rig.pass_time(1)
     rig.pass_time(LINGER_MS)
     assert rig.requests == [[0], [1, 2, 3, 4], [5, 6, 7, 8, 9], [10]]
+
+
+@pytest.mark.parametrize(("count", "size", "waits"), [(100, 900, True), (100, 9, False)])
+def test_a_bulk_flow_uses_all_of_its_linger(count, size, waits):
+    rig = Rig()
+    rig.write(0)
+    rig.write(*range(1, count), size=size)
+    rig.answer()
+    assert len(rig.requests) == (1 if waits else 2)
+    rig.pass_time(LINGER_MS)
+    assert rig.requests == [[0], list(range(1, count))]
 
 
 def test_a_slow_partition_holds_the_others_up_once():
