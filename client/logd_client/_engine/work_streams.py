@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from logd_proto.v1 import queue_pb2
+from logd_proto.v1 import log_pb2, queue_pb2
 from logd_wire.errors import ErrorCode, LogdError, NetworkError
 from logd_wire.limits import MIB, WORK_LANES_MAX
 
@@ -61,6 +61,17 @@ class SharedStream:
         self.conversation = Conversation(
             connection, QUEUE_WORK_MANY, "work", due=self._due, heard=self._heard, ended=self._ended
         )
+        #: A write to a stream that the node refuses would hide the refusal behind its own error.
+        self._may_write = False
+        self._hello = asyncio.create_task(connection.ready(), name="logd-client work hello")
+        self._hello.add_done_callback(self._greeted)
+
+    def _greeted(self, hello: asyncio.Task[log_pb2.HelloResponse]) -> None:
+        if hello.cancelled() or hello.exception():
+            # The conversation waits for the same answer, and ends with its error.
+            return
+        self._may_write = "work-many" in hello.result().features
+        self.conversation.news()
 
     @property
     def has_room(self) -> bool:
@@ -92,7 +103,7 @@ class SharedStream:
         lane.party.ended(error)
 
     def _due(self) -> queue_pb2.WorkManyRequest | None:
-        if not (self._due_lanes or self._closed):
+        if not (self._may_write and (self._due_lanes or self._closed)):
             return None
         message, size = queue_pb2.WorkManyRequest(closed=self._closed), 0
         self._closed = []
@@ -122,6 +133,7 @@ class SharedStream:
         self._owner.on_heard()
 
     def _ended(self, error: LogdError) -> None:
+        self._hello.cancel()
         is_unknown = error.code is ErrorCode.UNSUPPORTED_VERSION
         self._owner.ended(self, is_unknown=is_unknown)
         for lane in list(self._lanes.values()):
