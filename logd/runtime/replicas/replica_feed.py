@@ -93,6 +93,14 @@ class Feed:
         self.asked = self.early = None
         self.keep_from(-1)
 
+    def expects(self, position: ReplicaPosition) -> bool:
+        """Whether a position in the present leadership fits the log without a look at it: it ends
+        behind a batch of this leadership, where the last chunk or position did."""
+        return (
+            position.last_epoch == position.leader_epoch == self._leader_epoch
+            and position.end_offset == self._kept_from >= self.partition.log.start_offset
+        )
+
     def ask(self, position: ReplicaPosition) -> None:
         """Take a position that fits the log."""
         if position.end_offset != self._kept_from or position.leader_epoch != self._leader_epoch:

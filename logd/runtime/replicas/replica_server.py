@@ -156,17 +156,23 @@ class ReplicaSession:
         if found is None or not found.leads(position.leader_epoch):
             self._take_unled(position, found)
             return
-        refusal = _check(position, found, self._follower)
-        if refusal is not None:
-            self._answer(refusal)
+        if self._follower not in found.state.replicas:
+            error = NotLeaderError(f"node {self._follower} has no replica of {found.name}")
+            self._answer(_refusal(position, error))
             return
-        self._feed_of(key, found, feed).ask(position)
+        if feed is None or feed.partition is not found or not feed.expects(position):
+            refusal = _check(position, found)
+            if refusal is not None:
+                self._answer(refusal)
+                return
+            feed = self._feed_of(key, found)
+        feed.ask(position)
         self._acknowledge(found, position)
 
     def _take_unled(self, position: ReplicaPosition, expected: Partition | None) -> None:
         key = position.partition
         if expected is not None and expected.may_begin_to_lead(position.leader_epoch):
-            self._feed_of(key, expected, self._feeds.get(key)).early = position
+            self._feed_of(key, expected).early = position
             return
         error = NotLeaderError(
             f"partition {key} is not led here in epoch {position.leader_epoch}",
@@ -183,7 +189,8 @@ class ReplicaSession:
         self._ready.append(chunk)
         self._wake.set()
 
-    def _feed_of(self, key: TopicPartitionId, found: Partition, feed: Feed | None) -> Feed:
+    def _feed_of(self, key: TopicPartitionId, found: Partition) -> Feed:
+        feed = self._feeds.get(key)
         if feed is None or feed.partition is not found:
             self._drop(key)
             feed = self._feeds[key] = Feed(key, found, self._shared)
@@ -291,10 +298,8 @@ def _refusal(position: ReplicaPosition, error: LogdError) -> ReplicaChunk:
     return ReplicaChunk(position.partition, position.leader_epoch, error=error)
 
 
-def _check(position: ReplicaPosition, found: Partition, follower: NodeId) -> ReplicaChunk | None:
-    """What a follower is told that has no replica, or a log that does not lead up to this one."""
-    if follower not in found.state.replicas:
-        return _refusal(position, NotLeaderError(f"node {follower} has no replica of {found.name}"))
+def _check(position: ReplicaPosition, found: Partition) -> ReplicaChunk | None:
+    """What a follower is told whose log does not lead up to what comes next here."""
     view = found.view
     verdict = check_position(
         view.end_offset_for_epoch,

@@ -77,9 +77,9 @@ _BEGUN_BESIDE = (
     "        began = asyncio.get_running_loop().create_future()\n"
     "        began.set_result(self._begin(leader_epoch))\n"
 )
-_CHECKED = "        refusal = _check(position, found, self._follower)\n"
+_CHECKED = "            refusal = _check(position, found)\n"
 _COUNTS = "self._acknowledge(found, position)\n"
-_EARLY = "            self._feed_of(key, expected, self._feeds.get(key)).early = position\n"
+_EARLY = "            self._feed_of(key, expected).early = position\n"
 _COPIED_SYNC = "work, target, target.sync_before_ack, future"
 _LOWERED = (
     "            self._ledger.append({target.key: low})\n"
@@ -109,7 +109,7 @@ BUGS = (
         "a position counts before it is checked",
         SERVER,
         _CHECKED,
-        f"        {_COUNTS}{_CHECKED}",
+        f"            {_COUNTS}{_CHECKED}",
         SESSION_TESTS,
     ),
     Bug(
@@ -221,6 +221,20 @@ BUGS = (
         "position.end_offset != self._kept_from or ",
         "",
         FRAME_TESTS,
+    ),
+    Bug(
+        "an expected end fits whatever its epoch",
+        FEED,
+        "position.last_epoch == position.leader_epoch ==",
+        "position.leader_epoch ==",
+        SESSION_TESTS,
+    ),
+    Bug(
+        "an expected end fits below the start",
+        FEED,
+        " >= self.partition.log.start_offset\n",
+        "\n",
+        SESSION_TESTS,
     ),
     Bug(
         "kept batches outlive a leadership",

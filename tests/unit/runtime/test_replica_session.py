@@ -328,6 +328,20 @@ async def test_logs_that_part_are_told_where(rig: Rig) -> None:
     assert offsets(await rig.chunk()) == [2]
 
 
+async def test_the_end_of_the_last_chunk_fits_only_with_its_epoch_and_within_the_log(
+    rig: Rig,
+) -> None:
+    rig.at(0, -1)
+    await rig.wrote(1)
+    await rig.chunk()
+    rig.at(1, last_epoch=3)
+    assert (await rig.chunk()).diverging == EpochEnd(-1, 0)
+    await rig.wrote(1, 1)
+    rig.partition.log.trim(2)
+    rig.at(1)
+    assert (await rig.chunk()).too_low
+
+
 async def test_who_is_below_the_start_is_told_so(rig: Rig) -> None:
     await rig.wrote(2, 2)
     rig.bench.followers_at(4, 2, 3)
