@@ -28,53 +28,53 @@ class MalformedError(InvalidRequestError):
 class Reader:
     """Reads one frame from front to back. Every method raises MalformedError."""
 
-    __slots__ = ("_at", "_data", "_elements", "flexible")
+    __slots__ = ("_data", "_elements", "at", "flexible")
 
     def __init__(self, data: Buffer, *, flexible: bool = False) -> None:
         self._data = memoryview(data)
-        self._at = 0
+        self.at = 0
         self._elements = 0
         #: Whether lengths are varints.
         self.flexible = flexible
 
     def _beyond_end(self, size: int) -> MalformedError:
-        return MalformedError(f"a field of {size} bytes at byte {self._at} exceeds the frame")
+        return MalformedError(f"a field of {size} bytes at byte {self.at} exceeds the frame")
 
     def take(self, size: int) -> memoryview:
-        at = self._at
+        at = self.at
         if (end := at + size) > len(self._data):
             raise self._beyond_end(size)
-        self._at = end
+        self.at = end
         return self._data[at:end]
 
     def peek(self, size: int) -> memoryview:
         """The next `size` bytes, or all that are left."""
-        return self._data[self._at : self._at + size]
+        return self._data[self.at : self.at + size]
 
     def unpack(self, layout: Struct) -> tuple[Any, ...]:
         try:
-            values = layout.unpack_from(self._data, self._at)
+            values = layout.unpack_from(self._data, self.at)
         except struct.error:
             raise self._beyond_end(layout.size) from None
-        self._at += layout.size
+        self.at += layout.size
         return values
 
     def varint(self) -> int:
         try:
-            value = self._data[self._at]
-            self._at += 1
+            value = self._data[self.at]
+            self.at += 1
             if value < 0x80:
                 return value
             value &= 0x7F
             for shift in (7, 14, 21, 28):
-                byte = self._data[self._at]
-                self._at += 1
+                byte = self._data[self.at]
+                self.at += 1
                 value |= (byte & 0x7F) << shift
                 if byte < 0x80:
                     return value
         except IndexError:
             raise self._beyond_end(1) from None
-        raise MalformedError(f"the varint before byte {self._at} has more than 5 bytes")
+        raise MalformedError(f"the varint before byte {self.at} has more than 5 bytes")
 
     def length(self, layout: Struct) -> int:
         """The length of a string, of bytes or of an array; negative for null."""
@@ -101,7 +101,7 @@ class Reader:
         try:
             return str(self.take(size), "utf-8")
         except UnicodeDecodeError:
-            raise MalformedError(f"the string before byte {self._at} is not UTF-8") from None
+            raise MalformedError(f"the string before byte {self.at} is not UTF-8") from None
 
     def tags(self) -> dict[int, memoryview]:
         """The tagged fields at the end of a struct."""

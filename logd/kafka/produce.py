@@ -15,7 +15,7 @@ from logd.kafka.edge import Api, Call, FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code, code_of, message_of, no_transactions
 from logd.kafka.leaders import name_leader
 from logd.kafka.outbox import Outbox, Owed
-from logd.kafka.produce_codec import PRODUCE, Request, read_request, write_success
+from logd.kafka.produce_codec import PRODUCE, Request, RequestReader, write_success
 from logd.node import limits
 from logd.node.checks import ACKS, check_count
 from logd.node.writer import Batch, Result
@@ -104,6 +104,7 @@ class _Producing:
             meter=edge.requests.of("kafka.Produce"),
             where="Kafka's Produce",
         )
+        self._reader = RequestReader()
         self._next_id = 0
         self._open: dict[int, _Response] = {}
         #: First batches without a result: by their id, and the latest of each sequence.
@@ -120,7 +121,7 @@ class _Producing:
         topic_ids: dict[str, bytes] = {}
         try:
             for frame in frames:
-                request = read_request(frame)
+                request = self._reader.read(frame)
                 session.client_id = request.client_id
                 check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
                 if self._beginning and self._follows_first(request):

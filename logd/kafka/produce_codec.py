@@ -6,8 +6,8 @@ node's work for that batch. The tables stay the definition: a test compares the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from functools import cache
+from collections.abc import Sequence
+from functools import cache, lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -19,6 +19,11 @@ from logd.runtime.records.outcomes import ProduceOutcome
 
 PRODUCE: Final = SCHEMAS["Produce"]
 _HEADER: Final = Struct(">6xhih")
+_VERSION_AND_ID: Final = Struct(">6xhi")
+_PARTITION_AND_LENGTH: Final = Struct(">iBB")
+#: Of the partition, the topic and the request.
+_NO_TAGS: Final = bytes(3)
+_PREAMBLE_END_MAX: Final = 1_024
 _ACKS_AND_TIMEOUT: Final = Struct(">hi")
 _SIZE_AND_ID: Final = Struct(">ii")
 _FIRST_VERSION_WITH_LOG_START: Final = 5
@@ -43,8 +48,48 @@ class Request(NamedTuple):
     batches: list[Buffer]
 
 
-def read_request(frame: Buffer) -> Request:
-    """Decode a whole frame in a served version. Raises MalformedError."""
+class RequestReader:
+    """Reads the requests of one connection.
+
+    A request with one batch often equals the one before, up to the number of its partition. That
+    part is compared, not read.
+    """
+
+    def __init__(self) -> None:
+        self._last: Request | None = None
+        #: The bytes of `_last` between its correlation id and its partition.
+        self._preamble = b""
+
+    def read(self, frame: Buffer) -> Request:
+        """Decode a whole frame in a served version. Raises MalformedError."""
+        if self._last and isinstance(frame, bytes) and (request := self._like(self._last, frame)):
+            return request
+        request, at = _read_request(frame)
+        is_single = len(request.topics) == len(request.batches) == 1
+        if is_single and request.version in PRODUCE.flexible and at <= _PREAMBLE_END_MAX:
+            self._last = request._replace(batches=[])
+            self._preamble = bytes(frame[_VERSION_AND_ID.size : at])
+        return request
+
+    def _like(self, last: Request, frame: bytes) -> Request | None:
+        at = _VERSION_AND_ID.size + len(self._preamble)
+        if len(frame) < at + _PARTITION_AND_LENGTH.size or not frame.endswith(_NO_TAGS):
+            return None
+        version, correlation_id = _VERSION_AND_ID.unpack_from(frame)
+        if version != last.version or not frame.startswith(self._preamble, _VERSION_AND_ID.size):
+            return None
+        partition, low, high = _PARTITION_AND_LENGTH.unpack_from(frame, at)
+        # A varint of one byte or of two.
+        at, length = (at + 5, low) if low < 0x80 else (at + 6, low & 0x7F | high << 7)
+        end = len(frame) - len(_NO_TAGS)
+        if low & high & 0x80 or not length or at + length - 1 != end:
+            return None
+        topics = [(last.topics[0][0], [partition])]
+        return Request(version, correlation_id, *last[2:6], topics, [frame[at:end]])
+
+
+def _read_request(frame: Buffer) -> tuple[Request, int]:
+    """Also returns where the last topic's partitions begin."""
     data = Reader(frame)
     version, correlation_id, size = data.unpack(_HEADER)
     client_id = data.text(size) if size > 0 else ""
@@ -56,12 +101,14 @@ def read_request(frame: Buffer) -> Request:
     acks, timeout_ms = data.unpack(_ACKS_AND_TIMEOUT)
     topics: Topics = []
     batches: list[Buffer] = []
+    at = 0
     for _ in data.array("topic_data"):
         if (size := data.length(INT16)) < 0:
             raise MalformedError("the field name is null")
         partitions: list[int] = []
         topics.append((data.text(size), partitions))
-        for _ in data.array("partition_data"):
+        elements, at = data.array("partition_data"), data.at
+        for _ in elements:
             partitions += data.unpack(INT32)
             size = data.length(INT32)
             batches.append(data.take(size) if size > 0 else b"")
@@ -71,9 +118,8 @@ def read_request(frame: Buffer) -> Request:
             data.tags()
     if flexible:
         data.tags()
-    return Request(
-        version, correlation_id, client_id, is_transactional, acks, timeout_ms, topics, batches
-    )
+    head = (version, correlation_id, client_id, is_transactional, acks, timeout_ms)
+    return Request(*head, topics, batches), at
 
 
 @cache
@@ -85,12 +131,32 @@ def _layout(version: int) -> tuple[bytes, int, bytes]:
     return b"", size, b"\0\0\0\0\xff\xff" * (version >= _FIRST_VERSION_WITH_MESSAGE)
 
 
-def write_success(request: Request, outcomes: Iterable[ProduceOutcome]) -> bytes:
+def write_success(request: Request, outcomes: Sequence[ProduceOutcome]) -> bytes:
     """The frame of a response with one outcome for each batch."""
-    tags, size, no_errors = _layout(request.version)
+    version, topics = request.version, request.topics
+    if len(outcomes) == len(topics) == 1:
+        (name, (partition,)), outcome = topics[0], outcomes[0]
+        before, size, after = _around_single(version, name)
+        answer = _ANSWER.pack(partition, outcome.base_offset, -1, outcome.log_start_offset)
+        body = before + answer[:size] + after
+    else:
+        body = b"".join(_body(version, topics, outcomes))
+    return _SIZE_AND_ID.pack(INT32.size + len(body), request.correlation_id) + body
+
+
+@lru_cache(maxsize=1_024)
+def _around_single(version: int, name: str) -> tuple[bytes, int, bytes]:
+    """What precedes the answer of a response with one batch, its size, and what follows."""
+    parts = _body(version, [(name, [0])], [ProduceOutcome(0, 0, 0, False, 0, 0, False)])
+    *before, answer = parts[:-4]
+    return b"".join(before), len(answer), b"".join(parts[-4:])
+
+
+def _body(version: int, topics: Topics, outcomes: Sequence[ProduceOutcome]) -> list[bytes]:
+    tags, size, no_errors = _layout(version)
     flexible, remaining = bool(tags), iter(outcomes)
-    parts = [tags, encoded_length(INT32, len(request.topics), flexible)]
-    for name, partitions in request.topics:
+    parts = [tags, encoded_length(INT32, len(topics), flexible)]
+    for name, partitions in topics:
         text = name.encode()
         parts += (
             encoded_length(INT16, len(text), flexible),
@@ -104,5 +170,4 @@ def write_success(request: Request, outcomes: Iterable[ProduceOutcome]) -> bytes
         parts.append(tags)
     # The throttle time.
     parts += (b"\0\0\0\0", tags)
-    body = b"".join(parts)
-    return _SIZE_AND_ID.pack(INT32.size + len(body), request.correlation_id) + body
+    return parts

@@ -24,7 +24,6 @@ from logd_wire.limits import MIB
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.fetch_session import (
-    RECENT_BYTES_MAX,
     RECENT_MS,
     RESERVE_BYTES,
     CheckPartition,
@@ -113,10 +112,15 @@ class OnceFetcher:
 
     def move(self, position: Position, offset: int, leader_epoch: int, bytes_max: int) -> None:
         """Add a position, or change it."""
+        partition, same_epoch = position.partition, leader_epoch == position.leader_epoch
         position.offset = offset
         position.leader_epoch = leader_epoch
         position.bytes_max = bytes_max
-        self.positions[position] = self._touched[position] = None
+        if partition and same_epoch and 0 <= offset == position.high_watermark:
+            # It has caught up. If there is more by now, its listener has touched it.
+            self._behind.pop(position, None)
+        else:
+            self.positions[position] = self._touched[position] = None
 
     def forget(self, position: Position) -> None:
         del self.positions[position]
@@ -148,7 +152,7 @@ class OnceFetcher:
         ]
         before_ms, self._looked_ms = self._looked_ms, self._clock.monotonic_ms()
         is_fresh = survey.is_new and self._looked_ms - before_ms <= RECENT_MS
-        recent = is_fresh and survey.available <= RECENT_BYTES_MAX
+        recent = is_fresh and survey.available <= RESERVE_BYTES
         results = await self._read(reads, bytes_max, recent=recent) if reads else {}
         return self._news(survey, results)
 

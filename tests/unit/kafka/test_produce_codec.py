@@ -8,9 +8,13 @@ import pytest
 
 from logd.kafka.framing import decode_request, encode_response
 from logd.kafka.primitives import MalformedError
-from logd.kafka.produce_codec import PRODUCE, read_request, write_success
+from logd.kafka.produce_codec import PRODUCE, RequestReader, write_success
 from logd.runtime.records.outcomes import ProduceOutcome
 from tests.support.kafka import frame
+
+
+def read_request(data):
+    return RequestReader().read(data)
 
 
 def random_frame(rng, version):
@@ -84,6 +88,29 @@ def test_responses_have_the_same_bytes(version):
                 answers.append({"index": index, "base_offset": base, "log_start_offset": start})
         expected = encode_response(decode_request(data)[0], {"responses": topics})
         assert write_success(request, outcomes) == b"".join(expected)
+
+
+@pytest.mark.parametrize("version", [3, 5, 8, 9, 12])
+def test_a_request_like_the_one_before(version):
+    rng, reader = random.Random(version), RequestReader()
+
+    def single(size, in_version=version):
+        data = [{"index": rng.randrange(2**31), "records": None if size < 0 else bytes(size)}]
+        topics = [{"name": "t", "partition_data": data}]
+        return frame("Produce", in_version, rng.randrange(2**31), acks=1, topic_data=topics)
+
+    for size in (-1, 0, 1, 126, 127, 16_382, 16_383, 32_000):
+        data = single(size)
+        variants = [data, single(size, 10), data + bytes(1), data[:-1], data[:38]]
+        for at in {*range(8, min(len(data), 42)), *range(len(data) - 4, len(data))}:
+            variants += [data[:at] + bytes([byte]) + data[at + 1 :] for byte in (0, 1, 0x81)]
+        for each in variants:
+            reader.read(single(5))
+            assert outcome_of(reader.read, each) == outcome_of(by_tables, each)
+    answer = {"index": (request := reader.read(data)).topics[0][1][0], "base_offset": 7}
+    topics = [{"name": "t", "partition_responses": [answer | {"log_start_offset": 3}]}]
+    expected = b"".join(encode_response(decode_request(data)[0], {"responses": topics}))
+    assert write_success(request, [ProduceOutcome(7, 1, 2, True, 1, 3, False)]) == expected
 
 
 def test_large_batches_are_not_copied():
