@@ -14,7 +14,7 @@ from logd.kafka.apis import APIS
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.connection import Connection, Phase, Shared
 from logd.kafka.edge import KafkaEdge, Session
-from logd.kafka.stream import SMALL_FRAME_BYTES
+from logd.kafka.stream import RUN_BYTES
 from logd.model.node_config import LimitsSection
 from logd.node.entrance import CONTENDED_PATIENCE_MS, LOGIN_PATIENCE_MS, STOP_PATIENCE_MS, Entrance
 from logd.node.logins.origin import Origin
@@ -53,7 +53,7 @@ class KafkaServer:
             closed=closed,
             insecure=insecure,
         )
-        buffer = memoryview(bytearray(SMALL_FRAME_BYTES))
+        buffer = memoryview(bytearray(RUN_BYTES))
         self._shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), buffer)
         self._connections: dict[asyncio.Task[None], Connection] = {}
         self._sweeper: asyncio.Task[None] | None = None

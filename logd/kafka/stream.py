@@ -18,6 +18,9 @@ from logd.kafka.framing import FRAME_BYTES_MIN, PREFIX
 from logd.kafka.primitives import INT32
 
 SMALL_FRAME_BYTES: Final = 32 * KIB
+#: The read-ahead behind a run of small frames. A busy event loop reads a socket seldom, and what
+#: one read leaves behind misses the writer's next round.
+RUN_BYTES: Final = 128 * KIB
 
 
 class Stream(asyncio.BufferedProtocol):
@@ -66,7 +69,9 @@ class Stream(asyncio.BufferedProtocol):
                 break
             frames.append(bytes(received[at:end]))
             at = end
-        del received[:at]
+        if frames:
+            del received[:at]
+            self._ahead_max = RUN_BYTES
         return frames
 
     async def read_into(self, target: memoryview) -> None:
@@ -139,7 +144,7 @@ class Stream(asyncio.BufferedProtocol):
         self.transport = cast("asyncio.Transport", transport)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._target or self._shared[: self._ahead_max]
+        return self._target or self._shared[: max(self._ahead_max - len(self._received), 1)]
 
     def buffer_updated(self, nbytes: int) -> None:
         if self._target:

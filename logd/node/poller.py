@@ -124,4 +124,7 @@ class Poller:
         topic = self._allowed.get(at.topic)
         if topic is None:
             raise refusals[at.topic]
-        return self._broker.find(TopicPartitionId(topic.topic_id, at.number), at.leader_epoch)
+        key = at.partition.id if at.partition else None
+        if key is None or key.topic_id != topic.topic_id:
+            key = TopicPartitionId(topic.topic_id, at.number)
+        return self._broker.find(key, at.leader_epoch)
