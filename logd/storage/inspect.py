@@ -101,7 +101,7 @@ def _read_journal(root: Path, report: VerifyReport) -> tuple[Replay, dict[LogKey
     files = RealFiles(root)
     ledger = Ledger.read(files, LEDGER)
     replay = Replay(files, ledger.floors)
-    if replay.frames:
+    if replay.frames or replay.damage:
         counts = replay.frames, len(replay.logs), replay.size_bytes
         report.journal = JournalReport(*counts, replay.damage)
     return replay, ledger.ends | replay.raised_ends(ledger.ends)

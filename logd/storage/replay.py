@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import zip_longest
 
 from logd_wire.errors import StorageFullError
 from logd_wire.words import counted
@@ -18,7 +19,7 @@ from logd_wire.words import counted
 from logd.storage.data_dir import PARTITIONS, DataDirectory, partition_name
 from logd.storage.files import Files, is_no_space, join, pwrite_all, read_all
 from logd.storage.journal import delete_journal
-from logd.storage.journal_format import JOURNAL, parse_journal_name, read_frames
+from logd.storage.journal_format import JOURNAL, JournalName, parse_journal_name, read_frames
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.segment import Segment
 
@@ -54,13 +55,21 @@ class Replay:
         self.frames = 0
         #: Frames that do not verify although later ones do, in words.
         self.damage: list[str] = []
-        for listed in files.list_dir(JOURNAL) if files.exists(JOURNAL) else ():
-            self._read(listed.name, floors)
+        listed = files.list_dir(JOURNAL) if files.exists(JOURNAL) else ()
+        names = sorted(filter(None, (parse_journal_name(each.name) for each in listed)))
+        for name, following in zip_longest(names, names[1:]):
+            end = self._read(name, floors)
+            # A file is made only once all earlier frames are durable.
+            if following is not None and end < following.first_sequence:
+                lost = counted(following.first_sequence - end, "frame")
+                self.damage.append(f"{join(JOURNAL, str(name))}: {lost} at its end cannot be read")
 
-    def _read(self, file_name: str, floors: Mapping[LogKey, int]) -> None:
-        name, path = parse_journal_name(file_name), join(JOURNAL, file_name)
-        for frame in read_frames(name, read_all(self._files, path)) if name else ():
+    def _read(self, name: JournalName, floors: Mapping[LogKey, int]) -> int:
+        """Return the sequence that follows the last frame of the file."""
+        path, end = join(JOURNAL, str(name)), name.first_sequence
+        for frame in read_frames(name, read_all(self._files, path)):
             self.frames += 1
+            end = frame.sequence + 1
             if frame.lost:
                 lost = counted(frame.lost, "frame")
                 self.damage.append(f"{path}: {lost} before byte {frame.position} cannot be read")
@@ -74,6 +83,7 @@ class Replay:
                     run.data += data
                 else:
                     log.runs.append(Run(base, position, bytearray(data)))
+        return end
 
     @property
     def size_bytes(self) -> int:

@@ -21,6 +21,7 @@ from tests.support import (
     controller_mutants,
     group_driver_mutants,
     group_mutants,
+    journal_mutants,
     replication_mutants,
     storage_mutants,
 )
@@ -34,7 +35,7 @@ QUICK = (
     replication_mutants.TABLE,
 )
 #: Whole files of tests look for a bug.
-LONG = (admin_mutants.TABLE, storage_mutants.TABLE)
+LONG = (admin_mutants.TABLE, journal_mutants.TABLE, storage_mutants.TABLE)
 TABLES = (*QUICK, *LONG, codec_mutants.TABLE)
 
 

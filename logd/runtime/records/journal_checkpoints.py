@@ -53,7 +53,8 @@ class JournalCheckpoints:
             self.begin_if_due(spawn)
             if self._task is not None:
                 await self._task
-            elif self._journal.is_empty:
+            # In a later round: the one that has sealed may still be syncing a frame.
+            elif await self._on_writer(lambda: self._journal.is_empty):
                 return
 
     async def _run(self) -> None:
