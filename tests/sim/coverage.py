@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from tests.sim.journal.states import JOURNAL_STATES
+
 STATES = (
     "acknowledged",
     "crash at a file operation",
@@ -12,6 +14,7 @@ STATES = (
     "dedup hit",
     "disk full",
     "fsync failed",
+    *JOURNAL_STATES,
     "ledger compaction",
     "log compacted",
     "power loss",

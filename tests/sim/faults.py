@@ -16,6 +16,7 @@ from logd.testing.process import SimProcess
 from logd.testing.rng import SimRng
 from logd.testing.trace import Trace
 from tests.sim.coverage import Sometimes
+from tests.sim.journal.states import JOURNAL_SIZES
 from tests.sim.seeds import draw_few
 from tests.sim.watch import Watch
 
@@ -52,6 +53,7 @@ class Plan:
     segment_bytes: int
     producers: int
     consumers: int
+    journal_bytes: str
 
 
 def draw_plan(rng: SimRng, *, few: bool) -> Plan:
@@ -76,6 +78,7 @@ def draw_plan(rng: SimRng, *, few: bool) -> Plan:
         segment_bytes=rng.choice((1024, 4096, 65_536)),
         producers=rng.randint(1, 3),
         consumers=rng.randint(1, 2),
+        journal_bytes=rng.choice(JOURNAL_SIZES),
     )
 
 

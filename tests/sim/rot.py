@@ -20,6 +20,7 @@ from logd.storage.memory_files import MemoryFiles
 from logd.testing.process import SimProcess
 from tests.sim.consumers import open_consumer, take
 from tests.sim.history import Seen
+from tests.sim.journal.states import replay_now
 from tests.sim.producers import send_one
 from tests.sim.world import Topic, World
 
@@ -83,6 +84,7 @@ async def rot(world: World, process: SimProcess) -> list[str]:
     ]
     await world.client_clock.sleep_ms(SETTLE_MS)
     process.crash(power_loss=False)
+    replay_now(process.files)
     hook, process.files.before = process.files.before, None
     damage = choose_damage(world, process.files, topic, 0)
     if damage is not None:

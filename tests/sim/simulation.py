@@ -30,6 +30,7 @@ from tests.sim.consumers import ConsumerWorker, drain
 from tests.sim.coverage import Sometimes
 from tests.sim.faults import Nemesis, Plan, draw_plan
 from tests.sim.history import Seen
+from tests.sim.journal.states import noting_journal_states
 from tests.sim.keyed import KeyedWorker
 from tests.sim.producers import ProducerWorker
 from tests.sim.retained import RetainedWorker
@@ -136,6 +137,7 @@ class Simulation:
             flags={
                 "listeners.grpc": ADDRESS,
                 "disk.free_bytes_min": str(plan.free_bytes_min),
+                "disk.journal_bytes": plan.journal_bytes,
                 "retention.check.interval.ms": "1000",
                 "log.cleaner.backoff.ms": "300",
                 "log.cleaner.dedupe.buffer.size": "64KiB",
@@ -156,7 +158,8 @@ class Simulation:
     def run(self) -> Outcome:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
         try:
-            self.loop.run(self._main(), limit_s=PHASE_S + 6 * DRAIN_S)
+            with noting_journal_states(self.sometimes):
+                self.loop.run(self._main(), limit_s=PHASE_S + 6 * DRAIN_S)
             self._judge()
         except Exception as error:
             self.problems.append(f"{type(error).__name__}: {error}")

@@ -37,11 +37,11 @@ BUGS = (
     Bug(
         "acknowledged before the sync",
         "logd/runtime/records/disk_driver.py",
-        "        if dirty:\n",
+        "        if dirty :=",
         "        for target, _ in points:\n"
         "            for operation in by_target.get(id(target), ()):\n"
         "                self._answer(operation)\n"
-        "        if dirty:\n",
+        "        if dirty :=",
         "power_loss",
         "ack-before-sync",
         "1:13",
@@ -91,9 +91,8 @@ BUGS = (
     Bug(
         "a failed sync is tried again",
         "logd/storage/sync.py",
-        "                for handle in self._handles:\n                    handle.file.sync()\n",
-        "                for handle in self._handles:\n"
-        "                    try:\n"
+        "handle.file.sync()\n",
+        "try:\n"
         "                        handle.file.sync()\n"
         "                    except OSError:\n"
         "                        handle.file.sync()\n",
@@ -119,11 +118,26 @@ BUGS = (
     Bug(
         "the name of a new segment is not synced",
         "logd/storage/sync.py",
-        "                if self.names_version is not None:\n"
-        "                    self._state.sync_names()\n",
-        "",
+        "if names:",
+        "if False:",
         "power_loss",
         "ack-before-sync|lost-write:|damage in",
+    ),
+    Bug(
+        "a frame of the journal is not synced",
+        "logd/storage/journal.py",
+        "into.file.sync()",
+        "pass",
+        "power_loss",
+        "ack-before-sync",
+    ),
+    Bug(
+        "a start does not replay the journal",
+        "logd/runtime/records/journal_checkpoints.py",
+        "list(replay.logs)",
+        "[]",
+        "power_loss",
+        "lost-write:|damage in",
     ),
     Bug(
         "the cleaner forgets the newest value of a key",

@@ -14,8 +14,8 @@ MUTANTS = (
     Mutant(
         "no-directory-sync-after-create",
         "sync",
-        "                if self.names_version is not None:\n                    self._state",
-        "                if self.names_version is None:\n                    self._state",
+        "if names:",
+        "if not names:",
     ),
     Mutant(
         "ledger-ignored",

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from tests.sim.journal.states import JOURNAL_STATES
+
 STATES = (
     "acknowledged by all in sync",
     "acknowledged by the leader alone",
     "all nodes lost power",
     "clean stop",
     "copy started over",
+    "damage found by a start",
     "damaged copy made anew",
     "dedup hit",
     "delete forgotten",
@@ -17,6 +20,7 @@ STATES = (
     "fsync failed",
     "in-sync set grown",
     "in-sync set shrunk",
+    *JOURNAL_STATES,
     "leader compacted",
     "leadership handed over",
     "leadership moved",

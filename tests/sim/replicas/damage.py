@@ -14,6 +14,7 @@ from logd.model.ids import TopicPartitionId
 from logd.storage import Ledger
 from logd.storage.memory_files import MemoryFiles
 from logd.testing.rng import SimRng
+from tests.sim.journal.states import replay_now
 from tests.sim.rot import corrupt
 from tests.sim.watch import folder_of
 
@@ -26,6 +27,7 @@ def damage_one(
 
     In the segment that holds the end of the ledger, which is read when a log is opened.
     """
+    replay_now(files)
     hook, files.before = files.before, None
     try:
         ends = Ledger.peek(files, "ledger")

@@ -28,6 +28,7 @@ from tests.sim.checker import check
 from tests.sim.consumers import ConsumerWorker, drain
 from tests.sim.coverage import Sometimes
 from tests.sim.history import Seen
+from tests.sim.journal.states import JOURNAL_SIZES, noting_journal_states
 from tests.sim.keyed import KeyedWorker
 from tests.sim.nodes import Nodes
 from tests.sim.producers import ProducerWorker
@@ -76,7 +77,8 @@ class ReplicaSimulation:
         self.plan = draw_plan(self.rng.child("plan"), short=is_short)
         if faults:
             self.plan = replace(self.plan, faults=faults)
-        self.trace(f"plan {self.plan}")
+        journal_bytes = self.rng.child("journal").choice(JOURNAL_SIZES)
+        self.trace(f"plan {self.plan}, journal {journal_bytes}")
         self.network = SimNetwork(
             self.loop, self.rng.child("network"), self.trace, link=self.plan.link
         )
@@ -98,8 +100,8 @@ class ReplicaSimulation:
             self.rng,
             latency=self.plan.latency,
             restart_max=self.plan.restart_max,
-            config=CLEANER,
-            may_be_damaged=lambda node_id, found: (node_id, found.id) in self.nemesis.damaged,
+            config={**CLEANER, "disk.journal_bytes": journal_bytes},
+            may_be_damaged=self._note_damage,
         )
         self.processes = self.nodes.processes
         self.operator = Operator(self.world, self.rng.child("operator"), NODES)
@@ -123,7 +125,8 @@ class ReplicaSimulation:
     def run(self) -> Outcome:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
         try:
-            self.loop.run(self._main(), limit_s=self.phase_s + 6 * DRAIN_S)
+            with noting_journal_states(self.sometimes):
+                self.loop.run(self._main(), limit_s=self.phase_s + 6 * DRAIN_S)
             self._judge()
         except Exception as error:
             self.problems.append(f"{type(error).__name__}: {error}")
@@ -217,6 +220,11 @@ class ReplicaSimulation:
                     self.changes.note(each.id, each.state)
                     self._note_repair(node_id, each)
             await self.world.client_clock.sleep_ms(20)
+
+    def _note_damage(self, node_id: int, found: Partition) -> bool:
+        """A start has found damage; return whether a fault has caused it."""
+        self.sometimes("damage found by a start")
+        return (node_id, found.id) in self.nemesis.damaged
 
     def _note_repair(self, node_id: int, each: Partition) -> None:
         """A copy that was damaged, and has none now, is one that was made anew."""
