@@ -12,9 +12,11 @@ from pathlib import Path
 import pytest
 from logd_client import Admin, OutcomeUnknownError, Producer, TimeoutError
 
+from logd.storage.inspect import verify_directory
 from tests.support.load import Load, find_losses, read_all
 from tests.support.nodes import RealNode
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
+from tests.support.samples import in_proof
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(600)]
 
@@ -25,9 +27,9 @@ DELIVERY_TIMEOUT_MS = 600_000
 RecordFigure = Callable[[str, int | float | str], None]
 
 
-def _create_topic(address: str) -> None:
+def _create_topic(address: str, partitions: int = PARTITIONS) -> None:
     with Admin(address) as admin:
-        admin.create_topic(TOPIC, partitions=PARTITIONS, config={"segment.bytes": "1MiB"})
+        admin.create_topic(TOPIC, partitions=partitions, config={"segment.bytes": "1MiB"})
 
 
 @pytest.fixture
@@ -40,16 +42,18 @@ def disk(tmp_path: Path) -> Iterator[LoopDisk]:
     made.close()
 
 
-def _rounds(node: RealNode, rounds: int, interrupt: Callable[[], None]) -> int:
+def _rounds(
+    node: RealNode, rounds: int, interrupt: Callable[[], None], partitions: int = PARTITIONS
+) -> int:
     """Load the node, interrupt it again and again, and look for everything acknowledged."""
     with node:
-        _create_topic(node.address)
+        _create_topic(node.address, partitions)
         loads = [
             Load(
                 node.address,
                 TOPIC,
                 number,
-                partitions=PARTITIONS,
+                partitions=partitions,
                 delivery_timeout_ms=DELIVERY_TIMEOUT_MS,
             )
             for number in range(2)
@@ -64,7 +68,7 @@ def _rounds(node: RealNode, rounds: int, interrupt: Callable[[], None]) -> int:
         for load in loads:
             load.stop()
         assert [error for load in loads for error in load.failed] == []
-        assert find_losses(loads, read_all(node.address, TOPIC, PARTITIONS)) == []
+        assert find_losses(loads, read_all(node.address, TOPIC, partitions)) == []
         assert node.stop() == 0
         return sum(load.count for load in loads)
 
@@ -118,6 +122,38 @@ def test_power_lost_under_load(disk: LoopDisk) -> None:
 def test_power_lost_twenty_times_under_load(disk: LoopDisk, record_figure: RecordFigure) -> None:
     record_figure("power loss: rounds", 20)
     record_figure("power loss: records acknowledged, all found", _power_rounds(disk, rounds=20))
+
+
+def _freeze_in_a_checkpoint(node: RealNode) -> None:
+    """The journal has two files from the beginning of a checkpoint to its end."""
+    deadline = time.monotonic() + 60
+    while True:
+        node.freeze()
+        if len(list(node.data_dir.glob("journal/*"))) == 2:
+            return
+        node.thaw()
+        assert time.monotonic() < deadline, "no checkpoint begins"
+        time.sleep(0.005)
+
+
+@pytest.mark.timeout(3_600)
+@pytest.mark.parametrize("rounds", [1, in_proof(20)])
+def test_power_lost_in_a_checkpoint_of_many_partitions(disk: LoopDisk, rounds: int) -> None:
+    settings = {"LOGD__DISK__JOURNAL_BYTES": "4MiB", "LOGD__DISK__FREE_BYTES_MIN": "0"}
+    node = RealNode(disk.path / "data", log_folder=disk.path.parent, settings=settings)
+    restored = []
+
+    def interrupt() -> None:
+        _freeze_in_a_checkpoint(node)
+        _lose_power(disk, node)
+        disk.unmount()
+        disk.mount()
+        report = verify_directory(node.data_dir)
+        assert report.ok, report
+        restored.append(sum("from the journal" in str(each.notes) for each in report.partitions))
+
+    _rounds(node, rounds, interrupt, partitions=60)
+    assert max(restored) >= 10, "only the journal had the newest records of many partitions"
 
 
 def test_a_sync_fails_and_then_the_power(tmp_path: Path) -> None:

@@ -12,11 +12,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from logd_client import LogdError
+from logd_client import Admin, LogdError
 
 from logd.metadata import METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
 from tests.support.kafka import RawClient
+from tests.support.load import Load, find_losses, read_all
 from tests.support.nodes import START_S, RealNode, free_port, installed_environment
 from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
 from tests.support.releases import install_release
@@ -24,6 +25,7 @@ from tests.support.releases import install_release
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 
 OLDEST_RELEASE = "6619831"
+WITHOUT_JOURNAL = "c319c8b"
 NEW = METADATA_VERSION
 #: Node 1 is the first controller, so these change it first, second and last.
 ORDERS = ["123", "321", "213", "231", "132"]
@@ -238,3 +240,57 @@ def test_a_queue_waits_for_old_nodes(cluster: RealCluster, old: Path) -> None:
     wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
     create()
     assert versions(cluster)[0] == 10
+
+
+@pytest.fixture(scope="module")
+def without_journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_release(WITHOUT_JOURNAL, tmp_path_factory.mktemp("release"))
+
+
+def serve(node: RealNode, installation: Path | None, loads: list[Load]) -> None:
+    """Start, find every record so far, and take some more."""
+    node.installation = installation
+    node.start()
+    with Admin(node.address) as admin:
+        admin.create_topic("orders", partitions=20, exist_ok=True)
+    assert find_losses(loads, read_all(node.address, "orders", 20)) == []
+    with Load(node.address, "orders", len(loads), partitions=20) as load:
+        for _ in range(3):
+            load.wait_for(100)
+    assert load.failed == []
+    loads.append(load)
+
+
+@pytest.mark.timeout(600)
+def test_a_release_without_a_journal_opens_a_stopped_directory_and_refuses_a_crashed_one(
+    without_journal: Path, tmp_path: Path
+) -> None:
+    node, loads = RealNode(tmp_path / "data"), []
+    journal = node.data_dir / "journal"
+    try:
+        serve(node, without_journal, loads)
+        assert node.stop() == 0
+        serve(node, None, loads)
+        assert journal.exists()
+        assert node.stop() == 0
+        serve(node, without_journal, loads)
+        node.kill()
+        serve(node, None, loads)
+        node.kill()
+
+        before = {path: path.read_bytes() for path in journal.iterdir()}
+        node.installation = without_journal
+        node.launch()
+        assert node.wait(START_S) == 2
+        assert "has format version 2; this release reads up to 1" in node.log_tail()
+        assert "start the release that wrote it" in node.log_tail()
+        assert before and before == {path: path.read_bytes() for path in journal.iterdir()}
+
+        serve(node, None, loads)
+        assert "journal replayed" in node.log_path.read_text()
+        assert node.stop() == 0
+        serve(node, without_journal, loads)
+        assert node.stop() == 0
+    finally:
+        if node.running:
+            node.kill()
