@@ -172,7 +172,7 @@ MUTANTS = (
         CRASHES,
     ),
     Mutant("second-sync-believed", "storage/sync", "self._sync_error = error", "del error", FAULTS),
-    Mutant("rewrite-drops-floors", "storage/ledger", "sorted(self.floors.items())", "()", CRASHES),
+    Mutant("rewrite-drops-floors", "storage/ledger", "self.ends | floors", "self.ends", CRASHES),
 )
 
 TABLE = Table("logd", MUTANTS, "tests/sim/journal", ("tests",))

@@ -183,8 +183,8 @@ BUGS = (
     Bug(
         "a batch overtakes the epoch that it is to belong to",
         DRIVER,
-        "            if target is not None and self._apart.is_busy(target):\n",
-        "            if target is None and touches_any:\n",
+        "target is not None and self._apart.is_busy(target):",
+        "target is None and touches_any:",
         DRIVER_TESTS,
     ),
     Bug(
