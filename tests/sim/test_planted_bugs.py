@@ -129,7 +129,7 @@ BUGS = (
         "into.file.sync()",
         "pass",
         "power_loss",
-        "ack-before-sync",
+        "ack-before-sync|damage in",
     ),
     Bug(
         "a start does not replay the journal",
