@@ -268,15 +268,15 @@ MUTANTS = (
     Mutant(
         "duplicates-count-as-produced",
         "runtime/records/partition",
-        "        if appended.duplicate:\n",
-        "        if appended.base_offset < 0:\n",
+        "        if duplicate:\n",
+        "        if base_offset < 0:\n",
         _NODE,
     ),
     Mutant(
         "batches-count-as-records",
         "runtime/records/partition",
-        "records = appended.next_offset - appended.base_offset",
-        "records = 1",
+        "produced(next_offset - base_offset,",
+        "produced(1,",
         _NODE,
     ),
     Mutant(

@@ -74,7 +74,7 @@ def test_r06_after_a_failed_sync_no_stop_is_called_clean() -> None:
             await all_alike(cluster)
 
             def fail(operation: str, path: str) -> None:
-                if operation == "sync" and path.endswith(".log") and "partitions" in path:
+                if operation == "sync" and path.startswith(("partitions/", "journal/")):
                     raise OSError(errno.EIO, "input/output error", path)
 
             process.on_file_operation = fail
