@@ -3,7 +3,7 @@
 Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
 docs/on-disk-format.md describes the bytes.
 
-appending       `writing`, `copying`, `inside`, `sync`, `segment`, `epochs`, `producers`
+appending       `writing`, `copying`, `inside`, `sync`, `segment`, `epochs`, `producers`, `recent`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
 opening         `fresh`, `recovery`, `tail`, `walk`, `damage`
 deleting        `retention`, `clock_guard`, `truncation`, `deletion`, `cleaner`

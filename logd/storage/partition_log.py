@@ -307,7 +307,7 @@ class PartitionLog:
         new.index = SegmentIndex()
         self._sync.guarded(lambda: write_plain(self._files, new.path, b""))
         self._snapshots.write(self._producers, self._end)
-        old.sealed = True
+        old.sealed, old.recent = True, ()
         old.write_sidecars(self._files, self._context.identity)
         self._writer.drop()
         self._segments = (*self._segments, new)

@@ -30,6 +30,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 from logd.storage.access import LogContext, index_of, summarize
 from logd.storage.damage import Damage
 from logd.storage.handles import Handle
+from logd.storage.recent import read_recent
 from logd.storage.segment import Segment
 from logd.storage.walk import Found, Walker
 
@@ -144,6 +145,8 @@ class LogView:
         if offset == limit:
             return ReadResult(b"", offset)
         segments = self._segments
+        if (recent := segments[-1].recent) and offset >= recent[0][0]:
+            return tuple.__new__(ReadResult, read_recent(recent, offset, bytes_max, limit))
         index = bisect_right(segments, offset, key=_base_offset) - 1
         if index < 0 or self._context.damage.find(offset) is not None:
             raise self._data_loss(offset)
@@ -166,14 +169,13 @@ class LogView:
         self, handle: Handle, index: int, offset: int, bytes_max: int, limit: int
     ) -> ReadResult:
         segment = handle.segment
-        expected, position = segment.newest
-        if offset < expected:
-            entries = index_of(self._context, handle)
-            relative, position = entries.find_offset(offset - segment.base_offset)
-            expected = segment.base_offset + relative
+        relative, position = index_of(self._context, handle).find_offset(
+            offset - segment.base_offset
+        )
         if self._context.damage.ranges and self._context.damage.find(offset) is not None:
             raise self._data_loss(offset)
-        want = _Want(offset, bytes_max, min(limit, self._segment_end(index)), position, expected)
+        end = min(limit, self._segment_end(index))
+        want = _Want(offset, bytes_max, end, position, segment.base_offset + relative)
         try:
             return self._read_fast(handle, want)
         except _Unreadable:

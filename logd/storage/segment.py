@@ -20,8 +20,9 @@ from logd_wire import BatchHeader
 from logd_wire.checksum import crc32c
 
 from logd.storage.files import Files, join
+from logd.storage.recent import Recent
 from logd.storage.sidecar import decode_sidecar, encode_sidecar, read_sidecar, write_sidecar
-from logd.storage.walk import OFFSET_MAX, Found
+from logd.storage.walk import Found
 
 LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"
@@ -118,8 +119,8 @@ class Segment:
         "last_crc",
         "last_position",
         "max_timestamp",
-        "newest",
         "next_offset",
+        "recent",
         "sealed",
         "sidecars_stale",
         "size",
@@ -143,8 +144,7 @@ class Segment:
         self.first_crc = 0
         self.last_crc = 0
         self.last_position = 0
-        #: Base offset and position of the batch added last, for readers at the end of the log.
-        self.newest = (OFFSET_MAX, 0)
+        self.recent: Recent = ()
         self.max_timestamp = NO_TIMESTAMP
         self.first_append_ms = NO_TIMESTAMP
         self.last_append_ms = NO_TIMESTAMP
@@ -193,7 +193,6 @@ class Segment:
         self.last_position = position
         self.size = position + header.batch_length + 12
         self.next_offset = base_offset + header.last_offset_delta + 1
-        self.newest = (base_offset, position)
         self.sidecars_stale = True
 
     def add_found(self, found: Found, append_ms: int, index_interval: int) -> None:

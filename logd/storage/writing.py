@@ -14,6 +14,7 @@ from logd.storage.clock_guard import SKEW_MS_MAX
 from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
+from logd.storage.recent import RECENT_BATCHES, RECENT_BYTES_MAX
 from logd.storage.segment import HEAD_BYTES, RELATIVE_OFFSET_MAX, Segment
 from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
 
@@ -66,7 +67,9 @@ class BatchWriter:
         handle = self._handle or self.open(segment)
         base_offset, position, sync = segment.next_offset, segment.size, self._sync
         head = _HEAD.pack(base_offset, header.batch_length, leader_epoch, header.magic, header.crc)
-        parts = (head, memoryview(batch)[HEAD_BYTES:])
+        staged = sync.staged
+        copy = head + batch[HEAD_BYTES:] if staged and len(batch) <= RECENT_BYTES_MAX else b""
+        parts = (copy,) if copy else (head, memoryview(batch)[HEAD_BYTES:])
         try:
             written = handle.file.pwrite(parts, position)
             if written != len(batch):
@@ -83,7 +86,9 @@ class BatchWriter:
             index_interval=self._context.index_interval,
         )
         sync.dirty[segment] = handle
-        if (staged := sync.staged) is not None:
+        newest = (base_offset, segment.next_offset, copy)
+        segment.recent = (*segment.recent[1 - RECENT_BATCHES :], newest) if copy else ()
+        if staged is not None:
             staged.parts += parts
             staged.size = segment.size - staged.position
             if staged.size > STAGED_BYTES_MAX:
@@ -117,7 +122,7 @@ class BatchWriter:
         self._handle = None
 
 
-def _write_rest(handle: Handle, parts: tuple[Buffer, Buffer], position: int, written: int) -> None:
+def _write_rest(handle: Handle, parts: tuple[Buffer, ...], position: int, written: int) -> None:
     """Go on after a short write; the error behind it comes with the next one."""
     view = memoryview(b"".join(parts))
     while written < len(view):

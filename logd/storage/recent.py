@@ -1,0 +1,27 @@
+"""Copies of a log's last few small batches, which spare readers at its end the file.
+
+A read of the file costs several times the Python of a read from here, and gives the interpreter to
+the writer's thread meanwhile.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: A log keeps so many batches of up to this size, and only such as go through the journal.
+RECENT_BATCHES: Final = 4
+RECENT_BYTES_MAX: Final = 1024
+
+#: Adjacent batches up to the end of the log: base offset, next offset, bytes.
+Recent = tuple[tuple[int, int, bytes], ...]
+
+
+def read_recent(recent: Recent, offset: int, bytes_max: int, limit: int) -> tuple[bytes, int]:
+    """As `LogView.read`, for an offset that lies in `recent`."""
+    records, next_offset = b"", offset
+    for base, behind, batch in recent:
+        if base >= limit or (records and len(records) + len(batch) > bytes_max):
+            break
+        if behind > offset:
+            records, next_offset = records + batch, behind
+    return records, next_offset
