@@ -31,7 +31,7 @@ SEEDS = {
     "queue nodes": (queue_nodes.COMMAND, range(30)),
     "quorum": (quorum.COMMAND, range(50)),
     "raft": (raft.COMMAND, range(500)),
-    "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 60)),
+    "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
 }
 #: Those of replicas are 300 with the ones above, a few of them long; the others have few kinds of
 #: faults each, which reach no state that is not reached above, but many others.
@@ -40,19 +40,19 @@ MORE = {
     "node": (*range(FEW_FROM, FEW_FROM + 20), FEW_FROM + 307),
     "groups": range(FEW_FROM, FEW_FROM + 5),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
-    "replicas": (*range(12), *range(FEW_FROM + 60, FEW_FROM + 288)),
+    "replicas": (*range(12), *range(FEW_FROM + 62, FEW_FROM + 288)),
 }
 
 #: The seeds of `make test`: a few that reach every state, and some of `MORE`. `make proof` runs the
 #: others.
 SAMPLE = {
     "node": (2, 3, 9, 10, 23, FEW_FROM, FEW_FROM + 307),
-    "groups": (2, 4, 5, 6, 12, FEW_FROM),
+    "groups": (2, 4, 5, 6, 12, 32, FEW_FROM),
     "queues": range(30),
     "queue nodes": (6, 16, 19),
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
-    "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27))),
+    "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
 }
 
 pytestmark = pytest.mark.slow

@@ -210,7 +210,8 @@ def _chunks(draw: st.DrawFn, how: Drawing) -> SnapshotChunk:
 
 def _topics(how: Drawing) -> st.SearchStrategy[TopicImage]:
     hints = get_type_hints(TopicImage)
-    given = {each.name: _of(hints[each.name], each.name, how) for each in fields(TopicImage)}
+    names = [each.name for each in fields(TopicImage) if each.init]
+    given = {name: _of(hints[name], name, how) for name in names}
     # One that was only planned has no id.
     given["topic_id"] = ids if how.full else ids | st.just(b"")
     return st.builds(TopicImage, **given)

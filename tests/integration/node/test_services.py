@@ -57,6 +57,7 @@ DETAILS = {
     "bindings_of",
     "new_owner",
     "release",
+    "shared_budget",
 }
 #: These authorize each batch, message and subscription, as the test above and
 #: tests/integration/amqp/test_connections.py show.
