@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import struct
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader
+from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import LENGTH_PREFIX_BYTES
 from logd_wire.checksum import crc32c
 
@@ -22,8 +23,6 @@ from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
 _AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
 #: Base offset, length, leader epoch, magic and CRC: the `HEAD_BYTES` of a batch.
 _HEAD: Final = struct.Struct(">qiibI")
-
-Buffer = bytes | memoryview
 
 
 class Appended(NamedTuple):
@@ -122,7 +121,9 @@ class BatchWriter:
         self._handle = None
 
 
-def _write_rest(handle: Handle, parts: tuple[Buffer, ...], position: int, written: int) -> None:
+def _write_rest(
+    handle: Handle, parts: Sequence[bytes | memoryview], position: int, written: int
+) -> None:
     """Go on after a short write; the error behind it comes with the next one."""
     view = memoryview(b"".join(parts))
     while written < len(view):

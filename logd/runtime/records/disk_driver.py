@@ -91,7 +91,9 @@ class DiskDriver:
     ) -> None:
         self.handles = handles
         self.journal = journal
-        self._checkpoints = journal and JournalCheckpoints(journal, disk, self.call, self._give_up)
+        self._checkpoints = (
+            JournalCheckpoints(journal, disk, self.call, self._give_up) if journal else None
+        )
         self._disk = disk
         self._ledger = ledger
         self._clock = clock
