@@ -247,6 +247,22 @@ def without_journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return install_release(WITHOUT_JOURNAL, tmp_path_factory.mktemp("release"))
 
 
+def test_the_release_without_a_journal_goes_up_and_back_under_load(without_journal, tmp_path):
+    cluster = RealCluster(tmp_path)
+    for node in cluster.nodes.values():
+        node.installation = without_journal
+    with cluster:
+        load = KeyedLoad(cluster.bootstrap)
+        with load.running():
+            for installation in (None, without_journal):
+                for number in cluster.nodes:
+                    restart(cluster, number, installation)
+                    health = ("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
+                    old_cli(without_journal, cluster, *health)
+                    load.wait_for_progress()
+        assert load.acknowledged
+
+
 def serve(node: RealNode, installation: Path | None, loads: list[Load]) -> None:
     """Start, find every record so far, and take some more."""
     node.installation = installation

@@ -23,6 +23,7 @@ TESTS = (
     "tests/unit/wire/test_compiled.py",
     "tests/unit/wire/test_compiled_writing.py",
     "tests/unit/wire/test_compiled_memory.py",
+    "tests/unit/rpc/test_replica_codec.py",
 )
 FLOOD = "from tests.unit.wire.test_compiled_memory import flood; print(flood({inputs}, {seed}))"
 
