@@ -11,6 +11,7 @@
     │   ├── NotCoordinatorError, CoordinatorLoadingError, GroupNotFoundError
     │   ├── RebalanceError ─ InstanceIdError
     │   ├── InvalidRequestError ─ GroupNotEmptyError, InvalidGroupError
+    │   ├── TransactionAbortedError, TransactionNotFoundError, TransactionStateError
     │   └── OutcomeUnknownError, AuthError ─ AuthenticationError
     └── of the client alone (code < 0)
         ├── ConfigError, BootstrapError, NetworkError, TimeoutError, BufferFullError
@@ -88,6 +89,13 @@ class ErrorCode(IntEnum):
     INCONSISTENT_GROUP_PROTOCOL = 55
     INVALID_SESSION_TIMEOUT = 56
     UNAUTHENTICATED = 57
+    PRODUCER_FENCED = 58
+    INVALID_TRANSACTION_STATE = 59
+    TRANSACTION_ABORTED = 60
+    CONCURRENT_TRANSACTIONS = 61
+    UNSTABLE_OFFSET_COMMIT = 62
+    INVALID_TRANSACTION_TIMEOUT = 63
+    UNKNOWN_TRANSACTIONAL_ID = 64
 
     CONFIG = -1
     BOOTSTRAP = -2
@@ -121,6 +129,8 @@ RETRIABLE_CODES: frozenset[ErrorCode] = frozenset(
         ErrorCode.OFFSET_NOT_AVAILABLE,
         ErrorCode.NOT_COORDINATOR,
         ErrorCode.COORDINATOR_LOADING,
+        ErrorCode.CONCURRENT_TRANSACTIONS,
+        ErrorCode.UNSTABLE_OFFSET_COMMIT,
         ErrorCode.NETWORK,
         ErrorCode.BUFFER_FULL,
     }
@@ -328,6 +338,24 @@ class InvalidGroupError(InvalidRequestError):
     code = ErrorCode.INVALID_GROUP_ID
 
 
+class TransactionAbortedError(LogdError):
+    """Nothing of the transaction counts. The producer may do it again."""
+
+    code = ErrorCode.TRANSACTION_ABORTED
+
+
+class TransactionStateError(InvalidRequestError):
+    """The call does not fit the state of the transaction."""
+
+    code = ErrorCode.INVALID_TRANSACTION_STATE
+
+
+class TransactionNotFoundError(LogdError):
+    """The coordinator does not know the transactional id, or has forgotten it."""
+
+    code = ErrorCode.UNKNOWN_TRANSACTIONAL_ID
+
+
 class AuthError(LogdError):
     code = ErrorCode.AUTHORIZATION_FAILED
 
@@ -406,49 +434,13 @@ _CLASSES: dict[ErrorCode, type[LogdError]] = {
     ErrorCode.REBALANCE_IN_PROGRESS: RebalanceError,
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: InvalidGroupError,
     ErrorCode.INVALID_SESSION_TIMEOUT: InvalidGroupError,
+    ErrorCode.PRODUCER_FENCED: FencedError,
+    ErrorCode.INVALID_TRANSACTION_TIMEOUT: InvalidRequestError,
+    # Each class above that names a code of its own.
     **{
         cls.code: cls
-        for cls in (
-            CorruptBatchError,
-            UnsupportedCompressionError,
-            RecordTooLargeError,
-            InvalidRecordError,
-            UnknownTopicError,
-            NotLeaderError,
-            OffsetOutOfRangeError,
-            DataLossError,
-            FencedError,
-            OutOfOrderSequenceError,
-            InvalidRequestError,
-            StaleEpochError,
-            IneligibleReplicaError,
-            InvalidConfigError,
-            InvalidTopicNameError,
-            TopicExistsError,
-            StorageFullError,
-            StorageFailedError,
-            OverloadedError,
-            ShuttingDownError,
-            OutcomeUnknownError,
-            NotCoordinatorError,
-            CoordinatorLoadingError,
-            RebalanceError,
-            InstanceIdError,
-            GroupNotFoundError,
-            GroupNotEmptyError,
-            InvalidGroupError,
-            AuthError,
-            AuthenticationError,
-            ConfigError,
-            BootstrapError,
-            NetworkError,
-            TimeoutError,
-            BufferFullError,
-            ForkError,
-            ClosedError,
-            SerializationError,
-            NoOffsetError,
-        )
+        for cls in list(globals().values())
+        if isinstance(cls, type) and issubclass(cls, LogdError) and "code" in vars(cls)
     },
 }
 

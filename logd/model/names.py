@@ -13,6 +13,8 @@ _NAME: Final = re.compile(r"[a-zA-Z0-9._-]+", re.ASCII)
 INTERNAL_PREFIX: Final = "__"
 #: What consumer groups keep: members, assignments, committed offsets.
 GROUP_TOPIC: Final = "__consumer_offsets"
+#: The state of each transactional id.
+TRANSACTION_TOPIC: Final = "__transaction_state"
 #: Exists while a backup is being restored.
 RESTORE_TOPIC: Final = "__restore"
 INTERNAL_TOPICS: Final = (GROUP_TOPIC, RESTORE_TOPIC)

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from logd_proto.v1 import common_pb2 as logd_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13logd/v1/group.proto\x12\x07logd.v1\x1a\x14logd/v1/common.proto\"F\n\x0fTopicPartitions\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x12\n\npartitions\x18\x02 \x03(\x05\x12\r\n\x05topic\x18\x03 \x01(\t\"*\n\x16\x46indCoordinatorRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"C\n\x17\x46indCoordinatorResponse\x12(\n\x0b\x63oordinator\x18\x01 \x01(\x0b\x32\x13.logd.v1.LeaderHint\"\xae\x03\n\x15GroupHeartbeatRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12\x18\n\x0binstance_id\x18\x04 \x01(\tH\x00\x88\x01\x01\x12\x11\n\x04rack\x18\x05 \x01(\tH\x01\x88\x01\x01\x12\x1c\n\x14rebalance_timeout_ms\x18\x06 \x01(\x05\x12\x1a\n\x12session_timeout_ms\x18\x07 \x01(\x05\x12)\n\x0csubscription\x18\x08 \x01(\x0b\x32\x13.logd.v1.TopicNames\x12!\n\x14subscription_pattern\x18\t \x01(\tH\x02\x88\x01\x01\x12\x15\n\x08\x61ssignor\x18\n \x01(\tH\x03\x88\x01\x01\x12\'\n\x05owned\x18\x0b \x01(\x0b\x32\x18.logd.v1.OwnedPartitions\x12\x11\n\tclient_id\x18\x0c \x01(\t\x12\x13\n\x0bmax_wait_ms\x18\r \x01(\x05\x42\x0e\n\x0c_instance_idB\x07\n\x05_rackB\x17\n\x15_subscription_patternB\x0b\n\t_assignor\"\x1c\n\nTopicNames\x12\x0e\n\x06topics\x18\x01 \x03(\t\";\n\x0fOwnedPartitions\x12(\n\x06topics\x18\x01 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\"\xaa\x01\n\x16GroupHeartbeatResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x02 \x01(\x11\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x05\x12\x1a\n\x12session_timeout_ms\x18\x04 \x01(\x05\x12,\n\nassignment\x18\x05 \x01(\x0b\x32\x18.logd.v1.OwnedPartitions\"\x8b\x01\n\x14\x43ommitOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12&\n\x07offsets\x18\x04 \x03(\x0b\x32\x15.logd.v1.OffsetCommit\x12\x10\n\x08sequence\x18\x05 \x01(\x03\"k\n\x0cOffsetCommit\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x10\n\x08metadata\x18\x05 \x01(\t\"A\n\x15\x43ommitOffsetsResponse\x12(\n\x08outcomes\x18\x01 \x03(\x0b\x32\x16.logd.v1.OffsetOutcome\".\n\rOffsetOutcome\x12\x1d\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0e.logd.v1.Error\"z\n\x13\x46\x65tchOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12(\n\x06topics\x18\x04 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\"A\n\x14\x46\x65tchOffsetsResponse\x12)\n\x07offsets\x18\x01 \x03(\x0b\x32\x18.logd.v1.CommittedOffset\"\x95\x01\n\x0f\x43ommittedOffset\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0e\n\x06offset\x18\x04 \x01(\x03\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x10\n\x08metadata\x18\x06 \x01(\t\x12\x16\n\x0e\x63ommit_time_ms\x18\x07 \x01(\x03\"\x13\n\x11ListGroupsRequest\":\n\x12ListGroupsResponse\x12$\n\x06groups\x18\x01 \x03(\x0b\x32\x14.logd.v1.ListedGroup\"T\n\x0bListedGroup\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x0f\n\x07members\x18\x03 \x01(\x05\x12\x13\n\x0bgroup_epoch\x18\x04 \x01(\x05\"(\n\x14\x44\x65scribeGroupRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"\xca\x01\n\x15\x44\x65scribeGroupResponse\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x13\n\x0bgroup_epoch\x18\x03 \x01(\x05\x12\x18\n\x10\x61ssignment_epoch\x18\x04 \x01(\x05\x12\x10\n\x08\x61ssignor\x18\x05 \x01(\t\x12%\n\x07members\x18\x06 \x03(\x0b\x32\x14.logd.v1.GroupMember\x12(\n\x0b\x63oordinator\x18\x07 \x01(\x0b\x32\x13.logd.v1.LeaderHint\"\xaa\x03\n\x0bGroupMember\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x18\n\x0binstance_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x0c\n\x04rack\x18\x03 \x01(\t\x12\x11\n\tclient_id\x18\x04 \x01(\t\x12\x13\n\x0b\x63lient_host\x18\x05 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x06 \x01(\x11\x12\r\n\x05state\x18\x07 \x01(\t\x12\x14\n\x0csubscription\x18\x08 \x03(\t\x12\x1c\n\x14subscription_pattern\x18\t \x01(\t\x12,\n\nassignment\x18\n \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12*\n\x08revoking\x18\x0b \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12(\n\x06target\x18\x0c \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12\x1a\n\x12session_timeout_ms\x18\r \x01(\x05\x12\x1c\n\x14rebalance_timeout_ms\x18\x0e \x01(\x05\x12\x11\n\tsilent_ms\x18\x0f \x01(\x03\x42\x0e\n\x0c_instance_id\"#\n\x0fGroupLagRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"=\n\x10GroupLagResponse\x12)\n\npartitions\x18\x01 \x03(\x0b\x32\x15.logd.v1.PartitionLag\"\xd7\x01\n\x0cPartitionLag\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x11\n\tmember_id\x18\x04 \x01(\t\x12\x0e\n\x06offset\x18\x05 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x06 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x07 \x01(\x03\x12\x0f\n\x07records\x18\x08 \x01(\x03\x12\x0e\n\x06lag_ms\x18\t \x01(\x03\x12\x1d\n\x05\x65rror\x18\n \x01(\x0b\x32\x0e.logd.v1.Error\"R\n\x14\x44\x65leteOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12(\n\x06topics\x18\x02 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\"\x17\n\x15\x44\x65leteOffsetsResponse\"&\n\x12\x44\x65leteGroupRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"\x15\n\x13\x44\x65leteGroupResponse2\xba\x05\n\x05Group\x12T\n\x0f\x46indCoordinator\x12\x1f.logd.v1.FindCoordinatorRequest\x1a .logd.v1.FindCoordinatorResponse\x12L\n\tHeartbeat\x12\x1e.logd.v1.GroupHeartbeatRequest\x1a\x1f.logd.v1.GroupHeartbeatResponse\x12N\n\rCommitOffsets\x12\x1d.logd.v1.CommitOffsetsRequest\x1a\x1e.logd.v1.CommitOffsetsResponse\x12K\n\x0c\x46\x65tchOffsets\x12\x1c.logd.v1.FetchOffsetsRequest\x1a\x1d.logd.v1.FetchOffsetsResponse\x12\x45\n\nListGroups\x12\x1a.logd.v1.ListGroupsRequest\x1a\x1b.logd.v1.ListGroupsResponse\x12N\n\rDescribeGroup\x12\x1d.logd.v1.DescribeGroupRequest\x1a\x1e.logd.v1.DescribeGroupResponse\x12?\n\x08GroupLag\x12\x18.logd.v1.GroupLagRequest\x1a\x19.logd.v1.GroupLagResponse\x12N\n\rDeleteOffsets\x12\x1d.logd.v1.DeleteOffsetsRequest\x1a\x1e.logd.v1.DeleteOffsetsResponse\x12H\n\x0b\x44\x65leteGroup\x12\x1b.logd.v1.DeleteGroupRequest\x1a\x1c.logd.v1.DeleteGroupResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13logd/v1/group.proto\x12\x07logd.v1\x1a\x14logd/v1/common.proto\"F\n\x0fTopicPartitions\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x12\n\npartitions\x18\x02 \x03(\x05\x12\r\n\x05topic\x18\x03 \x01(\t\"*\n\x16\x46indCoordinatorRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"C\n\x17\x46indCoordinatorResponse\x12(\n\x0b\x63oordinator\x18\x01 \x01(\x0b\x32\x13.logd.v1.LeaderHint\"\xae\x03\n\x15GroupHeartbeatRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12\x18\n\x0binstance_id\x18\x04 \x01(\tH\x00\x88\x01\x01\x12\x11\n\x04rack\x18\x05 \x01(\tH\x01\x88\x01\x01\x12\x1c\n\x14rebalance_timeout_ms\x18\x06 \x01(\x05\x12\x1a\n\x12session_timeout_ms\x18\x07 \x01(\x05\x12)\n\x0csubscription\x18\x08 \x01(\x0b\x32\x13.logd.v1.TopicNames\x12!\n\x14subscription_pattern\x18\t \x01(\tH\x02\x88\x01\x01\x12\x15\n\x08\x61ssignor\x18\n \x01(\tH\x03\x88\x01\x01\x12\'\n\x05owned\x18\x0b \x01(\x0b\x32\x18.logd.v1.OwnedPartitions\x12\x11\n\tclient_id\x18\x0c \x01(\t\x12\x13\n\x0bmax_wait_ms\x18\r \x01(\x05\x42\x0e\n\x0c_instance_idB\x07\n\x05_rackB\x17\n\x15_subscription_patternB\x0b\n\t_assignor\"\x1c\n\nTopicNames\x12\x0e\n\x06topics\x18\x01 \x03(\t\";\n\x0fOwnedPartitions\x12(\n\x06topics\x18\x01 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\"\xaa\x01\n\x16GroupHeartbeatResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x02 \x01(\x11\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x05\x12\x1a\n\x12session_timeout_ms\x18\x04 \x01(\x05\x12,\n\nassignment\x18\x05 \x01(\x0b\x32\x18.logd.v1.OwnedPartitions\"\xcf\x01\n\x14\x43ommitOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12&\n\x07offsets\x18\x04 \x03(\x0b\x32\x15.logd.v1.OffsetCommit\x12\x10\n\x08sequence\x18\x05 \x01(\x03\x12\x18\n\x10transactional_id\x18\x06 \x01(\t\x12(\n\x08producer\x18\x07 \x01(\x0b\x32\x16.logd.v1.ProducerEpoch\"k\n\x0cOffsetCommit\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x10\n\x08metadata\x18\x05 \x01(\t\"A\n\x15\x43ommitOffsetsResponse\x12(\n\x08outcomes\x18\x01 \x03(\x0b\x32\x16.logd.v1.OffsetOutcome\".\n\rOffsetOutcome\x12\x1d\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0e.logd.v1.Error\"\x92\x01\n\x13\x46\x65tchOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x03 \x01(\x11\x12(\n\x06topics\x18\x04 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12\x16\n\x0erequire_stable\x18\x05 \x01(\x08\"A\n\x14\x46\x65tchOffsetsResponse\x12)\n\x07offsets\x18\x01 \x03(\x0b\x32\x18.logd.v1.CommittedOffset\"\x95\x01\n\x0f\x43ommittedOffset\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0e\n\x06offset\x18\x04 \x01(\x03\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x10\n\x08metadata\x18\x06 \x01(\t\x12\x16\n\x0e\x63ommit_time_ms\x18\x07 \x01(\x03\"\x13\n\x11ListGroupsRequest\":\n\x12ListGroupsResponse\x12$\n\x06groups\x18\x01 \x03(\x0b\x32\x14.logd.v1.ListedGroup\"T\n\x0bListedGroup\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x0f\n\x07members\x18\x03 \x01(\x05\x12\x13\n\x0bgroup_epoch\x18\x04 \x01(\x05\"(\n\x14\x44\x65scribeGroupRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"\xca\x01\n\x15\x44\x65scribeGroupResponse\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x13\n\x0bgroup_epoch\x18\x03 \x01(\x05\x12\x18\n\x10\x61ssignment_epoch\x18\x04 \x01(\x05\x12\x10\n\x08\x61ssignor\x18\x05 \x01(\t\x12%\n\x07members\x18\x06 \x03(\x0b\x32\x14.logd.v1.GroupMember\x12(\n\x0b\x63oordinator\x18\x07 \x01(\x0b\x32\x13.logd.v1.LeaderHint\"\xaa\x03\n\x0bGroupMember\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x18\n\x0binstance_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x0c\n\x04rack\x18\x03 \x01(\t\x12\x11\n\tclient_id\x18\x04 \x01(\t\x12\x13\n\x0b\x63lient_host\x18\x05 \x01(\t\x12\x14\n\x0cmember_epoch\x18\x06 \x01(\x11\x12\r\n\x05state\x18\x07 \x01(\t\x12\x14\n\x0csubscription\x18\x08 \x03(\t\x12\x1c\n\x14subscription_pattern\x18\t \x01(\t\x12,\n\nassignment\x18\n \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12*\n\x08revoking\x18\x0b \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12(\n\x06target\x18\x0c \x03(\x0b\x32\x18.logd.v1.TopicPartitions\x12\x1a\n\x12session_timeout_ms\x18\r \x01(\x05\x12\x1c\n\x14rebalance_timeout_ms\x18\x0e \x01(\x05\x12\x11\n\tsilent_ms\x18\x0f \x01(\x03\x42\x0e\n\x0c_instance_id\"#\n\x0fGroupLagRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"=\n\x10GroupLagResponse\x12)\n\npartitions\x18\x01 \x03(\x0b\x32\x15.logd.v1.PartitionLag\"\xd7\x01\n\x0cPartitionLag\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x11\n\tmember_id\x18\x04 \x01(\t\x12\x0e\n\x06offset\x18\x05 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x06 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x07 \x01(\x03\x12\x0f\n\x07records\x18\x08 \x01(\x03\x12\x0e\n\x06lag_ms\x18\t \x01(\x03\x12\x1d\n\x05\x65rror\x18\n \x01(\x0b\x32\x0e.logd.v1.Error\"R\n\x14\x44\x65leteOffsetsRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\x12(\n\x06topics\x18\x02 \x03(\x0b\x32\x18.logd.v1.TopicPartitions\"\x17\n\x15\x44\x65leteOffsetsResponse\"&\n\x12\x44\x65leteGroupRequest\x12\x10\n\x08group_id\x18\x01 \x01(\t\"\x15\n\x13\x44\x65leteGroupResponse2\xba\x05\n\x05Group\x12T\n\x0f\x46indCoordinator\x12\x1f.logd.v1.FindCoordinatorRequest\x1a .logd.v1.FindCoordinatorResponse\x12L\n\tHeartbeat\x12\x1e.logd.v1.GroupHeartbeatRequest\x1a\x1f.logd.v1.GroupHeartbeatResponse\x12N\n\rCommitOffsets\x12\x1d.logd.v1.CommitOffsetsRequest\x1a\x1e.logd.v1.CommitOffsetsResponse\x12K\n\x0c\x46\x65tchOffsets\x12\x1c.logd.v1.FetchOffsetsRequest\x1a\x1d.logd.v1.FetchOffsetsResponse\x12\x45\n\nListGroups\x12\x1a.logd.v1.ListGroupsRequest\x1a\x1b.logd.v1.ListGroupsResponse\x12N\n\rDescribeGroup\x12\x1d.logd.v1.DescribeGroupRequest\x1a\x1e.logd.v1.DescribeGroupResponse\x12?\n\x08GroupLag\x12\x18.logd.v1.GroupLagRequest\x1a\x19.logd.v1.GroupLagResponse\x12N\n\rDeleteOffsets\x12\x1d.logd.v1.DeleteOffsetsRequest\x1a\x1e.logd.v1.DeleteOffsetsResponse\x12H\n\x0b\x44\x65leteGroup\x12\x1b.logd.v1.DeleteGroupRequest\x1a\x1c.logd.v1.DeleteGroupResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -47,45 +47,45 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GROUPHEARTBEATRESPONSE']._serialized_start=764
   _globals['_GROUPHEARTBEATRESPONSE']._serialized_end=934
   _globals['_COMMITOFFSETSREQUEST']._serialized_start=937
-  _globals['_COMMITOFFSETSREQUEST']._serialized_end=1076
-  _globals['_OFFSETCOMMIT']._serialized_start=1078
-  _globals['_OFFSETCOMMIT']._serialized_end=1185
-  _globals['_COMMITOFFSETSRESPONSE']._serialized_start=1187
-  _globals['_COMMITOFFSETSRESPONSE']._serialized_end=1252
-  _globals['_OFFSETOUTCOME']._serialized_start=1254
-  _globals['_OFFSETOUTCOME']._serialized_end=1300
-  _globals['_FETCHOFFSETSREQUEST']._serialized_start=1302
-  _globals['_FETCHOFFSETSREQUEST']._serialized_end=1424
-  _globals['_FETCHOFFSETSRESPONSE']._serialized_start=1426
-  _globals['_FETCHOFFSETSRESPONSE']._serialized_end=1491
-  _globals['_COMMITTEDOFFSET']._serialized_start=1494
-  _globals['_COMMITTEDOFFSET']._serialized_end=1643
-  _globals['_LISTGROUPSREQUEST']._serialized_start=1645
-  _globals['_LISTGROUPSREQUEST']._serialized_end=1664
-  _globals['_LISTGROUPSRESPONSE']._serialized_start=1666
-  _globals['_LISTGROUPSRESPONSE']._serialized_end=1724
-  _globals['_LISTEDGROUP']._serialized_start=1726
-  _globals['_LISTEDGROUP']._serialized_end=1810
-  _globals['_DESCRIBEGROUPREQUEST']._serialized_start=1812
-  _globals['_DESCRIBEGROUPREQUEST']._serialized_end=1852
-  _globals['_DESCRIBEGROUPRESPONSE']._serialized_start=1855
-  _globals['_DESCRIBEGROUPRESPONSE']._serialized_end=2057
-  _globals['_GROUPMEMBER']._serialized_start=2060
-  _globals['_GROUPMEMBER']._serialized_end=2486
-  _globals['_GROUPLAGREQUEST']._serialized_start=2488
-  _globals['_GROUPLAGREQUEST']._serialized_end=2523
-  _globals['_GROUPLAGRESPONSE']._serialized_start=2525
-  _globals['_GROUPLAGRESPONSE']._serialized_end=2586
-  _globals['_PARTITIONLAG']._serialized_start=2589
-  _globals['_PARTITIONLAG']._serialized_end=2804
-  _globals['_DELETEOFFSETSREQUEST']._serialized_start=2806
-  _globals['_DELETEOFFSETSREQUEST']._serialized_end=2888
-  _globals['_DELETEOFFSETSRESPONSE']._serialized_start=2890
-  _globals['_DELETEOFFSETSRESPONSE']._serialized_end=2913
-  _globals['_DELETEGROUPREQUEST']._serialized_start=2915
-  _globals['_DELETEGROUPREQUEST']._serialized_end=2953
-  _globals['_DELETEGROUPRESPONSE']._serialized_start=2955
-  _globals['_DELETEGROUPRESPONSE']._serialized_end=2976
-  _globals['_GROUP']._serialized_start=2979
-  _globals['_GROUP']._serialized_end=3677
+  _globals['_COMMITOFFSETSREQUEST']._serialized_end=1144
+  _globals['_OFFSETCOMMIT']._serialized_start=1146
+  _globals['_OFFSETCOMMIT']._serialized_end=1253
+  _globals['_COMMITOFFSETSRESPONSE']._serialized_start=1255
+  _globals['_COMMITOFFSETSRESPONSE']._serialized_end=1320
+  _globals['_OFFSETOUTCOME']._serialized_start=1322
+  _globals['_OFFSETOUTCOME']._serialized_end=1368
+  _globals['_FETCHOFFSETSREQUEST']._serialized_start=1371
+  _globals['_FETCHOFFSETSREQUEST']._serialized_end=1517
+  _globals['_FETCHOFFSETSRESPONSE']._serialized_start=1519
+  _globals['_FETCHOFFSETSRESPONSE']._serialized_end=1584
+  _globals['_COMMITTEDOFFSET']._serialized_start=1587
+  _globals['_COMMITTEDOFFSET']._serialized_end=1736
+  _globals['_LISTGROUPSREQUEST']._serialized_start=1738
+  _globals['_LISTGROUPSREQUEST']._serialized_end=1757
+  _globals['_LISTGROUPSRESPONSE']._serialized_start=1759
+  _globals['_LISTGROUPSRESPONSE']._serialized_end=1817
+  _globals['_LISTEDGROUP']._serialized_start=1819
+  _globals['_LISTEDGROUP']._serialized_end=1903
+  _globals['_DESCRIBEGROUPREQUEST']._serialized_start=1905
+  _globals['_DESCRIBEGROUPREQUEST']._serialized_end=1945
+  _globals['_DESCRIBEGROUPRESPONSE']._serialized_start=1948
+  _globals['_DESCRIBEGROUPRESPONSE']._serialized_end=2150
+  _globals['_GROUPMEMBER']._serialized_start=2153
+  _globals['_GROUPMEMBER']._serialized_end=2579
+  _globals['_GROUPLAGREQUEST']._serialized_start=2581
+  _globals['_GROUPLAGREQUEST']._serialized_end=2616
+  _globals['_GROUPLAGRESPONSE']._serialized_start=2618
+  _globals['_GROUPLAGRESPONSE']._serialized_end=2679
+  _globals['_PARTITIONLAG']._serialized_start=2682
+  _globals['_PARTITIONLAG']._serialized_end=2897
+  _globals['_DELETEOFFSETSREQUEST']._serialized_start=2899
+  _globals['_DELETEOFFSETSREQUEST']._serialized_end=2981
+  _globals['_DELETEOFFSETSRESPONSE']._serialized_start=2983
+  _globals['_DELETEOFFSETSRESPONSE']._serialized_end=3006
+  _globals['_DELETEGROUPREQUEST']._serialized_start=3008
+  _globals['_DELETEGROUPREQUEST']._serialized_end=3046
+  _globals['_DELETEGROUPRESPONSE']._serialized_start=3048
+  _globals['_DELETEGROUPRESPONSE']._serialized_end=3069
+  _globals['_GROUP']._serialized_start=3072
+  _globals['_GROUP']._serialized_end=3770
 # @@protoc_insertion_point(module_scope)

@@ -116,12 +116,14 @@ class PartitionMetadata(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ProduceRequest(_message.Message):
-    __slots__ = ("batches", "part")
+    __slots__ = ("batches", "part", "transactional_id")
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     PART_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
     batches: _containers.RepeatedCompositeFieldContainer[ProduceBatch]
     part: bytes
-    def __init__(self, batches: _Optional[_Iterable[_Union[ProduceBatch, _Mapping]]] = ..., part: _Optional[bytes] = ...) -> None: ...
+    transactional_id: str
+    def __init__(self, batches: _Optional[_Iterable[_Union[ProduceBatch, _Mapping]]] = ..., part: _Optional[bytes] = ..., transactional_id: _Optional[str] = ...) -> None: ...
 
 class ProduceBatch(_message.Message):
     __slots__ = ("id", "topic_id", "partition", "leader_epoch", "acks", "records", "size")
@@ -181,7 +183,7 @@ class ProduceResult(_message.Message):
     def __init__(self, id: _Optional[int] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., base_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., append_time_ms: _Optional[int] = ..., synced: bool = ..., replicas: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., duplicate: bool = ..., deduplicated: _Optional[_Mapping[int, int]] = ..., is_append_time: bool = ...) -> None: ...
 
 class FetchRequest(_message.Message):
-    __slots__ = ("add", "remove", "credit_bytes", "min_bytes", "max_wait_ms", "partition_max_bytes", "batch_bytes_max")
+    __slots__ = ("add", "remove", "credit_bytes", "min_bytes", "max_wait_ms", "partition_max_bytes", "batch_bytes_max", "read_committed")
     ADD_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
     CREDIT_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -189,6 +191,7 @@ class FetchRequest(_message.Message):
     MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     PARTITION_MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     BATCH_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
     add: _containers.RepeatedCompositeFieldContainer[FetchPartition]
     remove: _containers.RepeatedScalarFieldContainer[int]
     credit_bytes: int
@@ -196,7 +199,8 @@ class FetchRequest(_message.Message):
     max_wait_ms: int
     partition_max_bytes: int
     batch_bytes_max: int
-    def __init__(self, add: _Optional[_Iterable[_Union[FetchPartition, _Mapping]]] = ..., remove: _Optional[_Iterable[int]] = ..., credit_bytes: _Optional[int] = ..., min_bytes: _Optional[int] = ..., max_wait_ms: _Optional[int] = ..., partition_max_bytes: _Optional[int] = ..., batch_bytes_max: _Optional[int] = ...) -> None: ...
+    read_committed: bool
+    def __init__(self, add: _Optional[_Iterable[_Union[FetchPartition, _Mapping]]] = ..., remove: _Optional[_Iterable[int]] = ..., credit_bytes: _Optional[int] = ..., min_bytes: _Optional[int] = ..., max_wait_ms: _Optional[int] = ..., partition_max_bytes: _Optional[int] = ..., batch_bytes_max: _Optional[int] = ..., read_committed: bool = ...) -> None: ...
 
 class FetchPartition(_message.Message):
     __slots__ = ("subscription_id", "topic_id", "partition", "offset", "leader_epoch")
@@ -219,7 +223,7 @@ class FetchResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[FetchedPartition, _Mapping]]] = ...) -> None: ...
 
 class FetchedPartition(_message.Message):
-    __slots__ = ("subscription_id", "error", "records", "high_watermark", "log_start_offset", "next_offset", "leader_epoch", "preferred_replica")
+    __slots__ = ("subscription_id", "error", "records", "high_watermark", "log_start_offset", "next_offset", "leader_epoch", "preferred_replica", "stable_end", "aborted")
     SUBSCRIPTION_ID_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
@@ -228,6 +232,8 @@ class FetchedPartition(_message.Message):
     NEXT_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     PREFERRED_REPLICA_FIELD_NUMBER: _ClassVar[int]
+    STABLE_END_FIELD_NUMBER: _ClassVar[int]
+    ABORTED_FIELD_NUMBER: _ClassVar[int]
     subscription_id: int
     error: _common_pb2.Error
     records: bytes
@@ -236,7 +242,19 @@ class FetchedPartition(_message.Message):
     next_offset: int
     leader_epoch: int
     preferred_replica: int
-    def __init__(self, subscription_id: _Optional[int] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., next_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., preferred_replica: _Optional[int] = ...) -> None: ...
+    stable_end: int
+    aborted: _containers.RepeatedCompositeFieldContainer[AbortedTransaction]
+    def __init__(self, subscription_id: _Optional[int] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., next_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., preferred_replica: _Optional[int] = ..., stable_end: _Optional[int] = ..., aborted: _Optional[_Iterable[_Union[AbortedTransaction, _Mapping]]] = ...) -> None: ...
+
+class AbortedTransaction(_message.Message):
+    __slots__ = ("producer_id", "first_offset", "marker_offset")
+    PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    MARKER_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    producer_id: int
+    first_offset: int
+    marker_offset: int
+    def __init__(self, producer_id: _Optional[int] = ..., first_offset: _Optional[int] = ..., marker_offset: _Optional[int] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
     __slots__ = ("topic", "partition", "records", "acks")
@@ -267,18 +285,20 @@ class AppendResponse(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., base_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., append_time_ms: _Optional[int] = ..., synced: bool = ..., is_append_time: bool = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("topic", "partition", "offset", "max_records", "max_wait_ms")
+    __slots__ = ("topic", "partition", "offset", "max_records", "max_wait_ms", "read_uncommitted")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     MAX_RECORDS_FIELD_NUMBER: _ClassVar[int]
     MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    READ_UNCOMMITTED_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     offset: int
     max_records: int
     max_wait_ms: int
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., max_records: _Optional[int] = ..., max_wait_ms: _Optional[int] = ...) -> None: ...
+    read_uncommitted: bool
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., max_records: _Optional[int] = ..., max_wait_ms: _Optional[int] = ..., read_uncommitted: bool = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("records", "next_offset", "high_watermark", "log_start_offset")
@@ -299,20 +319,22 @@ class ListOffsetsRequest(_message.Message):
     def __init__(self, queries: _Optional[_Iterable[_Union[OffsetQuery, _Mapping]]] = ...) -> None: ...
 
 class OffsetQuery(_message.Message):
-    __slots__ = ("topic", "topic_id", "partition", "earliest", "latest", "timestamp_ms")
+    __slots__ = ("topic", "topic_id", "partition", "earliest", "latest", "timestamp_ms", "read_committed")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     EARLIEST_FIELD_NUMBER: _ClassVar[int]
     LATEST_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
     topic: str
     topic_id: bytes
     partition: int
     earliest: bool
     latest: bool
     timestamp_ms: int
-    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., earliest: bool = ..., latest: bool = ..., timestamp_ms: _Optional[int] = ...) -> None: ...
+    read_committed: bool
+    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., earliest: bool = ..., latest: bool = ..., timestamp_ms: _Optional[int] = ..., read_committed: bool = ...) -> None: ...
 
 class ListOffsetsResponse(_message.Message):
     __slots__ = ("answers",)

@@ -1,0 +1,41 @@
+"""The values that a transaction's coordinator and the leaders of its partitions exchange."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from logd.model.ids import TopicPartitionId
+
+#: The cluster level at which every node reads markers and pending offsets.
+TRANSACTIONS_LEVEL: Final = 13
+
+
+class Transactional(NamedTuple):
+    """What a request says about its transaction, beside a producer id and epoch."""
+
+    transactional_id: str
+    #: Protocol V2: the leader adds the partition. In V1 the client has, and the leader verifies it.
+    adds: bool = True
+
+
+class Serial(NamedTuple):
+    """Orders what one partition of `__transaction_state` says: markers, and answers to leaders."""
+
+    #: The partition's leader epoch.
+    epoch: int
+    #: Grows within that epoch.
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class Marker:
+    """The end of one transaction in one partition."""
+
+    partition: TopicPartitionId
+    producer_id: int
+    #: What the transaction's batches carry.
+    ended_epoch: int
+    #: What the marker carries: above `ended_epoch` where the end has raised the epoch.
+    epoch: int
+    commit: bool
