@@ -3,12 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import IntEnum
 from typing import Final, NamedTuple
 
 from logd.model.ids import TopicPartitionId
 
 #: The cluster level at which every node reads markers and pending offsets.
 TRANSACTIONS_LEVEL: Final = 13
+#: Of `__transaction_state`; part of the on-disk format.
+COORDINATOR_PARTITIONS: Final = 16
+
+
+class ProducerEpoch(NamedTuple):
+    """What a producer's batches and requests carry."""
+
+    producer_id: int
+    epoch: int
 
 
 class Transactional(NamedTuple):
@@ -39,3 +49,21 @@ class Marker:
     #: What the marker carries: above `ended_epoch` where the end has raised the epoch.
     epoch: int
     commit: bool
+
+
+class Leftover(NamedTuple):
+    """A transaction that is open in a partition, and whose marker may have been lost."""
+
+    partition: TopicPartitionId
+    producer_id: int
+    epoch: int
+
+
+class Verdict(IntEnum):
+    """What one partition of `__transaction_state` knows of a leftover."""
+
+    UNKNOWN = 0
+    #: It is running or being ended: its marker will come.
+    OPEN = 1
+    COMMITTED = 2
+    ABORTED = 3
