@@ -42,6 +42,7 @@ Acks = Literal[0, 1, "all"]
 CompressionName = Literal["none", "gzip", "lz4", "zstd", "snappy"]
 AutoOffsetReset = Literal["earliest", "latest", "error"]
 OnCorrupt = Literal["stop", "skip"]
+IsolationLevel = Literal["read_committed", "read_uncommitted"]
 AssignmentStrategy = Literal["uniform", "range"]
 
 
@@ -75,6 +76,7 @@ class ConsumerOptions(SecurityOptions, total=False):
     partition_assignment_strategy: AssignmentStrategy | None
     client_rack: str | None
     auto_offset_reset: AutoOffsetReset
+    isolation_level: IsolationLevel
     on_corrupt: OnCorrupt
     fetch_max_wait_ms: float
     fetch_min_bytes: int
@@ -203,8 +205,10 @@ def consumer_config(
     fetch_min_bytes: int,
     fetch_max_bytes: int,
     max_partition_fetch_bytes: int,
+    isolation_level: str = "read_committed",
 ) -> consumer.ConsumerConfig:
     """Checked settings of a consumer. Raises ConfigError."""
+    choice("isolation_level", isolation_level, ("read_committed", "read_uncommitted"))
     choice("on_corrupt", on_corrupt, ("stop", "skip"))
     resets = {reset.value: reset for reset in partition_reader.Reset}
     choice("auto_offset_reset", auto_offset_reset, resets)
@@ -220,6 +224,7 @@ def consumer_config(
             reset=resets[auto_offset_reset],
             skip_corrupt=on_corrupt == "skip",
             committed_first=group is not None,
+            read_committed=isolation_level == "read_committed",
         ),
         topics=topics,
         group=group,
@@ -346,6 +351,7 @@ _CONSUMER: Final[dict[str, Callable[[str], object]]] = {
     "partition_assignment_strategy": str,
     "client_rack": str,
     "auto_offset_reset": str,
+    "isolation_level": str,
     "on_corrupt": str,
     "fetch_max_wait_ms": float,
     "fetch_min_bytes": int,

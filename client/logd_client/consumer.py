@@ -45,6 +45,8 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     * `group_instance_id`: the name of a member that keeps its partitions over a restart.
     * `client_rack`: where this consumer runs; among members with equally few partitions the group
       prefers one in a rack of a partition's replicas.
+    * `isolation_level`: "read_committed" leaves out aborted transactions, and a partition ends
+      where its oldest open one begins; "read_uncommitted" returns the records of both.
     * `on_corrupt`: "stop" raises DataLossError or CorruptBatchError (with topic, partition,
       offset) before data that cannot be read; "skip" logs it and goes on behind it.
     * `fetch_max_bytes`: what one node may send ahead of the reader.

@@ -381,6 +381,7 @@ class PartitionStatus:
     """One partition that is assigned. Offsets are those to go on from; None: not known.
 
     `lag`: records that can be read behind the position, as far as the leader has said.
+    `high_watermark`: where those end; with `read_committed`, at the oldest open transaction.
     """
 
     position: int | None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, Unpack
 
-from logd_client._config import AssignmentStrategy, AutoOffsetReset, OnCorrupt
+from logd_client._config import AssignmentStrategy, AutoOffsetReset, IsolationLevel, OnCorrupt
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState, SessionClock
 from logd_client._engine.status import status_of
@@ -34,6 +34,7 @@ class BaseConsumer:
         partition_assignment_strategy: AssignmentStrategy | None = None,
         client_rack: str | None = None,
         auto_offset_reset: AutoOffsetReset = "error",
+        isolation_level: IsolationLevel = "read_committed",
         on_corrupt: OnCorrupt = "stop",
         fetch_max_wait_ms: float = 500,
         fetch_min_bytes: int = 1,
@@ -64,6 +65,7 @@ class BaseConsumer:
                 "client_rack": client_rack,
             },
             auto_offset_reset=auto_offset_reset,
+            isolation_level=isolation_level,
             on_corrupt=on_corrupt,
             fetch_max_wait_ms=fetch_max_wait_ms,
             fetch_min_bytes=fetch_min_bytes,

@@ -40,6 +40,8 @@ class FetchConfig:
     skip_corrupt: bool = False
     #: Whether a partition begins at what the group has committed, if it has.
     committed_first: bool = False
+    #: Whether partitions end at their stable end, and aborted transactions are left out.
+    read_committed: bool = True
 
 
 class News(Enum):

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire import Place, decode_rows, decode_span, read_header
 from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
+from logd_wire.isolation import pass_markers
 
 from logd_client.read_errors import ReadCorruptBatchError, ReadError, located
 from logd_client.values import Record, TopicPartition
@@ -131,6 +132,7 @@ class PartitionReader(Place):
         self.trouble: LogdError | None = None
         self.blocked_until_ms = 0.0
         self.attempts = 0
+        #: With `read_committed` it is the stable end.
         self.high_watermark = -1
         self.log_start_offset = -1
 
@@ -209,9 +211,15 @@ def decode_next(
     Runs without the lock: it uses of `reader` only what never changes.
     """
     records, end, behind = decode_span(frame.records, (begin, position), _RECORD, reader.tp, enough)
-    if end > begin:
-        return Decoded(records, end - begin, behind)
-    return _decode_unusual(reader, frame, begin, position)
+    if end == begin:
+        records, size, behind, error = _decode_unusual(reader, frame, begin, position)
+        if error is not None:
+            return Decoded(records, size, behind, error)
+        end += size
+    if end < len(frame.records):
+        # Whoever has the last record of a transaction stands behind its marker.
+        end, behind = pass_markers(frame.records, end, behind)
+    return Decoded(records, end - begin, behind)
 
 
 def _decode_unusual(reader: PartitionReader, frame: Frame, begin: int, position: int) -> Decoded:

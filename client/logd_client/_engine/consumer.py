@@ -11,6 +11,7 @@ from dataclasses import field
 from logd_proto.v1 import log_pb2
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ClosedError, LogdError
+from logd_wire.isolation import without_aborted
 
 from logd_client._core.deserializing import Deserialize
 from logd_client._core.fetch_state import FetchConfig, FetchState, News
@@ -109,7 +110,12 @@ class ConsumerEngine:
             self.cluster, self.fetcher, self.subscriptions, config.topics, self._pump
         )
         self._lookup = PositionLookup(
-            self.cluster, clock, self.subscriptions, self.group, self._pump
+            self.cluster,
+            clock,
+            self.subscriptions,
+            self.group,
+            self._pump,
+            read_committed=config.fetch.read_committed,
         )
         self.closed = False
 
@@ -176,8 +182,13 @@ class ConsumerEngine:
             if part.HasField("error"):
                 failed.append(part)
                 continue
-            frame = Frame(part.records, part.next_offset, part.leader_epoch, link.account)
-            pushed.append((part.subscription_id, frame, part.high_watermark, part.log_start_offset))
+            records = part.records
+            if part.aborted:
+                size, records = len(records), without_aborted(records, part.aborted)
+                link.grant(size - len(records))
+            frame = Frame(records, part.next_offset, part.leader_epoch, link.account)
+            end = part.stable_end if part.HasField("stable_end") else part.high_watermark
+            pushed.append((part.subscription_id, frame, end, part.log_start_offset))
         self.subscriptions.on_frames(pushed)
         # An error is the last that comes of its subscription.
         for part in failed:
@@ -246,7 +257,8 @@ class ConsumerEngine:
     ) -> dict[TopicPartition, OffsetAndTimestamp]:
         """Answer each question, trying again where that helps; raises the first error."""
         self._check_open()
-        return await all_offsets(self.cluster, self.clock, questions)
+        committed = self.config.fetch.read_committed
+        return await all_offsets(self.cluster, self.clock, questions, read_committed=committed)
 
     async def position(self, tp: TopicPartition) -> int:
         """The position of an assigned partition, looked up if it has none yet.

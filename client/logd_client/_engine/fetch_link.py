@@ -36,6 +36,7 @@ class FetchLink:
             max_wait_ms=config.max_wait_ms,
             partition_max_bytes=config.partition_max_bytes,
             batch_bytes_max=BATCH_BYTES_MAX,
+            read_committed=config.read_committed,
         )
         self._dirty = False
         self._conversation = Conversation(

@@ -45,14 +45,20 @@ class Spec(NamedTuple):
 
 
 async def all_offsets(
-    cluster: Cluster, clock: Clock, questions: Mapping[TopicPartition, Spec]
+    cluster: Cluster,
+    clock: Clock,
+    questions: Mapping[TopicPartition, Spec],
+    *,
+    read_committed: bool = False,
 ) -> dict[TopicPartition, OffsetAndTimestamp]:
     """Answer every question, trying again where that helps; raises the first error."""
     timeout_ms = cluster.config.request_timeout_ms
     deadline_ms = clock.monotonic_ms() + timeout_ms
     first = True
     while True:
-        answers = await list_offsets(cluster, questions, timeout_ms=timeout_ms)
+        answers = await list_offsets(
+            cluster, questions, timeout_ms=timeout_ms, read_committed=read_committed
+        )
         errors = [each for each in answers.values() if isinstance(each, LogdError)]
         if not errors:
             return {tp: each for tp, each in answers.items() if not isinstance(each, LogdError)}
@@ -73,7 +79,11 @@ def _passes(error: LogdError) -> bool:
 
 
 async def list_offsets(
-    cluster: Cluster, questions: Mapping[TopicPartition, Spec], *, timeout_ms: float
+    cluster: Cluster,
+    questions: Mapping[TopicPartition, Spec],
+    *,
+    timeout_ms: float,
+    read_committed: bool,
 ) -> dict[TopicPartition, Answer]:
     """Answer every question once; an offset of -1: no record is that late. Never raises an error
     of the cluster: what went wrong is the answer."""
@@ -96,7 +106,7 @@ async def list_offsets(
     # All nodes at once: one that does not answer keeps nobody else waiting.
     found = await asyncio.gather(
         *(
-            _ask_node(cluster, address, group, questions, timeout_ms)
+            _ask_node(cluster, address, group, questions, timeout_ms, read_committed=read_committed)
             for address, group in by_address.items()
         )
     )
@@ -112,10 +122,14 @@ async def _ask_node(
     group: list[tuple[TopicPartition, Leader]],
     questions: Mapping[TopicPartition, Spec],
     timeout_ms: float,
+    *,
+    read_committed: bool,
 ) -> dict[TopicPartition, Answer]:
     request = log_pb2.ListOffsetsRequest()
     for tp, leader in group:
-        query = request.queries.add(topic_id=leader.topic_id, partition=tp.partition)
+        query = request.queries.add(
+            topic_id=leader.topic_id, partition=tp.partition, read_committed=read_committed
+        )
         spec = questions[tp]
         if spec.kind == "earliest":
             query.earliest = True

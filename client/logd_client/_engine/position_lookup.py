@@ -36,12 +36,15 @@ class PositionLookup:
         subscriptions: Subscriptions,
         group: GroupSession | None,
         pump: Callable[[], None],
+        *,
+        read_committed: bool,
     ) -> None:
         self._cluster = cluster
         self._clock = clock
         self._subscriptions = subscriptions
         self._group = group
         self._pump = pump
+        self._read_committed = read_committed
         self._loop = asyncio.get_running_loop()
         self._lookups: list[tuple[PartitionReader, int, Reset]] = []
         #: The latest task; the engine cancels it when it closes.
@@ -66,7 +69,10 @@ class PositionLookup:
         answers: dict[TopicPartition, Answer] = {**failures}
         if questions:
             answers |= await list_offsets(
-                self._cluster, questions, timeout_ms=self._cluster.config.request_timeout_ms
+                self._cluster,
+                questions,
+                timeout_ms=self._cluster.config.request_timeout_ms,
+                read_committed=self._read_committed,
             )
         for reader, generation, _ in lookups:
             kept = committed.get(reader.tp)

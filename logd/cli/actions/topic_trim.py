@@ -78,7 +78,8 @@ def trim_topic(
         chosen = chosen_partitions(info, numbers)
         times: dict[int, int | None] = {}
         if before.kind is BoundKind.TIME:
-            with open_consumer(invocation) as consumer:
+            # The ends in `info` are high watermarks, so the search must reach them too.
+            with open_consumer(invocation, isolation_level="read_uncommitted") as consumer:
                 times = offsets_at(consumer, info, before.value)
         targets = {
             item.partition: place(

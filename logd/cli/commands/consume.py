@@ -6,7 +6,8 @@ import re
 import sys
 import time
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Annotated, Any
+from enum import StrEnum
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 from logd_wire.errors import UnknownTopicError
@@ -62,6 +63,46 @@ Examples:
 _FORMAT_NAMES = frozenset({"json", "jsonl", "ndjson", "yaml", "csv", "tsv"})
 
 
+class Isolation(StrEnum):
+    """The values of `--isolation-level`."""
+
+    READ_COMMITTED = "read_committed"
+    READ_UNCOMMITTED = "read_uncommitted"
+
+
+class _Reading(NamedTuple):
+    """The options that mean the same with a group and without."""
+
+    topics: list[str]
+    render: Render
+    wanted: Callable[[Any], bool] | None
+    number: int | None
+    exit_at_end: bool
+    #: None leaves it to the profile, and to the client's default.
+    isolation_level: str | None
+
+
+_IsolationOption = Annotated[
+    Isolation | None,
+    typer.Option(
+        "--isolation-level",
+        metavar="LEVEL",
+        help="read_committed (the default), or read_uncommitted: also the records of open and "
+        "aborted transactions.",
+    ),
+]
+_GroupOption = Annotated[
+    str | None,
+    typer.Option(
+        "--group",
+        "-g",
+        metavar="GROUP",
+        help="Read as a member of this group.",
+        autocompletion=group_ids,
+    ),
+]
+
+
 @command("consume", HELP)
 def consume(
     ctx: typer.Context,
@@ -98,16 +139,8 @@ def consume(
     meta_only: Annotated[
         bool, typer.Option("--meta-only", help="JSON without the value, but with its size.")
     ] = False,
-    group: Annotated[
-        str | None,
-        typer.Option(
-            "--group",
-            "-g",
-            metavar="GROUP",
-            help="Read as a member of this group.",
-            autocompletion=group_ids,
-        ),
-    ] = None,
+    group: _GroupOption = None,
+    isolation: _IsolationOption = None,
 ) -> None:
     """Read records and print them."""
     from logd.cli.input.offsets import parse_selection
@@ -116,43 +149,34 @@ def consume(
     render = _renderer(invocation, template, json_lines=json_lines, pretty=pretty, meta=meta_only)
     wanted = _filter(grep)
     numbers = parse_partitions(partitions)
+    level = None if isolation is None else isolation.value
+    reading = _Reading(topics, render, wanted, number, exit_at_end, level)
     if group is not None:
         if numbers is not None:
             raise UsageProblem("-p with -g: the group says which partitions are read")
-        _consume_as_member(
-            invocation, topics, render, wanted, group, number, offset, exit_at_end=exit_at_end
-        )
+        _consume_as_member(invocation, reading, group, offset)
         return
     try:
         selection = parse_selection(offset, int(time.time() * 1000))
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
     if number != 0:
-        _consume_alone(
-            invocation, topics, render, wanted, numbers, number, selection, exit_at_end=exit_at_end
-        )
+        _consume_alone(invocation, reading, numbers, selection)
 
 
 def _consume_alone(
-    invocation: Invocation,
-    topics: list[str],
-    render: Render,
-    wanted: Callable[[Any], bool] | None,
-    numbers: list[int] | None,
-    number: int | None,
-    selection: Selection,
-    *,
-    exit_at_end: bool,
+    invocation: Invocation, reading: _Reading, numbers: list[int] | None, selection: Selection
 ) -> None:
     from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges
     from logd.cli.connection.connect import open_admin, open_consumer
 
+    topics, render, wanted, number, exit_at_end, level = reading
     waits = not exit_at_end and selection.until is None
     followed = topics if waits and numbers is None else []
     with open_admin(invocation) as admin:
         chosen = _partitions_of(invocation, admin, topics, numbers)
         placed = _last_jobs(invocation, admin, chosen, selection)
-    with open_consumer(invocation, *followed) as consumer:
+    with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
         _warn_about_missing(invocation, ranges)
         found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
@@ -183,22 +207,13 @@ def _last_jobs(
         }
 
 
-def _consume_as_member(
-    invocation: Invocation,
-    topics: list[str],
-    render: Render,
-    wanted: Callable[[Any], bool] | None,
-    group: str,
-    number: int | None,
-    offset: str,
-    *,
-    exit_at_end: bool,
-) -> None:
+def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, offset: str) -> None:
     from logd.cli.actions.group_reader import read_as_member, reset_of
     from logd.cli.connection.connect import open_admin, open_consumer
     from logd.cli.process.signals import deferred, ended_in_order
 
-    options = {"group_id": group, "auto_offset_reset": reset_of(offset)}
+    topics, render, wanted, number, exit_at_end, level = reading
+    options = {"group_id": group, "auto_offset_reset": reset_of(offset), "isolation_level": level}
     if number == 0:
         return
     # A member that does not leave keeps its partitions from the others until its session ends.

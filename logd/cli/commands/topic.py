@@ -419,6 +419,6 @@ def offsets(
             raise suggest_topic(error, name, invocation) from None
     found = None
     if moment is not None:
-        with open_consumer(invocation) as consumer:
+        with open_consumer(invocation, isolation_level="read_uncommitted") as consumer:
             found = offsets_at(consumer, info, moment)
     topic_view.emit_offsets(invocation, info, found)
