@@ -9,6 +9,7 @@ the leadership ends, the object is thrown away and another one is made from the 
 
     Heartbeat       join, stay, say what was given up, leave      `heartbeat`
     Commit          store offsets                                 `commit`
+    marker          end the pending offsets of a transaction      `end_transaction`
     topics changed  new targets where they matter                 `topics_changed`
     time            sessions, rebalance timeouts, expiry          `tick`, `next_deadline_ms`
     operators       delete a group or offsets                     `delete_group`, `delete_offsets`
@@ -25,6 +26,10 @@ that has given a partition up cannot commit it once another one has it. Within a
 be counted (`Commit.sequence`), so that a late one takes nothing back. While a group has no members
 anybody may commit.
 A Kafka member may name an earlier epoch for partitions that it holds (`Committer._judged_epoch`).
+
+Transactions. A commit in a transaction is checked like any other, but one that names no member is
+taken though the group has members. Its offsets are pending (`pending`) until a marker makes them
+offsets or forgets them. Of the commits of a partition that take effect, the last one made counts.
 
 A group has either such members or those of Kafka's classic protocol, which `classic` describes.
 """
@@ -46,7 +51,9 @@ from logd.groups.records import (
     MemberState,
     OffsetCommitted,
     OffsetKey,
+    OffsetPending,
     Partitions,
+    PendingKey,
     RecordKey,
     TargetEpoch,
     TargetEpochKey,
@@ -65,8 +72,10 @@ from logd.groups.requests import (
     GroupListing,
     Heartbeat,
     HeartbeatReply,
+    InTransaction,
     MemberDescription,
     OffsetToCommit,
+    StableOffsets,
 )
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import NewPattern, Pattern, Topics, TopicView
@@ -95,6 +104,7 @@ __all__ = [
     "Groups",
     "Heartbeat",
     "HeartbeatReply",
+    "InTransaction",
     "InconsistentLogError",
     "MemberDescription",
     "MemberKept",
@@ -103,11 +113,14 @@ __all__ = [
     "NewPattern",
     "OffsetCommitted",
     "OffsetKey",
+    "OffsetPending",
     "OffsetToCommit",
     "Outcomes",
     "Partitions",
     "Pattern",
+    "PendingKey",
     "RecordKey",
+    "StableOffsets",
     "TargetEpoch",
     "TargetEpochKey",
     "TargetKey",

@@ -16,6 +16,7 @@ from logd.groups.records import (
     MemberKey,
     OffsetKey,
     Partitions,
+    PendingKey,
     TargetEpoch,
     TargetEpochKey,
     TargetKey,
@@ -152,5 +153,5 @@ class Group:
                 self.targets.pop(member_id, None)
             case CurrentKey(member_id=member_id):
                 self._release(member_id)
-            case OffsetKey() | ClassicKey():
+            case OffsetKey() | ClassicKey() | PendingKey():
                 raise TypeError(f"{record.key} is not a key of this kind of group")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 
 from logd_wire.errors import (
@@ -23,6 +23,7 @@ from logd.groups.membership import (
     targets_of,
 )
 from logd.groups.offsets import Committer, Ends, Offsets, Outcomes
+from logd.groups.pending import PendingOffsets
 from logd.groups.reconcile import NOTHING, advanced
 from logd.groups.records import (
     ClassicKept,
@@ -37,7 +38,10 @@ from logd.groups.records import (
     MemberKey,
     OffsetCommitted,
     OffsetKey,
+    OffsetPending,
+    PendingKey,
     TargetEpochKey,
+    pending_key,
 )
 from logd.groups.refusals import not_empty
 from logd.groups.requests import (
@@ -49,12 +53,14 @@ from logd.groups.requests import (
     GroupListing,
     Heartbeat,
     HeartbeatReply,
+    StableOffsets,
 )
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.watches import Watches
 from logd.model.ids import TopicPartitionId
 from logd.model.names import check_group_id
+from logd.model.transactions import Marker
 
 
 class Groups:
@@ -65,8 +71,11 @@ class Groups:
         self._subscriptions = Subscriptions(new_pattern)
         self._groups: dict[str, Group] = {}
         self._offsets = Offsets()
+        self.pending = PendingOffsets()
         self.classic = ClassicGroups(settings, self._groups)
-        self._committer = Committer(settings, self._subscriptions, self._offsets, self.classic)
+        self._committer = Committer(
+            settings, self._subscriptions, self._offsets, self.pending, self.classic
+        )
         self._watches = Watches()
         self._heartbeats = HeartbeatHandler(
             settings, self._subscriptions, self._groups, self._watches, self.classic
@@ -94,10 +103,17 @@ class Groups:
                 return
             if isinstance(record, Forgotten) and isinstance(record.key, CurrentKey):
                 self._newest.pop(record.key, None)
+        self._apply(record)
+
+    def _apply(self, record: GroupRecord) -> None:
         if isinstance(record, OffsetCommitted):
             self._offsets.apply(record)
         elif isinstance(record, Forgotten) and isinstance(record.key, OffsetKey):
             self._offsets.forget(record.key)
+        elif isinstance(record, OffsetPending):
+            self.pending.apply(record)
+        elif isinstance(record, Forgotten) and isinstance(record.key, PendingKey):
+            self.pending.forget(record.key)
         elif isinstance(record, ClassicKept):
             self.classic.apply(record)
         elif isinstance(record, Forgotten) and isinstance(record.key, ClassicKey):
@@ -209,6 +225,17 @@ class Groups:
         that is not in its newest epoch. They may be on their way into the log, as replies are."""
         return self._committer.fetch(self._groups.get(request.group_id), request)
 
+    def fetch_stable_offsets(
+        self, request: FetchOffsets, matters: Callable[[OffsetCommitted], bool]
+    ) -> StableOffsets:
+        """As `fetch_offsets`, with the partitions that have a pending offset set apart."""
+        return self._committer.fetch_stable(self._groups.get(request.group_id), request, matters)
+
+    def end_transaction(self, marker: Marker) -> Decision[None]:
+        """Store or forget the pending offsets of the transaction, if it has any."""
+        records = self.pending.ended(marker.producer_id, marker.ended_epoch, commit=marker.commit)
+        return Decision(tuple(records), None)
+
     def delete_offsets(
         self, group_id: str, partitions: Iterable[TopicPartitionId]
     ) -> Decision[None]:
@@ -227,7 +254,9 @@ class Groups:
                     hint="stop them first; `logd group describe GROUP -m` names them",
                     code=ErrorCode.GROUP_NOT_EMPTY,
                 )
-        keys = (OffsetKey(group_id, *each) for each in asked if each in stored)
+        keys: list[OffsetKey | PendingKey]
+        keys = [OffsetKey(group_id, *each) for each in asked if each in stored]
+        keys += (pending_key(each) for at in asked for each in self.pending.at(group_id, at))
         return Decision(tuple(Forgotten(key) for key in keys), None)
 
     # --- groups ----------------------------------------------------------------------------------
@@ -239,6 +268,11 @@ class Groups:
         if group is not None and group.kept:
             raise not_empty(group_id, len(group.kept))
         self.classic.check_empty(group_id)
+        if group_id in self.pending:
+            raise GroupNotEmptyError(
+                f"group {group_id!r} has offsets in an open transaction",
+                hint="wait for its end; `logd transaction list --open` shows the open ones",
+            )
         keys: list[OffsetKey | GroupKey | TargetEpochKey]
         keys = [OffsetKey(group_id, *each) for each in sorted(self._offsets.of(group_id))]
         if group is not None:
@@ -246,7 +280,7 @@ class Groups:
         return Decision(tuple(Forgotten(key) for key in keys), None)
 
     def _check_exists(self, group_id: str) -> None:
-        if group_id in self.classic.groups:
+        if group_id in self.classic.groups or group_id in self.pending:
             return
         if group_id not in self._groups and not self._offsets.of(group_id):
             raise GroupNotFoundError(
@@ -257,7 +291,7 @@ class Groups:
     def listing(self) -> tuple[GroupListing, ...]:
         """All groups, by id; those with committed offsets alone included."""
         groups = self._groups | self.classic.groups
-        group_ids = sorted({*groups, *self._offsets.group_ids()})
+        group_ids = sorted({*groups, *self._offsets.group_ids(), *self.pending.group_ids()})
         return tuple(listed(groups.get(each) or Group(each)) for each in group_ids)
 
     def describe(self, group_id: str, now_ms: int) -> GroupDescription:
@@ -322,6 +356,7 @@ class Groups:
         for group_id, group in self._groups.items():
             long_empty = 0 <= group.empty_since_ms <= wall_ms - retention_ms
             long_empty = long_empty and since_ms <= wall_ms - retention_ms
+            long_empty = long_empty and group_id not in self.pending
             if long_empty and not self._offsets.of(group_id):
                 yield Forgotten(TargetEpochKey(group_id))
                 yield Forgotten(GroupKey(group_id))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -20,9 +20,17 @@ from logd_wire.errors import (
 from logd.groups.classic.groups import ClassicGroups
 from logd.groups.classic.requests import Sender
 from logd.groups.group import Group
-from logd.groups.records import Forgotten, GroupRecord, OffsetCommitted, OffsetKey
+from logd.groups.pending import PendingOffsets
+from logd.groups.records import (
+    Forgotten,
+    GroupRecord,
+    OffsetCommitted,
+    OffsetKey,
+    OffsetPending,
+    pending_key,
+)
 from logd.groups.refusals import fenced, unknown_member
-from logd.groups.requests import Commit, Decision, FetchOffsets, OffsetToCommit
+from logd.groups.requests import Commit, Decision, FetchOffsets, OffsetToCommit, StableOffsets
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import Subscriptions
 from logd.model.ids import TopicPartitionId, format_id
@@ -74,6 +82,27 @@ def check_member(group: Group | None, member_id: str, member_epoch: int) -> None
         raise fenced(member_id, member_epoch)
 
 
+def _partition_of(offset: OffsetCommitted) -> TopicPartitionId:
+    return TopicPartitionId(offset.topic_id, offset.partition)
+
+
+def _is_from_producer_alone(request: Commit) -> bool:
+    """Whether a transaction's commit names no member, as those of aiokafka and kafkajs never do."""
+    is_nobody = not request.member_id and not request.instance_id and request.member_epoch == -1
+    return is_nobody and request.transaction is not None
+
+
+def _is_late(request: Commit, stored: OffsetCommitted | None) -> bool:
+    """Whether this is an older commit than the one that is stored, or the same again."""
+    return (
+        stored is not None
+        and request.member_id != ""
+        and request.sequence > 0
+        and stored.member_epoch == request.member_epoch
+        and request.sequence <= stored.sequence
+    )
+
+
 class Committer:
     """Judges commits and reads offsets; one for all groups."""
 
@@ -82,18 +111,23 @@ class Committer:
         settings: GroupSettings,
         subscriptions: Subscriptions,
         offsets: Offsets,
+        pending: PendingOffsets,
         classic: ClassicGroups,
     ) -> None:
         self._settings = settings
         self._subscriptions = subscriptions
         self._offsets = offsets
+        self._pending = pending
         self._classic = classic
 
     def commit(
         self, group: Group | None, request: Commit, wall_ms: int, ends: Ends = _NO_ENDS
     ) -> Decision[Outcomes]:
         """Store what can be stored; raises a LogdError when the whole request is refused."""
-        if request.as_given:
+        self._check_offsets(request)
+        if _is_from_producer_alone(request):
+            group = None
+        elif request.as_given:
             request = self._from_kafka(request)
         elif not request.member_id:
             self._classic.check_empty(request.group_id)
@@ -103,9 +137,22 @@ class Committer:
         for asked in request.offsets:
             refusal = self._refusal(group, request, asked, ends)
             outcomes.append(refusal)
-            if refusal is None and not self._late(request, asked):
-                records.append(self._record(request, asked, wall_ms))
+            if refusal is None:
+                records += self._records(request, asked, wall_ms)
         return Decision(tuple(records), tuple(outcomes))
+
+    def _records(self, request: Commit, asked: OffsetToCommit, wall_ms: int) -> list[GroupRecord]:
+        partition = TopicPartitionId(asked.topic_id, asked.partition)
+        if _is_late(request, self._offsets.of(request.group_id).get(partition)):
+            return []
+        offset = self._record(request, asked, wall_ms)
+        pending = self._pending.at(request.group_id, partition)
+        if request.transaction is None:
+            older = (each for each in pending if not _is_late(request, each.offset))
+            return [offset, *(Forgotten(pending_key(each)) for each in older)]
+        record = OffsetPending(offset, request.transaction.producer_id, request.transaction.epoch)
+        own = (each.offset for each in pending if pending_key(each) == pending_key(record))
+        return [] if _is_late(request, next(own, None)) else [record]
 
     def fetch(self, group: Group | None, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """The offsets of these partitions that have one, by topic and partition."""
@@ -121,18 +168,39 @@ class Committer:
         asked = sorted(set(request.partitions))
         return tuple(stored[partition] for partition in asked if partition in stored)
 
+    def fetch_stable(
+        self, group: Group | None, request: FetchOffsets, matters: Callable[[OffsetCommitted], bool]
+    ) -> StableOffsets:
+        """As `fetch`, of the offsets that `matters` selects."""
+        stored = filter(matters, self.fetch(group, request))
+        pending = {
+            _partition_of(each.offset): each.offset for each in self._pending.of(request.group_id)
+        }
+        asked = (
+            pending.keys() if request.partitions is None else pending.keys() & request.partitions
+        )
+        return StableOffsets(
+            tuple(each for each in stored if _partition_of(each) not in pending),
+            tuple(filter(matters, (pending[partition] for partition in sorted(asked)))),
+        )
+
     def _from_kafka(self, request: Commit) -> Commit:
         """Check a classic member's commit. It has no member epoch, so it goes on as nobody's."""
         member_id, epoch = request.member_id, request.member_epoch
         if (classic := self._classic.groups.get(request.group_id)) is not None:
-            classic.check_commit(Sender(request.group_id, member_id, request.instance_id, epoch))
+            sender = Sender(request.group_id, member_id, request.instance_id, epoch)
+            if request.transaction is None:
+                classic.check_commit(sender)
+            else:
+                # A producer cannot wait out a rebalance: its consumer may be the one to end it.
+                classic.current(sender)
         elif epoch >= 0:
             if not member_id:
                 raise unknown_member(member_id)
             return request
         return replace(request, member_id="", member_epoch=-1)
 
-    def _check(self, group: Group | None, request: Commit) -> None:
+    def _check_offsets(self, request: Commit) -> None:
         if len(request.offsets) > self._settings.commit_offsets_max:
             raise InvalidRequestError(
                 f"a commit of {len(request.offsets)} offsets",
@@ -142,6 +210,8 @@ class Committer:
             request.offsets
         ):
             raise InvalidRequestError("a commit names a partition twice")
+
+    def _check(self, group: Group | None, request: Commit) -> None:
         if request.member_id:
             check_member(group, request.member_id, self._judged_epoch(group, request))
         elif group is not None and group.kept:
@@ -168,6 +238,8 @@ class Committer:
         for each in request.offsets:
             partition = TopicPartitionId(each.topic_id, each.partition)
             is_outdated = partition in stored and stored[partition].member_epoch > epoch
+            pending = self._pending.at(request.group_id, partition)
+            is_outdated |= any(other.offset.member_epoch > epoch for other in pending)
             if is_outdated or group.owners.get(partition) != request.member_id:
                 return epoch
         return current.epoch
@@ -211,18 +283,6 @@ class Committer:
             )
         return None
 
-    def _late(self, request: Commit, asked: OffsetToCommit) -> bool:
-        """Whether this is an older commit than the one that is stored, or the same again."""
-        partition = TopicPartitionId(asked.topic_id, asked.partition)
-        stored = self._offsets.of(request.group_id).get(partition)
-        return (
-            stored is not None
-            and request.member_id != ""
-            and request.sequence > 0
-            and stored.member_epoch == request.member_epoch
-            and request.sequence <= stored.sequence
-        )
-
     def _record(self, request: Commit, asked: OffsetToCommit, wall_ms: int) -> OffsetCommitted:
         return OffsetCommitted(
             group_id=request.group_id,
@@ -244,6 +304,8 @@ class Committer:
         `since_ms` at the earliest."""
         if group_id in self._classic.groups:
             return
+        if group_id in self._pending:
+            return
         if group is not None and (group.kept or (group.epoch and group.empty_since_ms < 0)):
             return
         empty_since_ms = max(since_ms, -1 if group is None else group.empty_since_ms)
@@ -258,3 +320,7 @@ class Committer:
             for stored in self._offsets.of(group_id).values():
                 if self._subscriptions.name_of(stored.topic_id) is None:
                     yield Forgotten(OffsetKey(group_id, stored.topic_id, stored.partition))
+        for group_id in self._pending.group_ids():
+            for pending in self._pending.of(group_id):
+                if self._subscriptions.name_of(pending.offset.topic_id) is None:
+                    yield Forgotten(pending_key(pending))

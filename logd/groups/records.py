@@ -85,7 +85,27 @@ class ClassicKey:
     group_id: str
 
 
-RecordKey = GroupKey | MemberKey | TargetEpochKey | TargetKey | CurrentKey | OffsetKey | ClassicKey
+@dataclass(frozen=True, slots=True)
+class PendingKey:
+    """Of OffsetPending."""
+
+    group_id: str
+    topic_id: TopicId
+    partition: int
+    producer_id: int
+    producer_epoch: int
+
+
+RecordKey = (
+    GroupKey
+    | MemberKey
+    | TargetEpochKey
+    | TargetKey
+    | CurrentKey
+    | OffsetKey
+    | ClassicKey
+    | PendingKey
+)
 
 
 # --- records -------------------------------------------------------------------------------------
@@ -186,6 +206,19 @@ class OffsetCommitted:
 
 
 @dataclass(frozen=True, slots=True)
+class OffsetPending:
+    """An offset that takes effect if its transaction commits."""
+
+    offset: OffsetCommitted
+    producer_id: int
+    producer_epoch: int
+
+    @property
+    def group_id(self) -> str:
+        return self.offset.group_id
+
+
+@dataclass(frozen=True, slots=True)
 class ClassicMember:
     """A member of a classic group."""
 
@@ -231,9 +264,17 @@ GroupRecord = (
     | TargetMember
     | CurrentMember
     | OffsetCommitted
+    | OffsetPending
     | ClassicKept
     | Forgotten
 )
+
+
+def pending_key(record: OffsetPending) -> PendingKey:
+    of = record.offset
+    return PendingKey(
+        of.group_id, of.topic_id, of.partition, record.producer_id, record.producer_epoch
+    )
 
 
 def key_of(record: GroupRecord) -> RecordKey:
@@ -251,6 +292,8 @@ def key_of(record: GroupRecord) -> RecordKey:
             return CurrentKey(record.group_id, record.member_id)
         case OffsetCommitted():
             return OffsetKey(record.group_id, record.topic_id, record.partition)
+        case OffsetPending():
+            return pending_key(record)
         case ClassicKept():
             return ClassicKey(record.group_id)
         case Forgotten():

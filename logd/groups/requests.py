@@ -5,13 +5,14 @@ Text and numbers are as in `proto/logd/v1/group.proto`; what is absent there is 
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from logd_wire.deferred import dataclass
 
-from logd.groups.records import GroupRecord, Partitions
+from logd.groups.records import GroupRecord, OffsetCommitted, Partitions
 from logd.model import machines
 from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.transactions import Transactional
 
 #: Member epochs with a meaning of their own.
 JOINING: Final = 0
@@ -75,6 +76,14 @@ class OffsetToCommit:
     metadata: str = ""
 
 
+class InTransaction(NamedTuple):
+    """The transaction that a commit is part of."""
+
+    transactional: Transactional
+    producer_id: int
+    epoch: int
+
+
 @dataclass(frozen=True, slots=True)
 class Commit:
     """Store offsets."""
@@ -92,6 +101,8 @@ class Commit:
     as_given: bool = False
     #: Of a static classic member.
     instance_id: str = ""
+    #: The offsets are pending until it ends.
+    transaction: InTransaction | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +117,14 @@ class FetchOffsets:
     partitions: tuple[TopicPartitionId, ...] | None = None
     #: Include negative offsets, which otherwise count as none.
     as_given: bool = False
+
+
+class StableOffsets(NamedTuple):
+    """A group's offsets, apart from those that a transaction may still change."""
+
+    stable: tuple[OffsetCommitted, ...]
+    #: The newest pending offset of each other partition.
+    unstable: tuple[OffsetCommitted, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
+from typing import Final
 
 from logd_wire.errors import (
+    ErrorCode,
     InvalidRequestError,
     LogdError,
+    NotCoordinatorError,
+    NotLeaderError,
     UnknownTopicError,
 )
 
@@ -24,6 +28,7 @@ from logd.groups import (
     OffsetCommitted,
     Outcomes,
     Partitions,
+    StableOffsets,
 )
 from logd.metadata import (
     PartitionImage,
@@ -34,6 +39,7 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.names import check_member_id
+from logd.model.transactions import Transactional
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -51,6 +57,7 @@ from logd.node.checks import (
 from logd.runtime.groups.lag import Lag
 from logd.runtime.ports import Clock
 
+_PRODUCER_EPOCH_MAX: Final = 2**15 - 1
 #: Partition numbers by topic id, as requests list them.
 ByTopic = Iterable[tuple[bytes, Iterable[int]]]
 
@@ -120,6 +127,7 @@ class GroupService:
 
     async def commit(self, caller: Caller, commit: Commit) -> Outcomes:
         """Store offsets; returns None or a refusal for each."""
+        self._check_transaction(caller, commit)
         self._access.check_group(caller, Operation.READ, commit.group_id)
         _check_committer(commit.member_id, commit.member_epoch)
         check_range("sequence", commit.sequence, 0, INT64_MAX)
@@ -130,7 +138,7 @@ class GroupService:
             check_range("offset", each.offset, 0, INT64_MAX)
             check_leader_epoch(each.leader_epoch)
         if self._access.mode is Mode.OPEN:
-            return await self._broker.groups.commit(commit)
+            return await self._broker.groups.commit(commit, self._admit)
         await self._broker.groups.hear_of(commit.offsets)
         refusals: dict[TopicId, LogdError] = {}
         for topic_id in dict.fromkeys(each.topic_id for each in commit.offsets):
@@ -139,18 +147,42 @@ class GroupService:
             except LogdError as error:
                 refusals[topic_id] = error.with_traceback(None)
         allowed = tuple(each for each in commit.offsets if each.topic_id not in refusals)
-        stored = iter(await self._broker.groups.commit(replace(commit, offsets=allowed)))
+        stored = iter(
+            await self._broker.groups.commit(replace(commit, offsets=allowed), self._admit)
+        )
         return tuple(refusals.get(each.topic_id) or next(stored) for each in commit.offsets)
 
     async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
         """Store offsets by Kafka's rules (`Commit.as_given`). A commit that begins after this call
         has returned is stored after this one, and may share its sync. The topics' ids are those
         that `topic_ids` has authorized."""
+        self._check_transaction(caller, commit)
         self._access.check_group(caller, Operation.READ, commit.group_id)
         groups = self._broker.groups
         if any(each.offset < 0 for each in commit.offsets):
             await groups.reach_classic_level()
-        return asyncio.ensure_future(groups.commit_as_given(replace(commit, as_given=True)))
+        return asyncio.ensure_future(
+            groups.commit_as_given(replace(commit, as_given=True), self._admit)
+        )
+
+    async def _admit(
+        self, partition: TopicPartitionId, transactional: Transactional, producer: int, epoch: int
+    ) -> None:
+        try:
+            await self._broker.transaction_gate.admit(partition, transactional, producer, epoch)
+        except NotLeaderError as error:
+            raise NotCoordinatorError(
+                error.message, hint="ask again who coordinates the group"
+            ) from None
+
+    def _check_transaction(self, caller: Caller, commit: Commit) -> None:
+        if commit.transaction is not None:
+            transactional, producer_id, epoch = commit.transaction
+            self._access.check_transactional_id(
+                caller, Operation.WRITE, transactional.transactional_id
+            )
+            check_range("producer_id", producer_id, 0, INT64_MAX)
+            check_range("producer epoch", epoch, 0, _PRODUCER_EPOCH_MAX)
 
     async def fetch_offsets(
         self,
@@ -161,16 +193,49 @@ class GroupService:
         member_epoch: int = -1,
         *,
         as_given: bool = False,
+        require_stable: bool = False,
     ) -> Sequence[OffsetCommitted]:
-        """The committed offsets of these partitions; None: of all that the caller may see."""
+        """The committed offsets of these partitions; None: of all that the caller may see.
+
+        With `require_stable`, raises UNSTABLE_OFFSET_COMMIT if one stays pending for a moment.
+        """
+        if require_stable:
+            stable, unstable = await self.fetch_stable_offsets(
+                caller, group_id, topics, member_id, member_epoch, as_given=as_given
+            )
+            if unstable:
+                raise _unstable(unstable[0])
+            return stable
         self._access.check_group(caller, Operation.DESCRIBE, group_id)
-        _check_committer(member_id, member_epoch)
-        partitions = None if topics is None else _partitions(topics)
-        wanted = FetchOffsets(group_id, member_id, member_epoch, partitions, as_given)
+        wanted = _wanted(group_id, topics, member_id, member_epoch, as_given=as_given)
         found = await self._broker.groups.read(
             group_id, lambda groups: groups.fetch_offsets(wanted)
         )
         return [each for each in found if self._access.may_see(caller, each.topic_id)]
+
+    async def fetch_stable_offsets(
+        self,
+        caller: Caller,
+        group_id: str,
+        topics: ByTopic | None,
+        member_id: str = "",
+        member_epoch: int = -1,
+        *,
+        as_given: bool = False,
+        named: Container[tuple[str, int]] | None = None,
+    ) -> StableOffsets:
+        """As `fetch_offsets`, after a short wait while a transaction has one of them pending.
+        `named` selects partitions by topic name and number."""
+        self._access.check_group(caller, Operation.DESCRIBE, group_id)
+        wanted = _wanted(group_id, topics, member_id, member_epoch, as_given=as_given)
+
+        def matters(offset: OffsetCommitted) -> bool:
+            is_named = named is None or (offset.topic, offset.partition) in named
+            return is_named and self._access.may_see(caller, offset.topic_id)
+
+        return await self._broker.groups.stable_offsets(
+            group_id, lambda groups: groups.fetch_stable_offsets(wanted, matters)
+        )
 
     async def listing(self, caller: Caller) -> list[GroupListing]:
         """The groups that this node coordinates, by id."""
@@ -256,6 +321,23 @@ def _check_committer(member_id: str, member_epoch: int) -> None:
         raise InvalidRequestError(
             f"member_epoch is {member_epoch} without a member", hint="it is -1 then"
         )
+
+
+def _wanted(
+    group_id: str, topics: ByTopic | None, member_id: str, member_epoch: int, *, as_given: bool
+) -> FetchOffsets:
+    _check_committer(member_id, member_epoch)
+    partitions = None if topics is None else _partitions(topics)
+    return FetchOffsets(group_id, member_id, member_epoch, partitions, as_given)
+
+
+def _unstable(offset: OffsetCommitted) -> LogdError:
+    return LogdError(
+        f"group {offset.group_id!r} has an offset of {offset.topic}[{offset.partition}] in an open"
+        " transaction",
+        hint="ask again; `logd transaction list --open` shows the open ones",
+        code=ErrorCode.UNSTABLE_OFFSET_COMMIT,
+    )
 
 
 def _partitions(topics: ByTopic) -> tuple[TopicPartitionId, ...]:

@@ -78,7 +78,12 @@ class GroupHandlers:
         wanted = values.by_topic(request.topics) if request.topics else None
         offsets = await self._answered(
             self._groups.fetch_offsets(
-                caller, request.group_id, wanted, request.member_id, request.member_epoch
+                caller,
+                request.group_id,
+                wanted,
+                request.member_id,
+                request.member_epoch,
+                require_stable=request.require_stable,
             )
         )
         return group_pb2.FetchOffsetsResponse(

@@ -5,17 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from logd_proto.v1 import group_pb2
+from logd_wire.errors import InvalidRequestError
 
 from logd.groups import (
     Commit,
     Heartbeat,
     HeartbeatReply,
+    InTransaction,
     MemberDescription,
     OffsetCommitted,
     OffsetToCommit,
     Partitions,
 )
 from logd.model.ids import TopicId
+from logd.model.transactions import Transactional
 from logd.node.groups import ByTopic
 from logd.node.incidents import presentable
 from logd.rpc.errors import to_proto
@@ -57,6 +60,21 @@ def commit(request: group_pb2.CommitOffsetsRequest) -> Commit:
         request.member_epoch,
         tuple(offsets),
         request.sequence,
+        transaction=_transaction(request),
+    )
+
+
+def _transaction(request: group_pb2.CommitOffsetsRequest) -> InTransaction | None:
+    if bool(request.transactional_id) != request.HasField("producer"):
+        raise InvalidRequestError(
+            "a commit has only one of transactional_id and producer",
+            hint="a commit in a transaction has both",
+        )
+    if not request.transactional_id:
+        return None
+    producer = request.producer
+    return InTransaction(
+        Transactional(request.transactional_id), producer.producer_id, producer.epoch
     )
 
 

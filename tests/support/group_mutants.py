@@ -134,14 +134,14 @@ MUTANTS = (
     Mutant(
         "late-commit-counts",
         "offsets",
-        "            and request.sequence <= stored.sequence\n",
-        "            and request.sequence < 0\n",
+        "        and request.sequence <= stored.sequence\n",
+        "        and request.sequence < 0\n",
         "test_commits.py::test_a_late_commit_takes_nothing_back",
     ),
     Mutant(
         "commits-counted-over-members",
         "offsets",
-        "            and stored.member_epoch == request.member_epoch\n",
+        "        and stored.member_epoch == request.member_epoch\n",
         "",
         "test_commits.py::test_another_member_counts_its_own_commits",
     ),

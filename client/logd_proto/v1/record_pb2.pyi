@@ -19,6 +19,7 @@ class GroupLogKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     GROUP_LOG_KIND_CURRENT: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_OFFSET: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_CLASSIC: _ClassVar[GroupLogKind]
+    GROUP_LOG_KIND_PENDING: _ClassVar[GroupLogKind]
 GROUP_LOG_KIND_UNSPECIFIED: GroupLogKind
 GROUP_LOG_KIND_EPOCH: GroupLogKind
 GROUP_LOG_KIND_MEMBER: GroupLogKind
@@ -27,6 +28,7 @@ GROUP_LOG_KIND_TARGET: GroupLogKind
 GROUP_LOG_KIND_CURRENT: GroupLogKind
 GROUP_LOG_KIND_OFFSET: GroupLogKind
 GROUP_LOG_KIND_CLASSIC: GroupLogKind
+GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
     __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed")
@@ -327,21 +329,25 @@ class AccessModeSet(_message.Message):
     def __init__(self, mode: _Optional[str] = ..., secret: _Optional[bytes] = ...) -> None: ...
 
 class GroupLogKey(_message.Message):
-    __slots__ = ("kind", "group_id", "member_id", "topic_id", "partition")
+    __slots__ = ("kind", "group_id", "member_id", "topic_id", "partition", "producer_id", "producer_epoch")
     KIND_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     kind: GroupLogKind
     group_id: str
     member_id: str
     topic_id: bytes
     partition: int
-    def __init__(self, kind: _Optional[_Union[GroupLogKind, str]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ...) -> None: ...
+    producer_id: int
+    producer_epoch: int
+    def __init__(self, kind: _Optional[_Union[GroupLogKind, str]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ...) -> None: ...
 
 class GroupLogRecord(_message.Message):
-    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset", "classic")
+    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset", "classic", "pending")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     MEMBER_FIELD_NUMBER: _ClassVar[int]
@@ -350,6 +356,7 @@ class GroupLogRecord(_message.Message):
     CURRENT_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     CLASSIC_FIELD_NUMBER: _ClassVar[int]
+    PENDING_FIELD_NUMBER: _ClassVar[int]
     version: int
     epoch: GroupEpochSet
     member: GroupMemberKept
@@ -358,7 +365,8 @@ class GroupLogRecord(_message.Message):
     current: GroupCurrentSet
     offset: GroupOffsetCommitted
     classic: GroupClassicKept
-    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., classic: _Optional[_Union[GroupClassicKept, _Mapping]] = ...) -> None: ...
+    pending: GroupOffsetCommitted
+    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., classic: _Optional[_Union[GroupClassicKept, _Mapping]] = ..., pending: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ...) -> None: ...
 
 class GroupPartitions(_message.Message):
     __slots__ = ("topic_id", "partitions")

@@ -31,7 +31,9 @@ from logd.groups.records import (
     MemberState,
     OffsetCommitted,
     OffsetKey,
+    OffsetPending,
     Partitions,
+    PendingKey,
     RecordKey,
     TargetEpoch,
     TargetEpochKey,
@@ -50,6 +52,7 @@ _TARGET: Final = pb.GROUP_LOG_KIND_TARGET
 _CURRENT: Final = pb.GROUP_LOG_KIND_CURRENT
 _OFFSET: Final = pb.GROUP_LOG_KIND_OFFSET
 _CLASSIC: Final = pb.GROUP_LOG_KIND_CLASSIC
+_PENDING: Final = pb.GROUP_LOG_KIND_PENDING
 #: The field of a value that goes with a kind of key.
 _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
     {
@@ -60,6 +63,7 @@ _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
         _CURRENT: "current",
         _OFFSET: "offset",
         _CLASSIC: "classic",
+        _PENDING: "pending",
     }
 )
 #: The least version that can express each kind. Any node may come to coordinate a group, so a kind
@@ -73,6 +77,7 @@ _VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
         "current": 1,
         "offset": 1,
         "classic": 2,
+        "pending": 3,
     }
 )
 #: The highest version that this release reads.
@@ -107,6 +112,10 @@ def _encode_key(key: RecordKey) -> bytes:
             return _key_bytes(_CLASSIC, key.group_id)
         case OffsetKey():
             return _key_bytes(_OFFSET, key.group_id, "", key.topic_id, key.partition)
+        case PendingKey():
+            numbers = ((b"\x30", key.producer_id), (b"\x38", key.producer_epoch))
+            producer = b"".join(tag + _varint(each % 2**64) for tag, each in numbers if each)
+            return _key_bytes(_PENDING, key.group_id, "", key.topic_id, key.partition) + producer
         case _:
             assert_never(key)
 
@@ -151,7 +160,12 @@ def _key_from(message: pb.GroupLogKey) -> RecordKey:
         return CurrentKey(group_id, message.member_id)
     if message.kind == _CLASSIC:
         return ClassicKey(group_id)
-    return OffsetKey(group_id, _topic_id(message.topic_id), message.partition)
+    topic_id, partition = _topic_id(message.topic_id), message.partition
+    if message.kind == _PENDING:
+        return PendingKey(
+            group_id, topic_id, partition, message.producer_id, message.producer_epoch
+        )
+    return OffsetKey(group_id, topic_id, partition)
 
 
 # --- records -------------------------------------------------------------------------------------
@@ -172,6 +186,7 @@ def _value_of(
     | TargetMember
     | CurrentMember
     | OffsetCommitted
+    | OffsetPending
     | ClassicKept,
 ) -> pb.GroupLogRecord:
     message = pb.GroupLogRecord()
@@ -197,6 +212,8 @@ def _value_of(
             message.classic.CopyFrom(_classic_message(record))
         case OffsetCommitted():
             message.offset.CopyFrom(_offset_message(record))
+        case OffsetPending():
+            message.pending.CopyFrom(_offset_message(record.offset))
         case _:
             assert_never(record)
     message.version = _VERSIONS[message.WhichOneof("kind")]
@@ -240,6 +257,8 @@ def _record_from(key: pb.GroupLogKey, message: pb.GroupLogRecord) -> GroupRecord
         return _current(group_id, member_id, message.current)
     if key.kind == _CLASSIC:
         return _classic(group_id, message.classic)
+    if key.kind == _PENDING:
+        return OffsetPending(_offset(key, message.pending), key.producer_id, key.producer_epoch)
     return _offset(key, message.offset)
 
 

@@ -5,9 +5,9 @@ coordinates it, and the coordinators of the partitions that this node leads.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import asdict
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from logd_wire.errors import (
@@ -27,6 +27,7 @@ from logd.groups import (
     HeartbeatReply,
     OffsetToCommit,
     Outcomes,
+    StableOffsets,
     Topics,
     TopicView,
 )
@@ -38,6 +39,7 @@ from logd.model.access import Mode
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
+from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.codec import CLASSIC_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
@@ -74,6 +76,20 @@ _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "segment.bytes": str(8 * MIB),
 }
 _TOPIC: Final = InternalTopic(GROUP_TOPIC, "group", PARTITIONS, _TOPIC_CONFIG)
+
+
+#: Returns once a marker is sure to follow in the partition; see `TransactionGate.admit`.
+Admit = Callable[[TopicPartitionId, Transactional, int, int], Awaitable[None]]
+
+
+class PendingTransaction(NamedTuple):
+    """A transaction that has offsets pending in one partition of `__consumer_offsets`."""
+
+    partition: TopicPartitionId
+    producer_id: int
+    epoch: int
+    #: Of its oldest pending offset.
+    age_ms: int
 
 
 def partition_of(group_id: str) -> int:
@@ -223,15 +239,18 @@ class GroupCoordinator:
             await wait_until(self._topics_changed.next, deadline_ms, self._clock)
         return self._topics
 
-    async def commit_as_given(self, request: Commit) -> Outcomes:
-        """Store offsets unchecked. Nothing is awaited before the append, so calls stay in order."""
+    async def commit_as_given(self, request: Commit, admit: Admit) -> Outcomes:
+        """Store offsets unchecked. Outside a transaction nothing is awaited before the append, so
+        calls stay in order."""
 
         def commit(groups: Groups, now_ms: int, wall_ms: int) -> Decision[Outcomes]:
             decision = groups.commit(request, wall_ms)
             groups.classic.hear(request.group_id, request.member_id, now_ms)
             return decision
 
-        return await self.decide(request.group_id, commit)
+        driver = self._coordinators.driver_of(request.group_id)
+        await _admitted(driver, request, admit)
+        return await driver.decide(commit)
 
     # --- all clients -------------------------------------------------------------------------
 
@@ -239,11 +258,12 @@ class GroupCoordinator:
         """What a member is told; kept back up to `wait_ms` while there is nothing new."""
         return await self._coordinators.driver_of(said.group_id).heartbeat(said, wait_ms)
 
-    async def commit(self, request: Commit) -> Outcomes:
+    async def commit(self, request: Commit, admit: Admit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""
         driver = self._coordinators.driver_of(request.group_id)
         await self.hear_of(request.offsets)
         ends = await self._ends(request.offsets)
+        await _admitted(driver, request, admit)
         return await driver.decide(
             lambda groups, _now_ms, wall_ms: groups.commit(request, wall_ms, ends)
         )
@@ -316,6 +336,44 @@ class GroupCoordinator:
     async def decide(self, group_id: str, handle: Callable[[Groups, int, int], Decision[T]]) -> T:
         """As `GroupDriver.decide`, by the coordinator of the group, if that is here."""
         return await self._coordinators.driver_of(group_id).decide(handle)
+
+    # --- transactions ------------------------------------------------------------------------
+
+    async def stable_offsets(
+        self, group_id: str, look: Callable[[Groups], StableOffsets]
+    ) -> StableOffsets:
+        """As `GroupDriver.stable_offsets`, by the coordinator of the group, if that is here."""
+        return await self._coordinators.driver_of(group_id).stable_offsets(look)
+
+    async def end_transaction(self, marker: Marker) -> None:
+        """Decide on its pending offsets at once, and return when that is committed.
+
+        Raises NotCoordinatorError and CoordinatorLoadingError: the marker has to come again.
+        """
+        driver = self._drivers.leading(GROUP_TOPIC, marker.partition.partition)
+        if driver is None:
+            raise NotCoordinatorError(
+                f"node {self._node_id} does not lead {GROUP_TOPIC}-{marker.partition.partition}"
+            )
+        await driver.decide(lambda groups, _now_ms, _wall_ms: groups.end_transaction(marker))
+
+    def open_transactions(
+        self, partition: TopicPartitionId | None = None
+    ) -> list[PendingTransaction]:
+        """Those with pending offsets in one partition that this node has loaded, or in all."""
+        wall_ms = self._steady.wall_ms()
+        return [
+            PendingTransaction(driver.partition.id, producer_id, epoch, max(wall_ms - since_ms, 0))
+            for driver in self._drivers.running.values()
+            if partition in {None, driver.partition.id} and driver.leads and driver.machine
+            for producer_id, epoch, since_ms in driver.machine.pending.transactions()
+        ]
+
+
+async def _admitted(driver: GroupDriver, request: Commit, admit: Admit) -> None:
+    """The caller must await nothing between this and its decision: a marker could come between."""
+    if request.transaction is not None:
+        await admit(driver.partition.id, *request.transaction)
 
 
 def _topics_of(image: ClusterImage) -> Topics:

@@ -9,7 +9,17 @@ from typing import Final, TypeVar
 
 from logd_wire.errors import LogdError
 
-from logd.groups import Decision, GroupRecord, Groups, Heartbeat, HeartbeatReply, Topics
+from logd.groups import (
+    Decision,
+    Forgotten,
+    GroupRecord,
+    Groups,
+    Heartbeat,
+    HeartbeatReply,
+    PendingKey,
+    StableOffsets,
+    Topics,
+)
 from logd.groups.subscriptions import MayRead
 from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
@@ -17,10 +27,12 @@ from logd.runtime.groups.waiting_members import WaitingMembers
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat
 from logd.runtime.records.partition import Partition
-from logd.runtime.signal import within
+from logd.runtime.signal import Signal, wait_until, within
 
 T = TypeVar("T")
 
+#: How long a request for stable offsets waits for the end of transactions.
+STABLE_WAIT_MS: Final = 2_000
 GROUP_RECORDS: Final[RecordFormat[GroupRecord]] = RecordFormat(
     encode_group_record, decode_group_record
 )
@@ -44,6 +56,7 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         self._topics_due = True
         self._parked = ParkedHeartbeats()
         self._waiting = WaitingMembers()
+        self._pending_ended = Signal()
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told. While that is nothing new the answer may be kept back, up to
@@ -79,6 +92,17 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         assert isinstance(answer, kind)
         return answer
 
+    async def stable_offsets(self, look: Callable[[Groups], StableOffsets]) -> StableOffsets:
+        """What `look` finds as soon as nothing is unstable, or after `STABLE_WAIT_MS`."""
+        clock = self._context.clock
+        deadline_ms = clock.monotonic_ms() + STABLE_WAIT_MS
+        while True:
+            news = self._pending_ended.next
+            found = await self.read(look)
+            if not found.unstable or clock.monotonic_ms() >= deadline_ms:
+                return found
+            await wait_until(news, deadline_ms, clock)
+
     def topics_changed(self) -> None:
         """Topics came, went or grew, their replicas moved, or rights changed."""
         self._topics_due = True
@@ -93,8 +117,13 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         self._parked.look(machine, records)
         self._waiting.answer(machine.classic.take_answers())
+        if any(
+            isinstance(each, Forgotten) and isinstance(each.key, PendingKey) for each in records
+        ):
+            self._pending_ended.set()
 
     def _on_unloaded(self) -> None:
         self._topics_due = True
         self._parked.release_all()
         self._waiting.release_all()
+        self._pending_ended.set()

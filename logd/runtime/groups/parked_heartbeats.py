@@ -11,6 +11,7 @@ from logd.groups import (
     GroupRecord,
     Groups,
     OffsetKey,
+    PendingKey,
     TargetMember,
 )
 
@@ -68,7 +69,7 @@ def _moved_group(record: GroupRecord) -> str:
     match record:
         case CurrentMember() | TargetMember():
             return record.group_id
-        case Forgotten() if not isinstance(record.key, OffsetKey):
+        case Forgotten() if not isinstance(record.key, OffsetKey | PendingKey):
             return record.key.group_id
         case _:
             return ""

@@ -17,6 +17,7 @@ from logd.groups.records import (
     MemberState,
     OffsetCommitted,
     OffsetKey,
+    OffsetPending,
     TargetEpoch,
     TargetMember,
     key_of,
@@ -30,6 +31,10 @@ texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=12)
 topic_ids = st.binary(min_size=16, max_size=16).map(TopicId)
 held = st.frozensets(st.builds(TopicPartitionId, topic_ids, st.integers(0, 9_999)), max_size=6)
 states = st.sampled_from(MemberState)
+offsets = st.builds(
+    OffsetCommitted, texts, topic_ids, int32, int64, int32, texts, int64, texts, int32, int64
+)
+pending = st.builds(OffsetPending, offsets, int64, int32)
 kept: st.SearchStrategy[GroupRecord] = st.one_of(
     st.builds(GroupEpoch, texts, int32, texts, int64),
     st.builds(
@@ -44,20 +49,23 @@ kept: st.SearchStrategy[GroupRecord] = st.one_of(
     st.builds(TargetEpoch, texts, int32),
     st.builds(TargetMember, texts, texts, held),
     st.builds(CurrentMember, texts, texts, int32, int32, states, held, held),
-    st.builds(
-        OffsetCommitted, texts, topic_ids, int32, int64, int32, texts, int64, texts, int32, int64
-    ),
+    offsets,
 )
 protocols = st.lists(st.tuples(texts, st.binary()), min_size=1, max_size=2).map(tuple)
 member = st.builds(ClassicMember, *[texts] * 4, int32, int32, protocols, st.binary())
 members = st.lists(member, min_size=1, max_size=2).map(tuple)
-valued = kept | st.builds(ClassicKept, texts, int32, texts, texts, texts, members)
+valued = kept | pending | st.builds(ClassicKept, texts, int32, texts, texts, texts, members)
 records = st.one_of(valued, valued.map(lambda record: Forgotten(key_of(record))))
 
 
 @given(records)
 def test_every_record_comes_back(record: GroupRecord) -> None:
     assert decode_group_record(*encode_group_record(record)) == record
+
+
+@given(pending)
+def test_a_pending_offset_is_written_as_version_3(record: GroupRecord) -> None:
+    assert pb.GroupLogRecord.FromString(encode_group_record(record).value or b"").version == 3
 
 
 @given(kept)
@@ -94,7 +102,7 @@ def test_a_kind_of_later_times_is_refused_in_words() -> None:
         assert "newer version" in caught.value.hint
 
 
-@pytest.mark.parametrize("version", [-1, 0, 3])
+@pytest.mark.parametrize("version", [-1, 0, 4])
 def test_another_version_is_refused_in_words(version: int) -> None:
     key, _ = encode_group_record(TargetEpoch("mailers", 1))
     message = pb.GroupLogRecord(version=version)
