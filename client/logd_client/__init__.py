@@ -58,6 +58,7 @@ from logd_wire.errors import (
     StorageFullError,
     TimeoutError,
     TopicExistsError,
+    TransactionNotFoundError,
     UnknownTopicError,
     UnsupportedCompressionError,
 )
@@ -153,6 +154,7 @@ if TYPE_CHECKING:
     from logd_client.read_errors import ReadError
     from logd_client.rebalance import RebalanceListener
     from logd_client.serializers import json_deserializer, json_serializer, string_deserializer
+    from logd_client.transaction_info import TransactionInfo
 else:
     #: The modules of the names above. A program imports only those that it uses.
     _NAMES = {
@@ -176,6 +178,7 @@ else:
         "read_errors": "ReadError",
         "rebalance": "RebalanceListener",
         "serializers": "json_deserializer json_serializer string_deserializer",
+        "transaction_info": "TransactionInfo",
     }
 
     def __getattr__(name: str) -> object:
@@ -305,6 +308,8 @@ __all__ = [
     "TopicExistsError",
     "TopicInfo",
     "TopicPartition",
+    "TransactionInfo",
+    "TransactionNotFoundError",
     "UnknownTopicError",
     "UnsupportedCompressionError",
     "UserInfo",

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from logd_wire.scram import Verifier
 
     from logd_client._engine.exchange_admin import ExchangeAdmin
+    from logd_client._engine.transaction_admin import TransactionAdmin
 
 
 def new_lifecycle(
@@ -41,6 +42,13 @@ def exchanges_of(engine: AdminEngine) -> ExchangeAdmin:
     found: ExchangeAdmin = import_module("logd_client._engine.exchange_admin").ExchangeAdmin(
         engine.calls
     )
+    return found
+
+
+def transactions_of(engine: AdminEngine) -> TransactionAdmin:
+    """Only the calls on transactions pay for importing them."""
+    module = import_module("logd_client._engine.transaction_admin")
+    found: TransactionAdmin = module.TransactionAdmin(engine.cluster, engine.clock, engine.rng)
     return found
 
 

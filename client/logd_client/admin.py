@@ -13,6 +13,7 @@ from logd_client._administering import (
     exchanges_of,
     new_lifecycle,
     partition_count,
+    transactions_of,
     trim_points,
     verifiers_of,
 )
@@ -43,6 +44,7 @@ from logd_client.values import (
 if TYPE_CHECKING:
     from logd_client.exchange_values import ExchangeDescription, ExchangeInfo
     from logd_client.queue_admin import QueueAdmin
+    from logd_client.transaction_info import TransactionInfo
 
 
 class Admin:
@@ -307,6 +309,25 @@ class Admin:
         """Forget a group without members, with its offsets. Raises GroupNotFoundError,
         GroupNotEmptyError."""
         self._life.run(self._life.use().groups.delete_group(group_id), "delete_group")
+
+    def list_transactions(self, *, only_open: bool = False) -> list[TransactionInfo]:
+        """Every transactional id, sorted; `only_open`: those whose transaction is not complete."""
+        return self._life.run(
+            transactions_of(self._life.use()).listing(only_open=only_open), "list_transactions"
+        )
+
+    def describe_transaction(self, transactional_id: str) -> TransactionInfo:
+        """The state of an id. Raises TransactionNotFoundError."""
+        return self._life.run(
+            transactions_of(self._life.use()).describe(transactional_id), "describe_transaction"
+        )
+
+    def abort_transaction(self, transactional_id: str) -> bool:
+        """Abort an id's ongoing transaction, as its timeout would; False: it has none. Raises
+        TransactionNotFoundError."""
+        return self._life.run(
+            transactions_of(self._life.use()).abort(transactional_id), "abort_transaction"
+        )
 
     def describe_configs(self) -> list[ConfigEntry]:
         """Configuration of the node that answers, each value with its source."""

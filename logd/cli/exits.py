@@ -15,6 +15,7 @@ from logd_wire.errors import (
     NetworkError,
     TimeoutError,
     TopicExistsError,
+    TransactionNotFoundError,
     UnknownTopicError,
 )
 from logd_wire.words import printable
@@ -45,6 +46,7 @@ _BY_CLASS: tuple[tuple[type[LogdError], ExitCode], ...] = (
     (NetworkError, ExitCode.UNREACHABLE),
     (UnknownTopicError, ExitCode.NOT_FOUND_OR_EXISTS),
     (GroupNotFoundError, ExitCode.NOT_FOUND_OR_EXISTS),
+    (TransactionNotFoundError, ExitCode.NOT_FOUND_OR_EXISTS),
     (TopicExistsError, ExitCode.NOT_FOUND_OR_EXISTS),
     (AuthError, ExitCode.NOT_ALLOWED),
     (TimeoutError, ExitCode.TIMED_OUT),

@@ -24,6 +24,7 @@ _PLACES: Final = {
     "dev": "logd.cli.commands.dev:app",
     "topic": "logd.cli.commands.topic:app",
     "group": "logd.cli.commands.group:app",
+    "transaction": "logd.cli.commands.transaction:app",
     "queue": "logd.cli.commands.queue:app",
     "exchange": "logd.cli.commands.exchange:app",
     "worker": "logd.cli.commands.worker:app",

@@ -135,6 +135,17 @@ def test_everyday_commands_need_only_the_rights_of_their_role(cluster):
     assert "group other" in run(reader, f"consume {name} -g other -e", 5)
 
 
+def test_a_transactional_id_is_granted_with_its_producer(cluster):
+    flags = "tom --producer invoices --transactional-id 'billing-*'"
+    cluster.do(f"acl add {flags}")
+    for operation in ("WRITE", "DESCRIBE"):
+        cluster.do(f"acl check tom {operation} transactional-id billing-1")
+    run(cluster.admin, "acl check tom WRITE transactional-id shipping-1", 5)
+    cluster.do(f"acl remove {flags}")
+    cluster.do(f"acl allow {flags} --operation DESCRIBE")
+    run(cluster.admin, "acl check tom WRITE transactional-id billing-1", 5)
+
+
 def test_a_profile_keeps_a_password_and_never_shows_it(cluster, tmp_path, monkeypatch):
     name = cluster.user("--operation ALL --topic 'bench-*'")
     shell = Shell(clean_environ(tmp_path))

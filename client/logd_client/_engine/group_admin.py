@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 from google.protobuf.message import Message
@@ -13,15 +13,14 @@ from logd_wire.errors import (
     ConfigError,
     GroupNotEmptyError,
     GroupNotFoundError,
-    LogdError,
     OffsetOutOfRangeError,
     UnknownTopicError,
 )
 from logd_wire.words import counted
 
-from logd_client._core.backoff import Backoff
 from logd_client._engine.cluster import Cluster
-from logd_client._engine.coordinator import Coordinator, passes
+from logd_client._engine.coordinator import Coordinator
+from logd_client._engine.coordinator_calls import ask_all, patiently
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
 from logd_client._transport import methods
@@ -47,7 +46,6 @@ class GroupAdmin:
         self._cluster = cluster
         self._clock = clock
         self._rng = rng
-        self._backoff = Backoff()
         self._timeout_ms = cluster.config.request_timeout_ms
 
     async def _call(self, group_id: str, method: str, request: Message) -> Any:
@@ -59,31 +57,8 @@ class GroupAdmin:
 
     async def list_groups(self) -> list[GroupInfo]:
         """Every group, by id; raises when a coordinator does not answer in time."""
-        deadline_ms = self._clock.monotonic_ms() + self._timeout_ms
-        attempt = 0
-        while True:
-            left_ms = max(1.0, deadline_ms - self._clock.monotonic_ms())
-            try:
-                return await self._listed(left_ms)
-            except LogdError as error:
-                attempt += 1
-                delay_ms = self._backoff.delay_ms(attempt, self._rng)
-                if not passes(error) or delay_ms >= left_ms:
-                    raise
-            await self._clock.sleep_ms(delay_ms)
-
-    async def _listed(self, timeout_ms: float) -> list[GroupInfo]:
-        await self._cluster.refresh(())
-        nodes = self._cluster.metadata.nodes.values()
-        answers = await asyncio.gather(
-            *(
-                self._cluster.ask_node(
-                    node.id, methods.LIST_GROUPS, pb.ListGroupsRequest(), timeout_ms=timeout_ms
-                )
-                for node in nodes
-                if not node.fenced
-            )
-        )
+        ask = partial(ask_all, self._cluster, methods.LIST_GROUPS, pb.ListGroupsRequest())
+        answers = await patiently(self._clock, self._rng, self._timeout_ms, ask)
         # Two nodes may both tell of a group that moves.
         found = {
             each.group_id: GroupInfo(each.group_id, each.state, each.members, each.group_epoch)

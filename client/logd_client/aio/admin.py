@@ -12,6 +12,7 @@ from logd_client._administering import (
     exchanges_of,
     new_lifecycle,
     partition_count,
+    transactions_of,
     trim_points,
     verifiers_of,
 )
@@ -42,6 +43,7 @@ from logd_client.values import (
 if TYPE_CHECKING:
     from logd_client.aio.queue_admin import QueueAdmin
     from logd_client.exchange_values import ExchangeDescription, ExchangeInfo
+    from logd_client.transaction_info import TransactionInfo
 
 
 class Admin:
@@ -310,6 +312,19 @@ class Admin:
         """Forget a group without members, with its offsets. Raises GroupNotFoundError,
         GroupNotEmptyError."""
         await self._life.arun(self._life.use().groups.delete_group(group_id))
+
+    async def list_transactions(self, *, only_open: bool = False) -> list[TransactionInfo]:
+        """Every transactional id, sorted; `only_open`: those whose transaction is not complete."""
+        return await self._life.arun(transactions_of(self._life.use()).listing(only_open=only_open))
+
+    async def describe_transaction(self, transactional_id: str) -> TransactionInfo:
+        """The state of an id. Raises TransactionNotFoundError."""
+        return await self._life.arun(transactions_of(self._life.use()).describe(transactional_id))
+
+    async def abort_transaction(self, transactional_id: str) -> bool:
+        """Abort an id's ongoing transaction, as its timeout would; False: it has none. Raises
+        TransactionNotFoundError."""
+        return await self._life.arun(transactions_of(self._life.use()).abort(transactional_id))
 
     async def describe_configs(self) -> list[ConfigEntry]:
         """Configuration of the node that answers, each value with its source."""

@@ -45,7 +45,12 @@ Operations = Annotated[
 ]
 Topics = Annotated[Many, typer.Option("--topic", metavar="TOPIC", help="For --operation.")]
 Cluster = Annotated[bool, typer.Option("--cluster", help="For --operation.")]
-Ids = Annotated[Many, typer.Option("--transactional-id", metavar="ID", help="For --operation.")]
+Ids = Annotated[
+    Many,
+    typer.Option(
+        "--transactional-id", metavar="ID", help="WRITE and DESCRIBE on it, or --operation."
+    ),
+]
 Literal = Annotated[bool, typer.Option("--literal", help="A * within a name is part of it.")]
 Vhost = Annotated[
     str | None,
@@ -63,6 +68,7 @@ than /. Flags are repeatable, except --vhost.
 Examples:
   logd acl allow ann --producer 'orders.*'
   logd acl allow bob --consumer orders --group billing
+  logd acl allow eve --producer invoices --transactional-id 'billing-*'
   logd acl allow shop --vhost shop    everything in the virtual host shop
   logd acl allow prometheus --operation DESCRIBE --cluster
 """
@@ -77,6 +83,7 @@ Examples:
 """
 
 
+@app.command("add", cls=_RuleCommand, help="The same as allow.", hidden=True)
 @app.command("deny", cls=_RuleCommand, help=DENY_HELP)
 @app.command("allow", cls=_RuleCommand, help=ALLOW_HELP)
 def add(
@@ -96,7 +103,7 @@ def add(
     from logd.cli.commands.acl_rules import rules_of
 
     invocation = invocation_of(ctx)
-    allows = ctx.command.name == "allow"
+    allows = ctx.command.name != "deny"
     rules = rules_of(ctx.params, "ALLOW" if allows else "DENY")
     name = user.removeprefix("User:")
     with admin_for(invocation, local) as admin:
@@ -208,8 +215,10 @@ def check(
     ctx: typer.Context,
     user: User,
     operation: Annotated[str, typer.Argument(metavar="OPERATION", help="Such as READ or WRITE.")],
-    resource: Annotated[str, typer.Argument(metavar="RESOURCE", help="topic, group or cluster.")],
-    name: Annotated[str, typer.Argument(metavar="NAME", help="Of the topic or group.")] = "",
+    resource: Annotated[
+        str, typer.Argument(metavar="RESOURCE", help="topic, group, transactional-id or cluster.")
+    ],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Of the topic, group or id.")] = "",
     vhost: Annotated[
         str | None, typer.Option("--vhost", metavar="HOST", help="NAME is in this virtual host.")
     ] = None,

@@ -90,6 +90,13 @@ def _of_roles(
     if flags["consumer"] or not flags["operation"]:
         for name in flags["group"] or ():
             yield ["READ"], "GROUP", name
+    if not flags["operation"]:
+        for name in flags["transactional_id"] or ():
+            yield (
+                ["WRITE"] if permission == "DENY" else ["WRITE", "DESCRIBE"],
+                "TRANSACTIONAL_ID",
+                name,
+            )
 
 
 def _of_operations(flags: Mapping[str, Any]) -> Iterator[tuple[Sequence[str], str, str]]:
@@ -109,8 +116,12 @@ def _of_operations(flags: Mapping[str, Any]) -> Iterator[tuple[Sequence[str], st
         raise UsageProblem("--operation needs --topic, --group, --cluster or --transactional-id")
     role_takes_topics = any(BARE in (flags[role] or ()) for role in _ROLES)
     for kind, name in targets:
-        if not (operations or kind == "group" or (kind == "topic" and role_takes_topics)):
-            raise UsageProblem(f"--{kind.replace('_', '-')} needs --operation, such as DESCRIBE")
+        if not (
+            operations
+            or kind in ("group", "transactional_id")
+            or (kind == "topic" and role_takes_topics)
+        ):
+            raise UsageProblem(f"--{kind} needs --operation, such as DESCRIBE")
         yield operations, kind.upper(), name
 
 

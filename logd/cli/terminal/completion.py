@@ -79,6 +79,16 @@ def group_ids(ctx: typer.Context, incomplete: str) -> list[str]:
     return _from_cluster(ctx, incomplete, lambda admin: (g.group_id for g in admin.list_groups()))
 
 
+def transactional_ids(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Transactional ids, without those that a shell would interpret."""
+
+    def names(admin: Admin) -> list[str]:
+        found = (each.transactional_id for each in admin.list_transactions())
+        return [name for name in found if re.fullmatch(r"\w[\w.:@/-]*", name)]
+
+    return _from_cluster(ctx, incomplete, names)
+
+
 def possible_queues(admin: Admin) -> list[str]:
     """Queues, and topics whose settings the caller may not see."""
     return [topic.shown_name for topic in queue_topics(admin)]

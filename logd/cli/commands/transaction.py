@@ -1,0 +1,103 @@
+"""`logd transaction …`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+from logd_wire.words import printable
+
+from logd.cli.options import Command, Format, Invocation, confirm, group, invocation_of
+from logd.cli.terminal.completion import transactional_ids
+
+app = group("List, describe and abort transactions.", name="transaction")
+
+TransactionalId = Annotated[
+    str, typer.Argument(metavar="ID", help="A transactional id.", autocompletion=transactional_ids)
+]
+AsJson = Annotated[bool, typer.Option("--json", help="The same as -F json.")]
+
+
+def _invocation(ctx: typer.Context, *, as_json: bool) -> Invocation:
+    invocation = invocation_of(ctx)
+    if as_json and invocation.format is None:
+        invocation.format = Format.JSON
+    return invocation
+
+
+LIST_HELP = """List transactional ids with the state of their transactions.
+
+OPEN is the age of a transaction that read_committed consumers are waiting for.
+
+\b
+Examples:
+  logd transaction list
+  logd transaction list --open
+  logd transaction list --open -F name
+"""
+
+
+@app.command("ls", cls=Command, help="The same as list.", hidden=True)
+@app.command("list", cls=Command, help=LIST_HELP)
+def list_transactions(
+    ctx: typer.Context,
+    only_open: Annotated[
+        bool, typer.Option("--open", help="Only ids whose transaction is not complete.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views import transaction_view
+
+    invocation = _invocation(ctx, as_json=as_json)
+    with open_admin(invocation) as admin:
+        transaction_view.emit_list(invocation, admin.list_transactions(only_open=only_open))
+
+
+DESCRIBE_HELP = """Describe a transactional id, with the partitions of its open transaction.
+
+\b
+Examples:
+  logd transaction describe billing-1
+  logd transaction describe billing-1 --json
+"""
+
+
+@app.command("describe", cls=Command, help=DESCRIBE_HELP)
+def describe(ctx: typer.Context, name: TransactionalId, as_json: AsJson = False) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views import transaction_view
+
+    invocation = _invocation(ctx, as_json=as_json)
+    with open_admin(invocation) as admin:
+        transaction_view.emit_description(invocation, admin.describe_transaction(name))
+
+
+ABORT_HELP = """Abort the ongoing transaction of an id, as its timeout would.
+
+None of its records and offsets counts, and consumers go on. Its producer gets an error, and may
+begin another. An id without an ongoing transaction is no error; a commit is never taken back.
+It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+
+\b
+Examples:
+  logd transaction abort billing-1
+  logd transaction abort billing-1 -y --json
+"""
+
+
+@app.command("abort", cls=Command, help=ABORT_HELP)
+def abort(ctx: typer.Context, name: TransactionalId, as_json: AsJson = False) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views import transaction_view
+
+    invocation = _invocation(ctx, as_json=as_json)
+    confirm(invocation, f"Abort the transaction of {printable(name)}?")
+    with open_admin(invocation) as admin:
+        aborted = admin.abort_transaction(name)
+    transaction_view.emit_aborted(invocation, name, aborted=aborted)
+    invocation.say(
+        f"the transaction of {printable(name)} is aborted"
+        if aborted
+        else f"{printable(name)} has no ongoing transaction"
+    )
