@@ -14,7 +14,7 @@ from logd.kafka.errors import Code, code_of, is_transient
 from logd.kafka.rights import authorized_operations
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Resource
-from logd.model.names import is_internal
+from logd.model.names import TRANSACTION_TOPIC, is_internal
 from logd.node.cluster import ClusterView
 
 _BROKER_ENDPOINTS: Final = 1
@@ -117,8 +117,8 @@ def _not_created(edge: KafkaEdge, name: str, error: LogdError) -> Code:
         return code_of(error)
     if is_transient(error):
         return Code.LEADER_NOT_AVAILABLE
-    if is_internal(name):
-        # The first group creates it.
+    if is_internal(name) or name == TRANSACTION_TOPIC:
+        # The first group or transaction creates it.
         return Code.UNKNOWN_TOPIC_OR_PARTITION
     if isinstance(error, UnknownTopicError):
         edge.warn_once(

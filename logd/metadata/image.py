@@ -33,7 +33,7 @@ from logd.model.ids import (
     TopicPartitionId,
     format_id,
 )
-from logd.model.names import is_internal
+from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
 from logd.model.topology import Topology
 
 #: So many deletions are remembered, for requests whose answer was lost and that are sent again.
@@ -58,7 +58,7 @@ class TopicImage:
     @property
     def internal(self) -> bool:
         """Whether this is a topic of the system itself."""
-        return is_internal(self.name)
+        return is_internal(self.name, self.topic_id)
 
     @property
     def config(self) -> dict[str, str]:
@@ -234,6 +234,11 @@ class ClusterImage:
         queue = self.topology.queue_named(name)
         return self.topics[TopicId(queue.queue_id)].name if queue and queue.durable else ""
 
+    def second_name(self, name: str) -> str:
+        """`other` for `Permissions`: as `other_name`, or the name itself for a topic of the system
+        whose name a user's topic may have."""
+        return name if self.topic_ids.get(name) == TRANSACTION_TOPIC_ID else self.other_name(name)
+
     def stored_name(self, name: str) -> str:
         return name if name in self.topic_ids else self.other_name(name) or name
 
@@ -247,7 +252,7 @@ class ClusterImage:
 
     def may_read(self, principal: str, topic: str) -> bool:
         """What mode `enforced` decides."""
-        question = (principal, Operation.READ, Resource.TOPIC, topic, self.other_name(topic))
+        question = (principal, Operation.READ, Resource.TOPIC, topic, self.second_name(topic))
         return self.access.permissions.allows(*question)
 
     def deletion(self, request_id: bytes) -> TopicDeleted | None:

@@ -98,6 +98,7 @@ class Permissions:
         """A rule that denies, else one that allows, else None.
 
         `other` is the second name of a queue that is stored under another name than it was given.
+        Where it equals `name`, the topic is the system's own.
         """
         allowing = None
         for key in self._keys(principal, resource):
@@ -123,7 +124,7 @@ class Permissions:
 def _on_topic(index: _Index, asked: str, other: str) -> Iterator[Rule]:
     """The rules for either name. One for `a*` or `*` does not reach into a reserved prefix."""
     for name in (asked, other) if other else (asked,):
-        reserved = _reserved_prefix(name, has_other=bool(other))
+        reserved = INTERNAL_PREFIX if other == asked else _reserved_prefix(name, bool(other))
         for rule in index.matching(name):
             if rule.name.startswith(reserved):
                 yield rule
@@ -133,7 +134,7 @@ def _on_topic(index: _Index, asked: str, other: str) -> Iterator[Rule]:
                     yield rule
 
 
-def _reserved_prefix(name: str, *, has_other: bool) -> str:
+def _reserved_prefix(name: str, has_other: bool) -> str:
     if is_internal(name):
         return INTERNAL_PREFIX
     prefixes = (VHOST_PREFIX, STORED_PREFIX, STORED_VHOST_PREFIX) if has_other else (VHOST_PREFIX,)

@@ -88,7 +88,7 @@ def is_portable(record: MetadataRecord) -> bool:
 def check_not_restoring(image: ClusterImage, operation: Operation, resource: Resource) -> None:
     """During a restore, topics, queues and groups can only be described. The error is retriable."""
     if is_restoring(image) and resource is not Resource.CLUSTER and operation not in _DESCRIBING:
-        raise (CoordinatorLoadingError if resource is Resource.GROUP else NotLeaderError)(
+        raise (NotLeaderError if resource is Resource.TOPIC else CoordinatorLoadingError)(
             "this cluster is being restored from a backup",
             hint="wait for `logd backup restore`, or run it again if it was interrupted",
         )

@@ -43,6 +43,9 @@ from logd.model.ids import NodeId, TopicId, format_id
 from logd.model.names import (
     INTERNAL_PREFIX,
     INTERNAL_TOPICS,
+    RESTORE_TOPIC,
+    TRANSACTION_TOPIC,
+    TRANSACTION_TOPIC_ID,
     check_not_internal,
     check_topic_name,
     collision_key,
@@ -106,6 +109,13 @@ def _check_free(image: ClusterImage, command: CreateTopic) -> None:
         raise TopicExistsError(f"topic {name} already exists")
     if command.internal:
         return
+    if command.topic_id == TRANSACTION_TOPIC_ID:
+        raise InvalidRequestError(f"the topic id {format_id(command.topic_id)} is reserved")
+    # A backup of an earlier release may have a user's topic of this name.
+    if name == TRANSACTION_TOPIC and RESTORE_TOPIC not in image.topic_ids:
+        raise InvalidTopicNameError(
+            f"topic name {name!a} is reserved for the system itself", hint="choose another"
+        )
     key = collision_key(name)
     for other in (*INTERNAL_TOPICS, *image.topic_ids):
         if collision_key(other) == key:
@@ -180,7 +190,7 @@ def delete_topic(image: ClusterImage, command: DeleteTopic) -> Outcome[TopicImag
     topic = _topic(image, command.name)
     if command.topic_id not in {b"", topic.topic_id}:
         raise UnknownTopicError(f"the name {topic.name} belongs to a new topic", retriable=False)
-    check_not_internal(topic.name, "deleted")
+    check_not_internal(topic.name, topic.topic_id, "deleted")
     return Outcome((TopicDeleted(topic.topic_id, command.request_id),), topic)
 
 
@@ -196,7 +206,7 @@ def alter_topic(
         gone = TopicImage(done.topic_id, command.name, (), ())
         return Outcome((), image.topics.get(done.topic_id, gone))
     topic = _topic(image, command.name)
-    check_not_internal(topic.name, "altered")
+    check_not_internal(topic.name, topic.topic_id, "altered")
     records: list[MetadataRecord] = []
     overrides = _altered_config(settings, command, topic)
     after = topic

@@ -8,6 +8,8 @@ from typing import Final
 from logd_wire.errors import InvalidGroupError, InvalidRequestError, InvalidTopicNameError
 from logd_wire.limits import GROUP_ID_BYTES_MAX, NAME_CHARACTERS_MAX, TOPIC_NAME_CHARACTERS_MAX
 
+from logd.model.ids import TopicId
+
 _NAME: Final = re.compile(r"[a-zA-Z0-9._-]+", re.ASCII)
 #: Topics of the system itself begin so. Users' topics may too.
 INTERNAL_PREFIX: Final = "__"
@@ -15,16 +17,19 @@ INTERNAL_PREFIX: Final = "__"
 GROUP_TOPIC: Final = "__consumer_offsets"
 #: The state of each transactional id.
 TRANSACTION_TOPIC: Final = "__transaction_state"
+#: Its id in every cluster. A user's topic of that name, from an earlier release, has another one.
+TRANSACTION_TOPIC_ID: Final = TopicId(b"logd.txn.state\0\1")
 #: Exists while a backup is being restored.
 RESTORE_TOPIC: Final = "__restore"
 INTERNAL_TOPICS: Final = (GROUP_TOPIC, RESTORE_TOPIC)
+TRANSACTIONAL_ID_BYTES_MAX: Final = GROUP_ID_BYTES_MAX
 _AMQP_NAME_BYTES_MAX: Final = 255
 _RULE: Final = f"use 1 to {TOPIC_NAME_CHARACTERS_MAX} characters of a-z A-Z 0-9 . _ -"
 
 
-def is_internal(name: str) -> bool:
-    """Whether this is the name of a topic of the system itself."""
-    return name in INTERNAL_TOPICS
+def is_internal(name: str, topic_id: bytes | None = None) -> bool:
+    """Whether this is a topic of the system itself. For `TRANSACTION_TOPIC`, only the id tells."""
+    return name in INTERNAL_TOPICS or topic_id == TRANSACTION_TOPIC_ID
 
 
 def check_topic_name(name: str) -> None:
@@ -43,9 +48,9 @@ def check_topic_name(name: str) -> None:
         )
 
 
-def check_not_internal(name: str, what: str) -> None:
+def check_not_internal(name: str, topic_id: bytes | None, what: str) -> None:
     """Raise InvalidRequestError for a topic of the system itself; `what` is not done to it."""
-    if is_internal(name):
+    if is_internal(name, topic_id):
         raise InvalidRequestError(
             f"topic {_shown(name)} is the system's own and cannot be {what}",
             hint="only the nodes write and shape it; it can be described and consumed",
@@ -58,6 +63,15 @@ def check_group_id(group_id: str) -> None:
         raise InvalidGroupError(
             f"{group_id[:64]!a} cannot name a group",
             hint=f"use 1 to {GROUP_ID_BYTES_MAX} bytes of UTF-8",
+        )
+
+
+def check_transactional_id(transactional_id: str) -> None:
+    """Refuse what cannot be a transactional id."""
+    if not 1 <= len(transactional_id.encode(errors="replace")) <= TRANSACTIONAL_ID_BYTES_MAX:
+        raise InvalidRequestError(
+            f"{transactional_id[:64]!a} cannot be a transactional id",
+            hint=f"use 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes of UTF-8",
         )
 
 

@@ -33,6 +33,7 @@ from logd.model.topic_config import (
     check_topic_setting_name,
     parse_topic_config,
 )
+from logd.model.transaction_settings import TransactionsSection
 
 _FILE_CHARACTERS_MAX: Final = 100_000
 #: Also bounds how deeply the file's tables may be nested.
@@ -157,6 +158,7 @@ class NodeConfig:
     topics: TopicsSection
     topic_defaults: Mapping[str, str]
     groups: GroupsSection
+    transactions: TransactionsSection
     metrics: MetricsSection
     limits: LimitsSection
 
@@ -316,6 +318,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
         topics=TopicsSection(**sections["topics"]),
         topic_defaults=MappingProxyType(_topic_defaults(given)),
         groups=GroupsSection(**sections["groups"]),
+        transactions=TransactionsSection(**sections["transactions"]),
         metrics=MetricsSection(**sections["metrics"]),
         limits=LimitsSection(**sections["limits"]),
     )

@@ -12,6 +12,7 @@ from logd.model.listeners import LISTENER_SETTINGS
 from logd.model.security_settings import SECURITY_SETTINGS
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
+from logd.model.transaction_settings import TRANSACTION_SETTINGS
 
 ENVIRONMENT_PREFIX: Final = "LOGD__"
 #: Prefix of the defaults for topics: `topic_defaults.retention.ms`.
@@ -298,6 +299,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=10_000,
         ),
     ),
+    *((setting.name, setting) for setting in TRANSACTION_SETTINGS),
     (
         "metrics.per_partition",
         Setting(
@@ -447,6 +449,8 @@ ALIASES: Final[dict[str, str]] = {
     "group.consumer.min.session.timeout.ms": "groups.session_timeout_ms_min",
     "group.consumer.max.session.timeout.ms": "groups.session_timeout_ms_max",
     "group.consumer.max.size": "groups.members_max",
+    "transaction.max.timeout.ms": "transactions.timeout_ms_max",
+    "transactional.id.expiration.ms": "transactions.id_retention_ms",
 }
 
 SETTINGS_BY_NAME: Final[dict[str, Setting]] = {

@@ -5,6 +5,7 @@ services                           the services, as an edge receives them
 tcp_listener                       the connections of a listener for Kafka or AMQP
 records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
 classic_groups                     the same for the members of Kafka's classic groups
+transactions                       the same for transactional ids
 queues                             the same for workers and jobs
 messages                           the same for publishing and consuming messages
 topology, topology_rights          the same for exchanges, bindings and declared queues

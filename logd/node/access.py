@@ -34,7 +34,7 @@ from logd.model.access import (
     rule_options,
 )
 from logd.model.ids import TopicId
-from logd.model.names import check_group_id, check_not_internal
+from logd.model.names import check_group_id, check_not_internal, check_transactional_id
 from logd.model.vhosts import is_full_name
 from logd.node.audit import LOGIN, NO_LOGIN, SUPER, Audit
 from logd.node.broker import Broker
@@ -137,7 +137,7 @@ class Access:
         return self._broker.image.access.permissions.deciding_rule(*question)
 
     def _other(self, resource: Resource, name: str) -> str:
-        return self._broker.image.other_name(name) if resource is Resource.TOPIC else ""
+        return self._broker.image.second_name(name) if resource is Resource.TOPIC else ""
 
     def declared_name(self, name: str) -> str:
         return self._broker.image.declared_name(name)
@@ -176,13 +176,18 @@ class Access:
         check_group_id(group_id)
         return self.check(caller, operation, Resource.GROUP, group_id)
 
+    def check_transactional_id(self, caller: Caller, operation: Operation, name: str) -> bool:
+        """An invalid id raises InvalidRequestError first."""
+        check_transactional_id(name)
+        return self.check(caller, operation, Resource.TRANSACTIONAL_ID, name)
+
     def check_topic(self, caller: Caller, operation: Operation, name: str) -> bool:
         """A write to an internal topic is refused first. `name` may be a queue's declared one."""
         image = self._broker.image
         is_missing = name not in image.topic_ids and not image.other_name(name)
         if is_missing:
             self._check_valid(caller, operation, name)
-        _check_shape(operation, name)
+        _check_shape(operation, name, image.topic_ids.get(name))
         allowed = self.check(caller, operation, Resource.TOPIC, name)
         is_unsure = is_missing and operation in _BY_CONTROLLER and is_derived(name)
         if is_unsure and self.mode is Mode.ENFORCED:
@@ -215,7 +220,7 @@ class Access:
             if known or self.may_see(caller, topic.name):
                 raise
             raise unknown_topic_id(topic_id) from None
-        _check_shape(operation, topic.name)
+        _check_shape(operation, topic.name, topic_id)
         return allowed
 
     def topic(self, caller: Caller, operation: Operation, name_or_id: str | bytes) -> TopicImage:
@@ -261,9 +266,9 @@ class Access:
         return False
 
 
-def _check_shape(operation: Operation, name: str) -> None:
+def _check_shape(operation: Operation, name: str, topic_id: bytes | None) -> None:
     if operation in _SHAPES:
-        check_not_internal(name, _SHAPES[operation])
+        check_not_internal(name, topic_id, _SHAPES[operation])
 
 
 def _hint(principal: str, operation: Operation, resource: Resource, name: str) -> str:

@@ -7,6 +7,7 @@ rest is in its parts:
     logs      trims, compacts and measures this node's logs
     copies    reads and writes logs for backups
     groups    the consumer groups that this node coordinates
+    transactions  the transactional ids that this node coordinates
     queues    the queues that this node leads
     messages  sends to and consumes from the queues of any node
 """
@@ -65,6 +66,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.queue_stream import read_jobs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.storage import ReadResult
 
 R = TypeVar("R", bound=Reply)
@@ -95,6 +97,7 @@ class Broker:
         cleaner: Cleaner,
         groups: GroupCoordinator,
         queues: QueueCoordinator,
+        transactions: TransactionCoordinator,
         ports: Ports,
         steady: ClockNow,
         spawn: Spawn,
@@ -110,6 +113,7 @@ class Broker:
         self._consensus = consensus
         self.groups = groups
         self.queues = queues
+        self.transactions = transactions
         self._disk = ports.disk
         self._clock = ports.clock
         self._rng = ports.rng

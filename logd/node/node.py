@@ -47,6 +47,7 @@ from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetcher
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.waiting import Waiting
 from logd.storage import MARKER_BYTES, DataDirectory, HandleBudget, Journal, Ledger, is_no_space
 
@@ -290,6 +291,7 @@ class Node:
             cleaner=self._cleaner,
             groups=self._groups,
             queues=self._queues,
+            transactions=self._transactions,
             ports=ports,
             steady=self._steady,
             spawn=self._spawn,
@@ -301,7 +303,7 @@ class Node:
         )
 
     def _coordinate(self, member: Membership) -> None:
-        """Run groups and queues in the partitions that this node comes to lead."""
+        """Run groups, transactions and queues in the partitions that this node comes to lead."""
         ports, config = self.ports, self.config
         self._groups = GroupCoordinator(
             config=config,
@@ -314,6 +316,14 @@ class Node:
             rng=ports.rng,
             spawn=self._spawn,
         )
+        self._transactions = TransactionCoordinator(
+            config=config,
+            serving=lambda: member.session.serving,
+            metadata=member.metadata,
+            ports=ports,
+            steady=self._steady,
+            spawn=self._spawn,
+        )
         context = LeaderContext(
             "job", lambda: member.session.serving, ports.disk, ports.clock, self._steady
         )
@@ -323,6 +333,7 @@ class Node:
 
     def _led(self, partition: Partition) -> None:
         self._groups.led(partition)
+        self._transactions.led(partition)
         self._queues.led(partition)
 
     def _follow(self, image: ClusterImage) -> None:

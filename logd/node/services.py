@@ -16,6 +16,7 @@ from logd.node.records import RecordService
 from logd.node.security import SecurityService
 from logd.node.topics import TopicService
 from logd.node.topology import TopologyService
+from logd.node.transactions import TransactionService
 from logd.runtime.ports import Clock, Disk
 
 
@@ -35,6 +36,7 @@ class Services:
         self.topics = TopicService(broker, access, clock)
         self.groups = GroupService(broker, access, clock)
         self.classic_groups = ClassicGroupService(broker, access)
+        self.transactions = TransactionService(broker, access, clock)
         self.queues = QueueService(broker, access)
         self.topology = TopologyService(broker, access, clock)
         self.messages = MessageService(broker, access, self.topology, clock)

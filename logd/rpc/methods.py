@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd_proto.v1 import access_pb2, admin_pb2, backup_pb2, group_pb2, log_pb2, queue_pb2
+from logd_proto.v1 import (
+    access_pb2,
+    admin_pb2,
+    backup_pb2,
+    group_pb2,
+    log_pb2,
+    queue_pb2,
+    transaction_pb2,
+)
 
 from logd.rpc.access import AccessHandlers
 from logd.rpc.admin import AdminHandlers
@@ -20,6 +28,7 @@ from logd.rpc.plain import PlainHandlers
 from logd.rpc.produce import ProduceHandlers
 from logd.rpc.queue import QueueHandlers
 from logd.rpc.quorum import QuorumHandlers
+from logd.rpc.transaction import TransactionHandlers
 
 LOG_SERVICE: Final = log_pb2.DESCRIPTOR.services_by_name["Log"].full_name
 ADMIN_SERVICE: Final = admin_pb2.DESCRIPTOR.services_by_name["Admin"].full_name
@@ -27,6 +36,7 @@ GROUP_SERVICE: Final = group_pb2.DESCRIPTOR.services_by_name["Group"].full_name
 ACCESS_SERVICE: Final = access_pb2.DESCRIPTOR.services_by_name["Access"].full_name
 QUEUE_SERVICE: Final = queue_pb2.DESCRIPTOR.services_by_name["Queue"].full_name
 BACKUP_SERVICE: Final = backup_pb2.DESCRIPTOR.services_by_name["Backup"].full_name
+TRANSACTION_SERVICE: Final = transaction_pb2.DESCRIPTOR.services_by_name["Transaction"].full_name
 #: Full names of the services that `build_methods` answers.
 SERVICES: Final = (
     LOG_SERVICE,
@@ -35,6 +45,7 @@ SERVICES: Final = (
     ACCESS_SERVICE,
     QUEUE_SERVICE,
     BACKUP_SERVICE,
+    TRANSACTION_SERVICE,
 )
 
 
@@ -68,6 +79,7 @@ def build_methods(edge: Edge) -> Methods:
             **{f"/{ACCESS_SERVICE}/{name}": method for name, method in _access(edge).items()},
             **{f"/{QUEUE_SERVICE}/{name}": method for name, method in _queue(queue).items()},
             **{f"/{BACKUP_SERVICE}/{name}": method for name, method in _backup(edge).items()},
+            **{f"/{TRANSACTION_SERVICE}/{name}": each for name, each in _transaction(edge).items()},
         },
         streams={
             **{f"/{LOG_SERVICE}/{name}": method for name, method in streams.items()},
@@ -127,6 +139,20 @@ def _group(edge: Edge) -> dict[str, UnaryMethod]:
         "GroupLag": UnaryMethod(group_pb2.GroupLagRequest, group.group_lag),
         "DeleteOffsets": UnaryMethod(group_pb2.DeleteOffsetsRequest, group.delete_offsets),
         "DeleteGroup": UnaryMethod(group_pb2.DeleteGroupRequest, group.delete_group),
+    }
+
+
+def _transaction(edge: Edge) -> dict[str, UnaryMethod]:
+    pb, handlers = transaction_pb2, TransactionHandlers(edge)
+    return {
+        "FindTransactionCoordinator": UnaryMethod(
+            pb.FindTransactionCoordinatorRequest, handlers.find_coordinator
+        ),
+        "InitTransactions": UnaryMethod(pb.InitTransactionsRequest, handlers.initialize),
+        "EndTransaction": UnaryMethod(pb.EndTransactionRequest, handlers.end),
+        "ListTransactions": UnaryMethod(pb.ListTransactionsRequest, handlers.listing),
+        "DescribeTransaction": UnaryMethod(pb.DescribeTransactionRequest, handlers.describe),
+        "AbortTransaction": UnaryMethod(pb.AbortTransactionRequest, handlers.abort),
     }
 
 

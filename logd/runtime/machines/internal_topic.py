@@ -7,7 +7,7 @@ keep fewer replicas for ever.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Generic
 
@@ -25,10 +25,13 @@ from logd.metadata import CreateTopic, PartitionImage, TopicImage
 from logd.model.ids import NO_NODE, TopicId
 from logd.model.node_config import NodeConfig
 from logd.runtime.machines.drivers import D, Drivers
-from logd.runtime.ports import Rng
+from logd.runtime.ports import Clock, Rng
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 
 REPLICAS_MAX: Final = 3
+#: How long a request waits for a coordinator that is loading, and how often it looks.
+LOAD_WAIT_MS: Final = 1_000
+_LOAD_POLL_MS: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +43,8 @@ class InternalTopic:
     noun: str
     partitions: int
     config: Mapping[str, str]
+    #: None: it is drawn.
+    topic_id: TopicId | None = None
 
     def partition_of(self, key: str) -> int:
         """The partition that a key belongs to."""
@@ -93,7 +98,7 @@ class Coordinators(Generic[D]):
                 hint=f"start the others; later {name} does with fewer",
             )
         command = CreateTopic(
-            topic_id=TopicId(self._rng.randbytes(16)),
+            topic_id=self._topic.topic_id or TopicId(self._rng.randbytes(16)),
             name=name,
             partitions=self._topic.partitions,
             replication_factor=replicas,
@@ -115,13 +120,17 @@ class Coordinators(Generic[D]):
     def driver_of(self, key: str) -> D:
         """The coordinator of a key on this node; raises NotCoordinatorError with who it is, and
         CoordinatorLoadingError where it is this node, which is about to begin."""
+        return self.driver_at(self._topic.partition_of(key), key)
+
+    def driver_at(self, number: int, key: str = "") -> D:
+        """The same by partition; `key` is for messages."""
         name, noun = self._topic.name, self._topic.noun
-        number = self._topic.partition_of(key)
         driver = self._drivers.leading(name, number)
         if driver is not None:
             return driver
+        what = f"{noun} {key[:64]!a}" if key else f"the {noun}"
         error = NotCoordinatorError(
-            f"node {self._config.node.id} does not coordinate {noun} {key[:64]!a}",
+            f"node {self._config.node.id} does not coordinate {what}",
             hint="ask who does, by FindCoordinator",
         )
         try:
@@ -131,8 +140,36 @@ class Coordinators(Generic[D]):
         if state.leader_id == self._config.node.id:
             raise CoordinatorLoadingError(
                 f"node {state.leader_id} has yet to begin to lead {name}-{number}, to which"
-                f" {noun} {key[:64]!a} belongs",
+                f" {what} belongs",
                 hint="try again in a moment",
             )
         error.leader_id, error.leader_epoch = state.leader_id, state.leader_epoch
         raise error
+
+    def all_drivers(self) -> list[D]:
+        """One for each partition that the metadata gives this node to lead; raises
+        CoordinatorLoadingError where one has yet to begin."""
+        name, image, drivers = self._topic.name, self._metadata.image, []
+        for state in image.topic_named(name).partitions if name in image.topic_ids else ():
+            if driver := self._drivers.leading(name, state.partition):
+                drivers.append(driver)
+            elif state.leader_id == self._config.node.id:
+                raise CoordinatorLoadingError(
+                    f"node {state.leader_id} has yet to begin to lead {name}-{state.partition},"
+                    f" so it cannot list its {self._topic.noun}s",
+                    hint="try again in a moment",
+                )
+        return drivers
+
+
+async def wait_loaded(drivers: Callable[[], Sequence[D]], clock: Clock) -> None:
+    """Wait a moment until the drivers have their machines, unless another node coordinates."""
+    for _ in range(LOAD_WAIT_MS // _LOAD_POLL_MS):
+        try:
+            if all(driver.machine is not None for driver in drivers()):
+                return
+        except NotCoordinatorError:
+            return
+        except CoordinatorLoadingError:
+            pass
+        await clock.sleep_ms(_LOAD_POLL_MS)

@@ -19,7 +19,7 @@ from logd_wire.errors import DataLossError, LogdError
 from logd_wire.records import Buffer
 
 from logd.model.ids import NO_NODE, TopicPartitionId
-from logd.model.names import GROUP_TOPIC
+from logd.model.names import GROUP_TOPIC, TRANSACTION_TOPIC_ID
 from logd.model.topic_config import TopicConfig
 from logd.observe import Traffic
 from logd.runtime.records.batch_checks import check_batch, check_records, check_timestamps
@@ -84,7 +84,7 @@ class Partition(Replica):
             context=context,
         )
         self.key: LogKey = (key.topic_id, key.partition)
-        self.uses_reserve = topic == GROUP_TOPIC
+        self.uses_reserve = topic == GROUP_TOPIC or key.topic_id == TRANSACTION_TOPIC_ID
         self._driver = context.driver
         self.traffic = traffic
         #: Grows with every byte appended; fetch sessions compare it to know what is waiting.

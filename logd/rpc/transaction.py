@@ -1,0 +1,120 @@
+"""Transactions: every call about an id goes to its coordinator, which is this node or not."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import TypeVar
+
+from logd_proto.v1 import common_pb2
+from logd_proto.v1 import transaction_pb2 as pb
+from logd_wire.errors import NotCoordinatorError
+
+from logd.model.ids import NodeId
+from logd.model.transactions import ProducerEpoch
+from logd.node.caller import Caller
+from logd.rpc.edge import Edge
+from logd.transactions import Description
+
+T = TypeVar("T")
+
+
+class TransactionHandlers:
+    """The calls of this family."""
+
+    def __init__(self, edge: Edge) -> None:
+        self._edge = edge
+        self._transactions = edge.services.transactions
+
+    async def _answered(self, work: Awaitable[T]) -> T:
+        """The answer; a refusal says where clients of this listener find the coordinator."""
+        try:
+            return await work
+        except NotCoordinatorError as error:
+            error.leader_address = self._address_of(NodeId(error.leader_id))
+            raise
+
+    def _address_of(self, node_id: NodeId) -> str:
+        node = self._edge.services.cluster.node_of(node_id)
+        return "" if node is None else self._edge.address_of(node)
+
+    async def find_coordinator(
+        self, request: pb.FindTransactionCoordinatorRequest, caller: Caller
+    ) -> pb.FindTransactionCoordinatorResponse:
+        """Say who coordinates."""
+        state = await self._transactions.find(caller, request.transactional_id)
+        hint = common_pb2.LeaderHint(
+            leader_id=state.leader_id,
+            leader_epoch=state.leader_epoch,
+            address=self._address_of(state.leader_id),
+        )
+        return pb.FindTransactionCoordinatorResponse(coordinator=hint)
+
+    async def initialize(
+        self, request: pb.InitTransactionsRequest, caller: Caller
+    ) -> pb.InitTransactionsResponse:
+        """Take an id over."""
+        said = _producer(request.producer) if request.HasField("producer") else None
+        producer, last = await self._answered(
+            self._transactions.initialize(
+                caller, request.transactional_id, request.timeout_ms, said
+            )
+        )
+        ended = None
+        if last is not None:
+            ended = pb.EndedTransaction(producer=_message(last.producer), committed=last.committed)
+        return pb.InitTransactionsResponse(producer=_message(producer), last=ended)
+
+    async def end(
+        self, request: pb.EndTransactionRequest, caller: Caller
+    ) -> pb.EndTransactionResponse:
+        """Commit or abort."""
+        producer = await self._answered(
+            self._transactions.end(
+                caller, request.transactional_id, _producer(request.producer), commit=request.commit
+            )
+        )
+        return pb.EndTransactionResponse(producer=_message(producer))
+
+    async def listing(
+        self, request: pb.ListTransactionsRequest, caller: Caller
+    ) -> pb.ListTransactionsResponse:
+        """The ids that this node coordinates."""
+        listed = await self._transactions.listing(caller, only_open=request.only_open)
+        return pb.ListTransactionsResponse(transactions=map(self._description, listed))
+
+    async def describe(
+        self, request: pb.DescribeTransactionRequest, caller: Caller
+    ) -> pb.DescribeTransactionResponse:
+        """The state of one id."""
+        found = await self._answered(self._transactions.describe(caller, request.transactional_id))
+        return pb.DescribeTransactionResponse(transaction=self._description(found))
+
+    async def abort(
+        self, request: pb.AbortTransactionRequest, caller: Caller
+    ) -> pb.AbortTransactionResponse:
+        """Abort the ongoing transaction of an id."""
+        aborted = await self._answered(self._transactions.abort(caller, request.transactional_id))
+        return pb.AbortTransactionResponse(aborted=aborted)
+
+    def _description(self, found: Description) -> pb.TransactionDescription:
+        return pb.TransactionDescription(
+            transactional_id=found.transactional_id,
+            state=found.state,
+            producer=_message(found.producer),
+            timeout_ms=found.timeout_ms,
+            start_time_ms=found.started_ms,
+            change_time_ms=found.changed_ms,
+            topics=[
+                pb.TransactionPartitions(topic=name, partitions=numbers)
+                for name, numbers in found.topics
+            ],
+            coordinator_id=self._transactions.node_id,
+        )
+
+
+def _producer(message: common_pb2.ProducerEpoch) -> ProducerEpoch:
+    return ProducerEpoch(message.producer_id, message.epoch)
+
+
+def _message(producer: ProducerEpoch) -> common_pb2.ProducerEpoch:
+    return common_pb2.ProducerEpoch(producer_id=producer.producer_id, epoch=producer.epoch)

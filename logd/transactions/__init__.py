@@ -1,0 +1,28 @@
+"""The coordinator's machine: the state of transactional ids, and the markers that they owe.
+
+entries   what is stored for an id
+machine   the decisions
+refusals  the errors that it raises
+
+See docs/transactions-internals.md.
+"""
+
+from __future__ import annotations
+
+from logd.transactions.entries import Description, Ended, Entry, Initialized, Record, State
+from logd.transactions.machine import PARTITIONS_MAX, Transactions
+from logd.transactions.refusals import LateRequestError, MarkersOwedError, NoProducerIdError
+
+__all__ = [
+    "PARTITIONS_MAX",
+    "Description",
+    "Ended",
+    "Entry",
+    "Initialized",
+    "LateRequestError",
+    "MarkersOwedError",
+    "NoProducerIdError",
+    "Record",
+    "State",
+    "Transactions",
+]

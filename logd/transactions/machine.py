@@ -1,0 +1,404 @@
+"""The decisions about the transactional ids of one partition of `__transaction_state`.
+
+    Empty | Complete… --add--> Ongoing --end, timeout--> Prepare… --all marked--> Complete…
+
+Only `replay` changes entries. Timers, connection numbers and the markers written so far are kept
+beside them, and begin anew with each leadership.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+from typing import Final, TypeVar
+
+from logd_wire.errors import ErrorCode, InvalidRequestError
+
+from logd.model.ids import TopicPartitionId
+from logd.model.machines import Decision
+from logd.model.transaction_settings import TransactionsSection
+from logd.model.transactions import Leftover, Marker, ProducerEpoch, Verdict
+from logd.transactions import refusals
+from logd.transactions.entries import Ended, Entry, Initialized, Record, State
+
+T = TypeVar("T")
+
+#: The highest epoch that a producer is given. A marker may carry one more.
+EPOCH_LAST: Final = 32_766
+#: Of one transaction.
+PARTITIONS_MAX: Final = 10_000
+#: How often unused ids are looked for, and how many one decision forgets.
+EXPIRY_INTERVAL_MS: Final = 600_000
+_EXPIRED_MAX: Final = 5_000
+
+
+class Transactions:
+    """The transactional ids of one partition. A refused request changes no entry.
+
+    `take_id` returns an unused producer id, or None. Requests of Kafka's older protocol name their
+    `connection`; those up to `connections_before` were opened before this machine. `outcomes`
+    counts the transactions that it ends, as "committed", "aborted" or "timed_out".
+    """
+
+    def __init__(
+        self,
+        settings: TransactionsSection,
+        take_id: Callable[[], int | None],
+        *,
+        connections_before: int = 0,
+        outcomes: Counter[str] | None = None,
+        epoch_last: int = EPOCH_LAST,
+    ) -> None:
+        self._settings = settings
+        self._take_id = take_id
+        self._connections_before = connections_before
+        self._outcomes = Counter() if outcomes is None else outcomes
+        self._epoch_last = epoch_last
+        self._entries: dict[str, Entry] = {}
+        #: When each ongoing transaction is aborted, by the monotonic clock.
+        self._deadlines: dict[str, int] = {}
+        self._owed: dict[str, dict[TopicPartitionId, None]] = {}
+        #: Ids that owe no marker, and whose stored entry does not say so yet. A busy producer's
+        #: next decision says it too, which saves a write.
+        self._marked: dict[str, None] = {}
+        #: The highest connection that has spoken for each id.
+        self._heard: dict[str, int] = {}
+        self._expiry_ms = 0
+
+    # --- the log -----------------------------------------------------------------------------
+
+    def replay(self, record: Record, /) -> None:
+        name, entry = record
+        before = self._entries.get(name)
+        if before is not None:
+            self._marked.pop(name, None)
+            if entry is None or (entry.last, entry.unmarked) != (before.last, before.unmarked):
+                self._owed.pop(name, None)
+            if entry is None or not entry.partitions:
+                self._deadlines.pop(name, None)
+        if entry is None:
+            self._entries.pop(name, None)
+            self._heard.pop(name, None)
+            return
+        self._entries[name] = entry
+        if entry.unmarked and name not in self._owed:
+            self._owed[name] = dict.fromkeys(entry.unmarked)
+
+    def loaded(self, now_ms: int, /) -> None:
+        self._deadlines = {
+            name: now_ms + entry.timeout_ms
+            for name, entry in self._entries.items()
+            if entry.partitions
+        }
+        self._expiry_ms = now_ms + self.expiry_interval_ms
+
+    # --- producers ---------------------------------------------------------------------------
+
+    def initialize(
+        self, name: str, timeout_ms: int, producer: ProducerEpoch | None, wall_ms: int
+    ) -> Decision[Record, Initialized]:
+        """Give the id to a new instance (`producer` is None), or a new epoch to its holder."""
+        self._check_timeout(timeout_ms)
+        if name not in self._entries:
+            self._check_room(name)
+            entry = Entry(State.EMPTY, self._new_producer(), timeout_ms, wall_ms, producer)
+            return self._store(name, entry, wall_ms, Initialized(entry.producer, None))
+        entry = self.entry(name)
+        if producer is not None:
+            if producer == entry.said:
+                records, present = self._tell_again(name, entry, wall_ms)
+                return Decision(records, Initialized(present, entry.last))
+            self._check_holder(name, entry, producer)
+        self._check_marked(name)
+        if entry.partitions:
+            entry = _ended(entry, commit=False, raises_epoch=True)
+        else:
+            entry = entry._replace(state=State.EMPTY, producer=_raised(entry.producer))
+        entry = self._usable(entry._replace(said=producer, timeout_ms=timeout_ms))
+        return self._store(name, entry, wall_ms, Initialized(entry.producer, entry.last))
+
+    def add(
+        self,
+        name: str,
+        producer: ProducerEpoch,
+        partitions: Sequence[TopicPartitionId],
+        now_ms: int,
+        wall_ms: int,
+        *,
+        connection: int | None = None,
+    ) -> Decision[Record, None]:
+        """Add partitions; the first begins the transaction. The reply must wait while the id
+        `owes` markers, so that no partition has two of its transactions open."""
+        entry = self.entry(name)
+        self._check_holder(name, entry, producer)
+        self._hear(name, connection)
+        new = {each for each in partitions if not _has(entry.partitions, each)}
+        if not new:
+            return Decision((), None)
+        if entry.last is not None and not entry.last.raised_epoch:
+            # The next leader would write these markers again, into the new transaction.
+            self._check_marked(name)
+        if len(entry.partitions) + len(new) > PARTITIONS_MAX:
+            raise InvalidRequestError(
+                f"a transaction of {refusals.named(name)} exceeds {PARTITIONS_MAX} partitions",
+                hint="abort it, and commit smaller ones",
+            )
+        if not entry.partitions:
+            self._deadlines[name] = now_ms + entry.timeout_ms
+            entry = entry._replace(state=State.ONGOING, said=None, started_ms=wall_ms)
+        entry = entry._replace(partitions=tuple(sorted([*entry.partitions, *new])))
+        return self._store(name, entry, wall_ms, None)
+
+    def verify(
+        self, name: str, producer: ProducerEpoch, partitions: Sequence[TopicPartitionId]
+    ) -> Decision[Record, None]:
+        """Refuse unless the client has added all partitions to its ongoing transaction."""
+        entry = self.entry(name)
+        self._check_holder(name, entry, producer)
+        for each in partitions:
+            if not _has(entry.partitions, each):
+                raise refusals.wrong_state(name, entry, f"partition {each} has not been added")
+        return Decision((), None)
+
+    def end(
+        self,
+        name: str,
+        producer: ProducerEpoch,
+        wall_ms: int,
+        *,
+        commit: bool,
+        raises_epoch: bool,
+        connection: int | None = None,
+    ) -> Decision[Record, ProducerEpoch]:
+        """Commit or abort; replies with what the producer says next."""
+        entry = self.entry(name)
+        state = entry.state.completed
+        is_done = state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT)
+        if raises_epoch and producer == entry.said:
+            if is_done:
+                return Decision(*self._tell_again(name, entry, wall_ms))
+            if state is State.COMPLETE_COMMIT:
+                raise refusals.wrong_state(name, entry, "the transaction is committed")
+        self._check_holder(name, entry, producer)
+        self._hear(name, connection)
+        if entry.partitions:
+            entry = _ended(entry, commit=commit, raises_epoch=raises_epoch)
+        elif raises_epoch and not commit:
+            # A batch may still be on its way, and must not join the next transaction.
+            entry = entry._replace(
+                state=State.COMPLETE_ABORT, producer=_raised(producer), said=producer
+            )
+        elif is_done and not raises_epoch:
+            return Decision((), producer)
+        else:
+            raise refusals.wrong_state(name, entry, "no transaction is ongoing")
+        self._check_marked(name)
+        entry = self._usable(entry)
+        return self._store(name, entry, wall_ms, entry.producer)
+
+    def _tell_again(
+        self, name: str, entry: Entry, wall_ms: int
+    ) -> tuple[tuple[Record, ...], ProducerEpoch]:
+        """The present pair, for a holder that has not heard it."""
+        if entry.producer.epoch <= self._epoch_last:
+            return (), entry.producer
+        self._check_marked(name)
+        entry = self._usable(entry)._replace(changed_ms=wall_ms)
+        return (Record(name, entry),), entry.producer
+
+    def _usable(self, entry: Entry) -> Entry:
+        """Replace a producer id whose epochs are used up. A timeout leaves that to the producer's
+        next request, so it never waits for an id."""
+        if entry.producer.epoch <= self._epoch_last:
+            return entry
+        return entry._replace(producer=self._new_producer())
+
+    def _new_producer(self) -> ProducerEpoch:
+        producer_id = self._take_id()
+        if producer_id is None:
+            raise refusals.NoProducerIdError("this node has no producer id left", hint="try again")
+        return ProducerEpoch(producer_id, 0)
+
+    def _store(
+        self, name: str, entry: Entry, wall_ms: int, reply: T, abort: str = "aborted"
+    ) -> Decision[Record, T]:
+        if entry.state.is_preparing:
+            self._outcomes["committed" if entry.state is State.PREPARE_COMMIT else abort] += 1
+        return Decision((Record(name, entry._replace(changed_ms=wall_ms)),), reply)
+
+    # --- checks ------------------------------------------------------------------------------
+
+    def _check_holder(self, name: str, entry: Entry, producer: ProducerEpoch) -> None:
+        if producer != entry.producer or producer.epoch > self._epoch_last:
+            raise refusals.stale(name, entry, producer)
+
+    def _check_marked(self, name: str) -> None:
+        if name in self._owed:
+            raise refusals.markers_owed(name)
+
+    def _check_timeout(self, timeout_ms: int) -> None:
+        maximum = self._settings.timeout_ms_max
+        if not 1 <= timeout_ms <= maximum:
+            raise InvalidRequestError(
+                f"the transaction timeout is {timeout_ms} ms",
+                code=ErrorCode.INVALID_TRANSACTION_TIMEOUT,
+                hint=f"use 1 to {maximum} ms, or raise transactions.timeout_ms_max on the nodes",
+            )
+
+    def _check_room(self, name: str) -> None:
+        if len(self._entries) >= self._settings.ids_max:
+            raise InvalidRequestError(
+                f"{refusals.named(name)} is new, and its coordinator has {len(self._entries)} ids",
+                hint="let a producer keep its id across restarts, or raise transactions.ids_max",
+            )
+
+    def _hear(self, name: str, connection: int | None) -> None:
+        """Called for the id's holder only, so that a fenced instance cannot displace it."""
+        if connection is None:
+            return
+        if connection < self._heard.get(name, self._connections_before + 1):
+            raise refusals.LateRequestError(
+                f"a request of {refusals.named(name)} came over an old connection",
+                hint="send it over a new connection",
+            )
+        self._heard[name] = connection
+
+    # --- operators and leaders ---------------------------------------------------------------
+
+    def entry(self, name: str) -> Entry:
+        """The id's state, with the markers written so far; raises TransactionNotFoundError."""
+        entry = self._entries.get(name)
+        if entry is None:
+            raise refusals.unknown(name)
+        if name not in self._marked:
+            return entry
+        started_ms = entry.started_ms if entry.partitions else -1
+        return entry._replace(state=entry.state.completed, unmarked=(), started_ms=started_ms)
+
+    @property
+    def id_count(self) -> int:
+        return len(self._entries)
+
+    @property
+    def open_count(self) -> int:
+        """How many transactions are ongoing or not marked everywhere."""
+        return len(self._deadlines) + len(self._owed)
+
+    def entries(self, *, only_open: bool) -> list[tuple[str, Entry]]:
+        """All ids, or those whose transaction is ongoing or not marked everywhere."""
+        names = self._deadlines | self._owed if only_open else self._entries
+        return [(name, self.entry(name)) for name in names]
+
+    def abort(self, name: str, wall_ms: int) -> Decision[Record, bool]:
+        """Abort the ongoing transaction as its timeout would; replies whether there was one."""
+        entry = self.entry(name)
+        if not entry.partitions:
+            return Decision((), False)
+        self._check_marked(name)
+        return self._store(name, _ended(entry, commit=False, raises_epoch=True), wall_ms, True)
+
+    def verdicts(self, leftovers: Sequence[Leftover]) -> list[Verdict]:
+        """What is known of each transaction, found by its producer id."""
+        wanted = {each.producer_id for each in leftovers}
+        found = {
+            producer_id: self.entry(name)
+            for name, entry in self._entries.items()
+            for producer_id in (entry.producer[0], entry.last.producer[0] if entry.last else -1)
+            if producer_id in wanted
+        }
+        return [_verdict(found.get(each.producer_id), each) for each in leftovers]
+
+    # --- markers -----------------------------------------------------------------------------
+
+    @property
+    def owing(self) -> Iterable[str]:
+        """The ids that owe markers."""
+        return self._owed.keys()
+
+    def owes(self, name: str) -> bool:
+        return name in self._owed
+
+    def markers(self, name: str) -> list[Marker]:
+        """Those that the id owes. They may be sent once the decision to end is committed."""
+        last = self._entries[name].last
+        return [last.marker(each) for each in self._owed.get(name, ())] if last else []
+
+    def marked(self, name: str, partition: TopicPartitionId) -> None:
+        """One of `markers` is committed in its partition, or that is deleted."""
+        owed = self._owed[name]
+        del owed[partition]
+        if not owed:
+            del self._owed[name]
+            self._marked[name] = None
+
+    # --- time --------------------------------------------------------------------------------
+
+    @property
+    def expiry_interval_ms(self) -> int:
+        return min(EXPIRY_INTERVAL_MS, self._settings.id_retention_ms)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether nothing but the expiry of ids can become due."""
+        return not (self._deadlines or self._owed or self._marked)
+
+    def next_deadline_ms(self) -> int | None:
+        return 0 if self._marked else min([self._expiry_ms, *self._deadlines.values()])
+
+    def tick(self, now_ms: int, wall_ms: int, trusted_since_ms: int, /) -> Decision[Record, None]:
+        """Store which transactions are complete, abort overdue ones, and forget unused ids."""
+        records = {name: Record(name, self.entry(name)) for name in self._marked}
+        for name, deadline_ms in self._deadlines.items():
+            if deadline_ms <= now_ms and name not in self._owed:
+                entry = _ended(self.entry(name), commit=False, raises_epoch=True)
+                (records[name],) = self._store(name, entry, wall_ms, None, "timed_out").records
+        if self._expiry_ms <= now_ms:
+            unused = list(islice(self._unused(wall_ms, trusted_since_ms), _EXPIRED_MAX))
+            records.update((name, Record(name, None)) for name in unused)
+            if len(unused) < _EXPIRED_MAX:
+                self._expiry_ms = now_ms + self.expiry_interval_ms
+        return Decision(tuple(records.values()), None)
+
+    def _unused(self, wall_ms: int, trusted_since_ms: int) -> Iterable[str]:
+        before_ms = wall_ms - self._settings.id_retention_ms
+        if trusted_since_ms <= before_ms:
+            for name, entry in self._entries.items():
+                if entry.changed_ms <= before_ms and not (entry.partitions or entry.unmarked):
+                    yield name
+
+
+def _raised(producer: ProducerEpoch) -> ProducerEpoch:
+    return ProducerEpoch(producer.producer_id, producer.epoch + 1)
+
+
+def _ended(entry: Entry, *, commit: bool, raises_epoch: bool) -> Entry:
+    """The entry with the outcome of its ongoing transaction."""
+    producer = entry.producer
+    return entry._replace(
+        state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT,
+        producer=_raised(producer) if raises_epoch else producer,
+        said=producer if raises_epoch else None,
+        last=Ended(producer, commit, raises_epoch),
+        partitions=(),
+        unmarked=entry.partitions,
+    )
+
+
+def _has(partitions: Sequence[TopicPartitionId], partition: TopicPartitionId) -> bool:
+    index = bisect_left(partitions, partition)
+    return index < len(partitions) and partitions[index] == partition
+
+
+def _verdict(entry: Entry | None, leftover: Leftover) -> Verdict:
+    if entry is None:
+        return Verdict.UNKNOWN
+    producer = (leftover.producer_id, leftover.epoch)
+    if entry.producer == producer and _has(entry.partitions, leftover.partition):
+        return Verdict.OPEN
+    if entry.last is None or entry.last.producer != producer:
+        return Verdict.UNKNOWN
+    if _has(entry.unmarked, leftover.partition):
+        return Verdict.OPEN
+    return Verdict.COMMITTED if entry.last.committed else Verdict.ABORTED
