@@ -4,6 +4,7 @@ Start with `partition_log`, the writer's side of one log, and `reader`, the view
 docs/on-disk-format.md describes the bytes.
 
 appending       `writing`, `copying`, `inside`, `sync`, `epochs`, `producers`, `recent`
+transactions    `open_transactions`, `aborted`
 segments        `segment`, `segment_list`, `access`
 reading         `segment_reader`, `time_lookup`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
@@ -17,6 +18,7 @@ offline tools   `dump`, `inspect`, `restored_files`
 
 from __future__ import annotations
 
+from logd.storage.aborted import AbortedTransaction
 from logd.storage.cleaner import (
     CleaningError,
     CleaningPlan,
@@ -57,7 +59,9 @@ from logd.storage.journaling import UnsyncedSpans
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.memory_files import MemoryFiles
 from logd.storage.needed import NeededOffsets
+from logd.storage.open_transactions import OpenTransaction
 from logd.storage.partition_log import PartitionLog
+from logd.storage.producers import KnownProducer
 from logd.storage.reader import AppendTimes, LogView
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
@@ -70,6 +74,7 @@ from logd.storage.writing import Appended, AppendedWithTime
 __all__ = [
     "FORGOTTEN",
     "MARKER_BYTES",
+    "AbortedTransaction",
     "AppendTimes",
     "Appended",
     "AppendedWithTime",
@@ -89,6 +94,7 @@ __all__ = [
     "HandleBudget",
     "HandleCache",
     "Journal",
+    "KnownProducer",
     "Ledger",
     "Lock",
     "LogConfig",
@@ -97,6 +103,7 @@ __all__ = [
     "MemoryFiles",
     "Moment",
     "NeededOffsets",
+    "OpenTransaction",
     "PartitionLog",
     "ReadResult",
     "RealFiles",

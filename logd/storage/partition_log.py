@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from copy import copy
 
 from logd_wire import BatchHeader, Buffer
+from logd_wire.batch import TRANSACTIONAL_BIT
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 from logd_wire.timestamps import with_append_time
 
@@ -27,6 +28,8 @@ from logd.storage.files import Files, parent_of, write_plain
 from logd.storage.handles import HandleCache
 from logd.storage.inside import begin_inside
 from logd.storage.journaling import Journaling
+from logd.storage.open_transactions import OpenTransactions
+from logd.storage.producers import KnownProducer, ProducerState
 from logd.storage.reader import LogView
 from logd.storage.recovery import Recovered, Recovery, RecoveryReport
 from logd.storage.retention import DeletedSegment, Moment
@@ -46,10 +49,10 @@ class PartitionLog:
         self._context = context
         self._files = context.files
         self._config = config
-        self._producers = found.producers
         self._snapshots = SnapshotFiles(context, found.snapshots, newest_is_end=found.report.clean)
         self._log_start = found.log_start
         self.start_offset = found.log_start.offset or 0
+        self._take_producers(found.producers)
         self._segments = SegmentList(found.segments)
         self.written_end = self._segments.active.next_offset
         self.durable_end = self.written_end
@@ -100,7 +103,7 @@ class PartitionLog:
         written_end, durable_end = self.written_end, self.durable_end
         view = LogView(
             self._seen_context,
-            self._segments.all,
+            self._segments.seen,
             self.start_offset,
             durable_end,
             written_end,
@@ -114,6 +117,30 @@ class PartitionLog:
         self._seen_context = copy(self._context)
         #: The newest epoch, -1 before the first.
         self.leader_epoch = self._context.epochs.latest
+
+    def _take_producers(self, producers: ProducerState) -> None:
+        producers.transactions.trim(self.start_offset)
+        self._producers = producers
+        #: Those open at the written end. Any thread may look; a cut replaces the object.
+        self.transactions: OpenTransactions = producers.transactions
+
+    def stable_end(self, high_watermark: int) -> int | None:
+        """Return where committed reading ends, the start of the log at least. Any thread.
+
+        None: it is not known until the high watermark has caught up, as after a start.
+        """
+        end = self.transactions.stable_end(high_watermark)
+        if end is None or end == high_watermark:
+            return end
+        return max(end, self.start_offset)
+
+    def producers(self) -> list[KnownProducer]:
+        """Return the producer ids that are remembered. Any thread."""
+        return self._producers.known()
+
+    def producer_epoch(self, producer_id: int) -> int:
+        """Return the newest epoch of a producer id; -1: it is not remembered. Any thread."""
+        return self._producers.epoch_of(producer_id)
 
     def last_epoch(self) -> int:
         """Return the epoch of the last batch; -1: there is none."""
@@ -178,9 +205,10 @@ class PartitionLog:
     ) -> Appended:
         """Append one verified batch: stamp it, write it, remember its producer. Not durable yet.
 
-        Raises FencedError, OutOfOrderSequenceError, NotLeaderError (old epoch), StorageFullError
-        (nothing was changed; may be tried again), StorageFailedError and OSError (the log writes
-        no more).
+        A marker is stored with its transaction's first offset and the stable end.
+        Raises FencedError, OutOfOrderSequenceError, TransactionStateError, NotLeaderError (old
+        epoch), StorageFullError (nothing was changed; may be tried again), StorageFailedError and
+        OSError (the log writes no more).
         """
         if self._sync.failed or leader_epoch != self.leader_epoch:
             self.begin_epoch(leader_epoch)
@@ -191,6 +219,8 @@ class PartitionLog:
             if known is not None:
                 next_offset = known.base_offset + header.last_offset_delta + 1
                 return kind(known.base_offset, next_offset, known.append_time_ms, True)
+        elif header.attributes & TRANSACTIONAL_BIT:
+            batch, header = self.transactions.place(batch, header, self.written_end)
         return self._store(batch, header, leader_epoch, now_ms, kind)
 
     def append_stored(self, batch: Buffer, header: BatchHeader, *, append_ms: int) -> None:
@@ -246,6 +276,9 @@ class PartitionLog:
         self._writer.add(segment, batch, header, epoch, append_ms)
         if header.producer_id >= 0 and header.base_sequence >= 0:
             self._producers.record(header, base_offset, append_ms)
+        elif header.attributes & TRANSACTIONAL_BIT:
+            segment.add_marker(batch, 0, header, base_offset)
+            self._producers.record_marker(header, base_offset, append_ms)
         self.written_end = segment.next_offset
         self._version += 1
         return tuple.__new__(kind, (base_offset, segment.next_offset, append_ms, False))
@@ -352,6 +385,7 @@ class PartitionLog:
         """Make the new start durable, then rename the first `count` segments away."""
         self._sync.guarded(lambda: self._log_start.write(offset))
         self.start_offset = offset
+        self.transactions.trim(offset)
         doomed = self._segments.remove_oldest(count)
         self._version += 1
         self._sync.forget(doomed)
@@ -406,12 +440,8 @@ class PartitionLog:
         self._context.damage = self._context.damage.below(self.written_end)
         self._publish_context()
         self._version += 1
-        self._producers = rebuild_producers(
-            self._context,
-            self._segments.all,
-            self._snapshots.offsets,
-            self._config.producer_ids_max,
-        )
+        snapshots, ids_max = self._snapshots.offsets, self._config.producer_ids_max
+        self._take_producers(rebuild_producers(self._context, segments, snapshots, ids_max))
         # There may be no room for that: the next append does it then.
         self._forget_empty_epochs()
         if self._segments.active.next_offset < self.written_end:

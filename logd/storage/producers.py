@@ -11,6 +11,10 @@ opens the window for duplicates of that id again.
     <offset>.producers   sidecar frame · {producer id i64 · epoch i16 · last ms i64 · count u8
                          · count x {first i32 · last i32 · base offset i64 · append ms i64}}
 
+In version 2, which only a log with transactions has, `open_transactions` puts its part first. A
+marker that raises the epoch empties the window. Ids with an open transaction are never forgotten,
+and do not count towards the cap.
+
 A snapshot speaks of all batches below the offset in its name; ids stand in the order of their
 last use. Without a usable one the state is rebuilt from batch headers.
 """
@@ -20,10 +24,11 @@ from __future__ import annotations
 import struct
 from collections import OrderedDict
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader
-from logd_wire.batch import APPEND_TIME_BIT
+from logd_wire.batch import APPEND_TIME_BIT, TRANSACTIONAL_BIT
 from logd_wire.errors import (
     ErrorCode,
     FencedError,
@@ -32,8 +37,15 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
-from logd.storage.files import Files
-from logd.storage.sidecar import decode_sidecar, encode_sidecar, read_sidecar
+from logd.storage.files import Files, read_all
+from logd.storage.open_transactions import OpenTransactions
+from logd.storage.sidecar import (
+    TRANSACTIONS_VERSION,
+    VERSION,
+    decode_sidecar,
+    encode_sidecar,
+    version_of,
+)
 
 _MAGIC = b"logd-pr\0"
 _ID = struct.Struct(">qhqB")
@@ -50,6 +62,21 @@ class RememberedBatch(NamedTuple):
     last_sequence: int
     base_offset: int
     append_time_ms: int
+
+
+class KnownProducer(NamedTuple):
+    """What a partition remembers of a producer id."""
+
+    producer_id: int
+    epoch: int
+    #: -1: it has no batch in this epoch.
+    last_sequence: int
+    last_ms: int
+    #: The first offset of its open transaction; -1: it has none.
+    open_from: int
+
+
+_NO_BATCH: Final = RememberedBatch(-1, -1, -1, -1)
 
 
 class _Producer:
@@ -69,9 +96,8 @@ class _Producer:
         return map(RememberedBatch._make, _BATCH.iter_unpack(self.window))
 
     def newest(self) -> RememberedBatch:
-        return RememberedBatch._make(
-            _BATCH.unpack_from(self.window, len(self.window) - _BATCH.size)
-        )
+        window = self.window
+        return RememberedBatch(*_BATCH.unpack_from(window, -_BATCH.size)) if window else _NO_BATCH
 
 
 class ProducerState:
@@ -80,6 +106,8 @@ class ProducerState:
     def __init__(self, ids_max: int) -> None:
         self.ids_max = ids_max
         self._producers: OrderedDict[int, _Producer] = OrderedDict()
+        self.transactions = OpenTransactions()
+        self._open = self.transactions.by_producer
 
     def __len__(self) -> int:
         return len(self._producers)
@@ -87,7 +115,8 @@ class ProducerState:
     def check(self, header: BatchHeader) -> RememberedBatch | None:
         """Return the batch that `header` repeats, None if it is a new one that may be appended.
 
-        Raises FencedError, OutOfOrderSequenceError, LogdError with PRODUCER_ID_LIMIT.
+        Raises FencedError, OutOfOrderSequenceError, TransactionStateError, LogdError with
+        PRODUCER_ID_LIMIT.
         """
         if self.ids_max <= 0:
             raise LogdError(
@@ -96,11 +125,13 @@ class ProducerState:
                 retriable=False,
                 hint="raise producer.ids.max, or produce without idempotence",
             )
+        if self._open:
+            self.transactions.check(header)
         producer = self._producers.get(header.producer_id)
         if producer is None:
             return None
         first = header.base_sequence
-        if header.producer_epoch != producer.epoch:
+        if header.producer_epoch != producer.epoch or not producer.window:
             _check_new_epoch(header, producer.epoch)
             return None
         expected = (_BATCH.unpack_from(producer.window, -_BATCH.size)[1] + 1) & _SEQUENCE_MASK
@@ -121,11 +152,13 @@ class ProducerState:
         # A copied or recovered batch may know its time better than the caller does.
         time_ms = header.max_timestamp if header.attributes & APPEND_TIME_BIT else append_time_ms
         batch = _BATCH.pack(header.base_sequence, header.last_sequence, base_offset, time_ms)
+        if header.attributes & TRANSACTIONAL_BIT:
+            self.transactions.add_batch(header, base_offset, append_time_ms)
         producer = self._producers.get(producer_id)
         if producer is None:
             self._producers[producer_id] = _Producer(header.producer_epoch, append_time_ms, batch)
             if len(self._producers) > self.ids_max:
-                self._producers.popitem(last=False)
+                self._forget_idle(1)
             return
         if producer.epoch == header.producer_epoch:
             producer.window = producer.window[-_KEPT_BYTES:] + batch
@@ -134,6 +167,25 @@ class ProducerState:
             producer.window = batch
         producer.last_ms = append_time_ms
         self._producers.move_to_end(producer_id)
+
+    def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
+        """Remember a marker that was appended. An id without state stays without."""
+        producer = self._producers.get(header.producer_id)
+        if producer is not None:
+            if header.producer_epoch > producer.epoch:
+                producer.epoch, producer.window = header.producer_epoch, b""
+            producer.last_ms = append_time_ms
+            self._producers.move_to_end(header.producer_id)
+        self.transactions.add_marker(header.producer_id, offset)
+        self._forget_idle(1)
+
+    def _forget_idle(self, count_max: int) -> None:
+        """Forget the ids beyond the cap that are idle longest, up to so many."""
+        excess = len(self._producers) - len(self._open) - max(self.ids_max, 0)
+        if excess > 0:
+            idle = (each for each in self._producers if each not in self._open)
+            for producer_id in list(islice(idle, min(excess, count_max))):
+                del self._producers[producer_id]
 
     def batch_offsets(self, end_offset: int) -> tuple[int, ...]:
         """Return the base offsets below `end_offset` of all remembered batches, ascending."""
@@ -146,12 +198,31 @@ class ProducerState:
         return tuple(sorted(found))
 
     def clear(self) -> None:
-        """Forget all ids."""
+        """Forget all sequences. Open transactions stay open: their outcome is not known here."""
         self._producers.clear()
+
+    def epoch_of(self, producer_id: int) -> int:
+        """Return the newest epoch of an id; -1: it has no state. Any thread."""
+        producer = self._producers.get(producer_id)
+        return -1 if producer is None else producer.epoch
+
+    def known(self) -> list[KnownProducer]:
+        """Return all ids, the longest idle first. Any thread."""
+        known = []
+        # The ids are copied in one step, because the writer may change them meanwhile.
+        for producer_id in list(self._producers):
+            if (producer := self._producers.get(producer_id)) is not None:
+                found = self._open.get(producer_id)
+                open_from = -1 if found is None else found.first_offset
+                last = producer.newest().last_sequence
+                known.append(
+                    KnownProducer(producer_id, producer.epoch, last, producer.last_ms, open_from)
+                )
+        return known
 
     def rows(self) -> list[dict[str, int]]:
         """Return what is known of each id, the longest idle first."""
-        return [
+        rows = [
             {
                 "producer_id": producer_id,
                 "producer_epoch": producer.epoch,
@@ -162,10 +233,14 @@ class ProducerState:
             }
             for producer_id, producer in self._producers.items()
         ]
+        for row in rows:
+            if (found := self._open.get(row["producer_id"])) is not None:
+                row["open_from"] = found.first_offset
+        return rows
 
     def encode(self) -> bytes:
         """Return the payload of a snapshot."""
-        parts: list[bytes] = []
+        parts = [] if self.transactions.is_unused else [self.transactions.encode()]
         for producer_id, producer in self._producers.items():
             parts += (
                 _ID.pack(producer_id, producer.epoch, producer.last_ms, len(producer)),
@@ -173,18 +248,17 @@ class ProducerState:
             )
         return b"".join(parts)
 
-    def decode(self, payload: bytes) -> None:
+    def decode(self, payload: bytes, version: int = VERSION) -> None:
         """Take the state of a snapshot's payload; the cap applies."""
         self._producers.clear()
-        position = 0
+        position = 0 if version == VERSION else self.transactions.decode(payload)
         while position < len(payload):
             producer_id, epoch, last_ms, count = _ID.unpack_from(payload, position)
             position += _ID.size
             end = position + count * _BATCH.size
             self._producers[producer_id] = _Producer(epoch, last_ms, payload[position:end])
             position = end
-        while len(self._producers) > max(self.ids_max, 0):
-            self._producers.popitem(last=False)
+        self._forget_idle(len(self._producers))
 
 
 def _check_new_epoch(header: BatchHeader, current_epoch: int) -> None:
@@ -204,26 +278,40 @@ def _check_new_epoch(header: BatchHeader, current_epoch: int) -> None:
 
 def encode_snapshot(state: ProducerState, identity: int, offset: int) -> bytes:
     """Return the bytes of a snapshot file: all batches below `offset`."""
-    return encode_sidecar(_MAGIC, state.encode(), identity=identity, base_offset=offset, covered=0)
+    version = VERSION if state.transactions.is_unused else TRANSACTIONS_VERSION
+    return encode_sidecar(
+        _MAGIC, state.encode(), identity=identity, base_offset=offset, covered=0, version=version
+    )
 
 
 def load_snapshot(
     files: Files, path: str, identity: int | None, offset: int, ids_max: int
 ) -> ProducerState | None:
     """Read a snapshot file; None: missing, damaged, or of something else."""
-    payload = read_sidecar(files, path, _MAGIC, identity=identity, base_offset=offset, covered=0)
+    try:
+        data = read_all(files, path)
+    except OSError:
+        return None
+    return _decoded(data, identity, offset, ids_max)
+
+
+def _decoded(data: bytes, identity: int | None, offset: int, ids_max: int) -> ProducerState | None:
+    payload = decode_sidecar(
+        data,
+        _MAGIC,
+        identity=identity,
+        base_offset=offset,
+        covered=0,
+        version_max=TRANSACTIONS_VERSION,
+    )
     if payload is None:
         return None
     state = ProducerState(ids_max)
-    state.decode(payload)
+    state.decode(payload, version_of(data))
     return state
 
 
 def decode_snapshot(data: bytes, offset: int) -> list[dict[str, int]] | None:
     """Return the producer ids in a snapshot file's bytes; None: damaged."""
-    payload = decode_sidecar(data, _MAGIC, identity=None, base_offset=offset, covered=0)
-    if payload is None:
-        return None
-    state = ProducerState(1 << 30)
-    state.decode(payload)
-    return state.rows()
+    state = _decoded(data, None, offset, 1 << 30)
+    return None if state is None else state.rows()

@@ -19,6 +19,7 @@ from logd_wire.errors import (
     StorageFailedError,
 )
 
+from logd.storage.aborted import AbortedTransaction
 from logd.storage.access import LogContext, index_of, summarize
 from logd.storage.damage import Damage
 from logd.storage.recent import read_recent
@@ -40,6 +41,7 @@ class LogView:
     __slots__ = (
         "_context",
         "_segments",
+        "_with_aborted",
         "durable_end_offset",
         "size_bytes",
         "start_offset",
@@ -49,7 +51,7 @@ class LogView:
     def __init__(
         self,
         context: LogContext,
-        segments: tuple[Segment, ...],
+        segments: tuple[tuple[Segment, ...], tuple[Segment, ...]],
         start_offset: int,
         durable_end_offset: int,
         written_end_offset: int,
@@ -57,7 +59,7 @@ class LogView:
         size_bytes: int,
     ) -> None:
         self._context = context
-        self._segments = segments
+        self._segments, self._with_aborted = segments
         self.start_offset = start_offset
         self.durable_end_offset = durable_end_offset
         self.written_end_offset = written_end_offset
@@ -74,6 +76,26 @@ class LogView:
         if not ranges:
             return ()
         return tuple(found for found in ranges if found.end_offset > self.start_offset)
+
+    @property
+    def has_aborted(self) -> bool:
+        """Whether the log holds the marker of an aborted transaction."""
+        return self._with_aborted[0].aborted is not None
+
+    def aborted(self, start: int, end: int) -> list[AbortedTransaction]:
+        """Return the aborted transactions that overlap `[start, end)`, by marker. No I/O.
+
+        They fit the batches of this view only: the cleaner removes both together. `end` is at most
+        a stable end that held when the view was taken.
+        """
+        found: list[AbortedTransaction] = []
+        segments = self._with_aborted
+        first = max(bisect_right(segments, start, key=_base_offset) - 1, 0)
+        for at in range(first, len(segments)):
+            index = segments[at].aborted
+            if index is not None and index.collect(start, end, found):
+                break
+        return found
 
     def size_from(self, offset: int, limit_offset: int | None = None) -> int:
         """Return about how many bytes lie at and above `offset`, and below the limit."""

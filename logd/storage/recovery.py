@@ -47,13 +47,16 @@ synced, before the log is used. A crash leaves any selection of them; opening ad
 
 **Clean stop.** With the node's clean-stop marker, the digest of the last segment and a snapshot at
 its end stand for a walk; if either does not verify, or the ledger is ahead, the stop is treated as
-unclean.
+unclean. Where the snapshot says that the log holds a marker, the same goes for the digests of all
+segments: a read needs their aborted transactions at once.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 from typing import NamedTuple
+
+from logd_wire.control import is_marker
 
 from logd.storage.access import LogContext, take_counters
 from logd.storage.checkpoint import OffsetCheckpoint
@@ -65,6 +68,7 @@ from logd.storage.files import join
 from logd.storage.layout import LOG_START, Layout, read_layout, snapshot_path
 from logd.storage.producers import ProducerState, load_snapshot
 from logd.storage.segment import Segment, SegmentIndex, remove_segment_files
+from logd.storage.snapshots import load_for_replay
 from logd.storage.tail import Tail, TailBegin, find_tail, install_tail
 from logd.storage.truncation import drop_snapshots
 from logd.storage.walk import Found, Walker
@@ -194,6 +198,10 @@ class Recovery:
         producers = self._snapshot(end)
         if producers is None or end < max(start, durable_end or 0):
             return False
+        if producers.transactions.last_marker >= bases[0] and not all(
+            one.load_digest(self._files, self._context.identity) for one in segments[:-1]
+        ):
+            return False
         found.producers = producers
         found.segments = segments
         found.report.clean = True
@@ -273,7 +281,7 @@ class Recovery:
         """
         for offset in reversed(found.snapshots):
             if first <= offset <= last:
-                state = self._snapshot(offset)
+                state = load_for_replay(self._context, offset, self._config.producer_ids_max)
                 if state is not None:
                     self._producers = state
                     self._replayed_from = offset
@@ -289,6 +297,7 @@ class Recovery:
         if known:
             return
         take_counters(segment, walked.segment)
+        segment.aborted = walked.segment.aborted
         found.rebuilt.append(segment.path.rpartition("/")[2])
         if not walked.damaged:
             segment.write_sidecars(self._files, self._context.identity)
@@ -341,9 +350,11 @@ class Recovery:
             header.producer_id >= 0
             and header.base_sequence >= 0
             and header.base_offset >= self._replayed_from
-            and self._config.producer_ids_max > 0
+            and (self._config.producer_ids_max > 0 or header.is_transactional)
         ):
             self._producers.record(header, header.base_offset, self._context.opened_ms)
+        elif is_marker(header) and header.base_offset >= self._replayed_from:
+            self._producers.record_marker(header, header.base_offset, self._context.opened_ms)
 
     def _collect_epochs(self, segments: list[Segment]) -> None:
         self._context.epochs = epochs_from(

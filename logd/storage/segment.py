@@ -4,6 +4,7 @@
     <20 digits>.index       {relative base offset u32 · position u32}, both ascending
     <20 digits>.timeindex   {largest record time i64 · append time i64 · relative offset u32}
     <20 digits>.digest      what the batch headers of the segment add up to
+    <20 digits>.aborted     see `aborted`; only where the digest counts aborted transactions
 
 An index entry stands for a batch at least `index_interval_bytes` behind the batch of the entry
 before it; the first batch needs none. The time entry of the same batch says what holds for
@@ -16,19 +17,29 @@ import struct
 from array import array
 from bisect import bisect_left, bisect_right
 
-from logd_wire import BatchHeader
+from logd_wire import BatchHeader, Buffer
+from logd_wire.batch import CONTROL_BIT
 from logd_wire.checksum import crc32c
+from logd_wire.control import read_marker
 
+from logd.storage.aborted import ABORTED_MAGIC, ABORTED_SUFFIX, AbortedIndex, payload_bytes
 from logd.storage.files import Files, join
 from logd.storage.recent import Recent
-from logd.storage.sidecar import decode_sidecar, encode_sidecar, read_sidecar, write_sidecar
+from logd.storage.sidecar import (
+    TRANSACTIONS_VERSION,
+    VERSION,
+    decode_sidecar,
+    encode_sidecar,
+    read_sidecar,
+    write_sidecar,
+)
 from logd.storage.walk import Found
 
 LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"
 TIME_INDEX_SUFFIX = ".timeindex"
 DIGEST_SUFFIX = ".digest"
-SIDECAR_SUFFIXES = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, DIGEST_SUFFIX)
+SIDECAR_SUFFIXES = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, ABORTED_SUFFIX, DIGEST_SUFFIX)
 
 #: Bytes of a batch's head that the digest covers: up to and with the CRC field.
 HEAD_BYTES = 21
@@ -42,6 +53,8 @@ _INDEX_ENTRY = struct.Struct(">II")
 _TIME_ENTRY = struct.Struct(">qqI")
 _DIGEST = struct.Struct(">qIIIIIqqqI")
 _EPOCH = struct.Struct(">iq")
+#: Ends a digest of version 2: the number of aborted transactions.
+_ABORTS = struct.Struct(">I")
 
 
 def segment_name(base_offset: int) -> str:
@@ -106,6 +119,7 @@ class Segment:
     """
 
     __slots__ = (
+        "aborted",
         "base_offset",
         "batches",
         "directory",
@@ -149,6 +163,8 @@ class Segment:
         self.first_append_ms = NO_TIMESTAMP
         self.last_append_ms = NO_TIMESTAMP
         self.epoch_starts: list[tuple[int, int]] = []
+        #: None: it has none. Known from the opening of the log on, also where the rest is not.
+        self.aborted: AbortedIndex | None = None
 
     @property
     def path(self) -> str:
@@ -208,6 +224,17 @@ class Segment:
             header_crc=crc32c(head, self.header_crc),
             index_interval=index_interval,
         )
+        if header.attributes & CONTROL_BIT:
+            self.add_marker(found.buffer, found.at, header, header.base_offset)
+
+    def add_marker(self, buffer: Buffer, at: int, header: BatchHeader, offset: int) -> None:
+        """Index the batch at `at` of `buffer`, just counted, if it aborts a transaction."""
+        marker = read_marker(buffer, at, header)
+        if marker is None or marker.commit or marker.first_offset < 0:
+            return
+        if self.aborted is None:
+            self.aborted = AbortedIndex()
+        self.aborted.add(header.producer_id, marker.first_offset, offset, marker.stable_end)
 
     def encode_digest(self, identity: int) -> bytes:
         """Return the bytes of the digest file."""
@@ -223,16 +250,22 @@ class Segment:
             self.last_append_ms,
             len(self.epoch_starts),
         ) + b"".join(_EPOCH.pack(*start) for start in self.epoch_starts)
+        if self.aborted:
+            payload += _ABORTS.pack(len(self.aborted))
         return encode_sidecar(
             _DIGEST_MAGIC,
             payload,
             identity=identity,
             base_offset=self.base_offset,
             covered=self.size,
+            version=TRANSACTIONS_VERSION if self.aborted else VERSION,
         )
 
     def load_digest(self, files: Files, identity: int | None) -> bool:
-        """Take the counters from the digest if there is one of exactly this segment."""
+        """Take the counters from the digest if there is one of exactly this segment.
+
+        It counts only together with the aborted transactions that it speaks of.
+        """
         payload = read_sidecar(
             files,
             self.sidecar(DIGEST_SUFFIX),
@@ -240,18 +273,36 @@ class Segment:
             identity=identity,
             base_offset=self.base_offset,
             covered=self.size,
+            version_max=TRANSACTIONS_VERSION,
         )
         if payload is None or len(payload) < _DIGEST.size:
             return False
         *counters, epochs = _DIGEST.unpack_from(payload)
         if self.sealed and counters[0] != self.next_offset:
             return False
-        if len(payload) != _DIGEST.size + epochs * _EPOCH.size:
+        size = _DIGEST.size + epochs * _EPOCH.size
+        if len(payload) not in (size, size + _ABORTS.size):
+            return False
+        if len(payload) > size and not self._load_aborted(files, identity, _aborts(payload)):
             return False
         self.take_counters(
             dict(zip(_COUNTERS, counters, strict=True)),
-            list(_EPOCH.iter_unpack(payload[_DIGEST.size :])),
+            list(_EPOCH.iter_unpack(payload[_DIGEST.size : size])),
         )
+        return True
+
+    def _load_aborted(self, files: Files, identity: int | None, count: int) -> bool:
+        payload = read_sidecar(
+            files,
+            self.sidecar(ABORTED_SUFFIX),
+            ABORTED_MAGIC,
+            identity=identity,
+            base_offset=self.base_offset,
+            covered=self.size,
+        )
+        if payload is None or len(payload) != payload_bytes(count):
+            return False
+        self.aborted = AbortedIndex(payload)
         return True
 
     def load_index(self, files: Files, identity: int | None) -> bool:
@@ -294,6 +345,15 @@ class Segment:
     def encode_sidecars(self, identity: int) -> list[tuple[str, bytes]]:
         """Return suffix and bytes of each sidecar; those of the index only if it is in memory."""
         made = [(DIGEST_SUFFIX, self.encode_digest(identity))]
+        if self.aborted:
+            data = encode_sidecar(
+                ABORTED_MAGIC,
+                self.aborted.encode(),
+                identity=identity,
+                base_offset=self.base_offset,
+                covered=self.size,
+            )
+            made.insert(0, (ABORTED_SUFFIX, data))
         index = self.index
         if index is None:
             return made
@@ -345,6 +405,12 @@ _COUNTERS = (
 )
 
 
+def _aborts(digest: bytes) -> int:
+    """Return how many aborted transactions the payload of a digest counts."""
+    size = _DIGEST.size + _DIGEST.unpack_from(digest)[-1] * _EPOCH.size
+    return int.from_bytes(digest[size:], "big")
+
+
 def remove_segment_files(files: Files, segment: Segment) -> None:
     """Unlink a segment's batches and whatever lies beside them."""
     for path in (segment.path, *(segment.sidecar(suffix) for suffix in SIDECAR_SUFFIXES)):
@@ -385,7 +451,12 @@ def decode_time_index(data: bytes, base_offset: int) -> list[dict[str, int]] | N
 def decode_digest(data: bytes, base_offset: int) -> list[dict[str, int]] | None:
     """Return the one entry of a digest file's bytes; None: damaged."""
     payload = decode_sidecar(
-        data, _DIGEST_MAGIC, identity=None, base_offset=base_offset, covered=None
+        data,
+        _DIGEST_MAGIC,
+        identity=None,
+        base_offset=base_offset,
+        covered=None,
+        version_max=TRANSACTIONS_VERSION,
     )
     if payload is None or len(payload) < _DIGEST.size:
         return None
@@ -401,4 +472,7 @@ def decode_digest(data: bytes, base_offset: int) -> list[dict[str, int]] | None:
         "last_append_time_ms",
         "leader_epochs",
     )
-    return [dict(zip(names, _DIGEST.unpack_from(payload), strict=True))]
+    row = dict(zip(names, _DIGEST.unpack_from(payload), strict=True))
+    if aborts := _aborts(payload):
+        row["aborted_transactions"] = aborts
+    return [row]

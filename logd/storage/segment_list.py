@@ -13,7 +13,7 @@ class SegmentList:
     Only the writer changes it. `all` is replaced and never changed, so any thread may keep it.
     """
 
-    __slots__ = ("_sealed_bytes", "active", "all")
+    __slots__ = ("_sealed_bytes", "active", "all", "seen")
 
     def __init__(self, segments: Sequence[Segment]) -> None:
         self.reset(segments)
@@ -24,6 +24,13 @@ class SegmentList:
         #: The last segment, which takes the appends. The others are sealed.
         self.active = segments[-1]
         self._sealed_bytes = sum(segment.size for segment in segments[:-1])
+        self._publish()
+
+    def _publish(self) -> None:
+        with_aborted = (*(one for one in self.all[:-1] if one.aborted), self.active)
+        #: For a view, in one piece: all segments, and those that have aborted transactions or may
+        #: get some.
+        self.seen = (self.all, with_aborted)
 
     @property
     def size_bytes(self) -> int:
@@ -39,11 +46,13 @@ class SegmentList:
         self.all = (*self.all, segment)
         self._sealed_bytes += self.active.size
         self.active = segment
+        self._publish()
 
     def remove_oldest(self, count: int) -> tuple[Segment, ...]:
         """Remove and return the first `count` segments, which are sealed."""
         removed, self.all = self.all[:count], self.all[count:]
         self._sealed_bytes -= sum(segment.size for segment in removed)
+        self._publish()
         return removed
 
     def replace(self, sources: Sequence[Segment], segment: Segment) -> None:
@@ -52,3 +61,4 @@ class SegmentList:
         behind = self.all[at + len(sources) :]
         self._sealed_bytes += segment.size - sum(source.size for source in sources)
         self.all = (*self.all[:at], segment, *behind)
+        self._publish()

@@ -7,6 +7,8 @@
 that the payload speaks of. A sidecar that is missing, cut, garbled, stale, of another segment or
 of another partition does not verify; it is then made anew from the segment. That is why sidecars
 need no sync.
+
+A file has version 2 only where it has something to say about transactions.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from logd_wire.checksum import crc32c
 from logd.storage.files import Files, is_no_space, read_all, write_plain
 
 VERSION = 1
+TRANSACTIONS_VERSION = 2
 _FRAME = struct.Struct(">8sHHIqQI")
 _CRC = struct.Struct(">I")
 FRAME_BYTES = _FRAME.size + _CRC.size
@@ -29,15 +32,27 @@ def identity_of(directory: str) -> int:
 
 
 def encode_sidecar(
-    magic: bytes, payload: bytes, *, identity: int, base_offset: int, covered: int
+    magic: bytes,
+    payload: bytes,
+    *,
+    identity: int,
+    base_offset: int,
+    covered: int,
+    version: int = VERSION,
 ) -> bytes:
     """Return the bytes of a sidecar file."""
-    frame = _FRAME.pack(magic, VERSION, 0, identity, base_offset, covered, len(payload))
+    frame = _FRAME.pack(magic, version, 0, identity, base_offset, covered, len(payload))
     return frame + _CRC.pack(crc32c(payload, crc32c(frame))) + payload
 
 
 def decode_sidecar(
-    data: bytes, magic: bytes, *, identity: int | None, base_offset: int, covered: int | None
+    data: bytes,
+    magic: bytes,
+    *,
+    identity: int | None,
+    base_offset: int,
+    covered: int | None,
+    version_max: int = VERSION,
 ) -> bytes | None:
     """Return the payload if the file is whole and speaks of exactly this; None otherwise.
 
@@ -48,13 +63,20 @@ def decode_sidecar(
     frame = data[: _FRAME.size]
     payload = data[FRAME_BYTES:]
     found_magic, version, _, found_identity, found_base, found_covered, size = _FRAME.unpack(frame)
-    if (found_magic, version, found_base, size) != (magic, VERSION, base_offset, len(payload)):
+    if (found_magic, found_base, size) != (magic, base_offset, len(payload)):
+        return None
+    if not VERSION <= version <= version_max:
         return None
     if identity not in (None, found_identity) or covered not in (None, found_covered):
         return None
     if crc32c(payload, crc32c(frame)) != _CRC.unpack_from(data, _FRAME.size)[0]:
         return None
     return payload
+
+
+def version_of(data: bytes) -> int:
+    """Return the version of a file that `decode_sidecar` has accepted."""
+    return int(_FRAME.unpack_from(data)[1])
 
 
 def read_sidecar(
@@ -65,13 +87,21 @@ def read_sidecar(
     identity: int | None,
     base_offset: int,
     covered: int | None,
+    version_max: int = VERSION,
 ) -> bytes | None:
     """`decode_sidecar` of a file; None where there is no such file or it cannot be read."""
     try:
         data = read_all(files, path)
     except OSError:
         return None
-    return decode_sidecar(data, magic, identity=identity, base_offset=base_offset, covered=covered)
+    return decode_sidecar(
+        data,
+        magic,
+        identity=identity,
+        base_offset=base_offset,
+        covered=covered,
+        version_max=version_max,
+    )
 
 
 def write_sidecar(files: Files, path: str, data: bytes) -> None:

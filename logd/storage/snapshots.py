@@ -3,12 +3,27 @@
 from __future__ import annotations
 
 from logd.storage.access import LogContext
+from logd.storage.cleaner.state import UNKNOWN_END, load_state
 from logd.storage.layout import snapshot_path
-from logd.storage.producers import ProducerState, encode_snapshot
+from logd.storage.producers import ProducerState, encode_snapshot, load_snapshot
 from logd.storage.sidecar import write_sidecar
 
 #: Snapshots that are kept.
 _SNAPSHOTS_MAX = 3
+
+
+def load_for_replay(context: LogContext, offset: int, ids_max: int) -> ProducerState | None:
+    """Read a snapshot that the batches from `offset` on are to continue; None: it is of no use.
+
+    That includes one with open transactions whose markers the cleaner may have removed since:
+    they would stay open.
+    """
+    path = snapshot_path(context.directory, offset)
+    state = load_snapshot(context.files, path, context.identity, offset, ids_max)
+    if state is None or not state.transactions.by_producer:
+        return state
+    forgotten_end = load_state(context.files, context.directory, context.identity).forgotten_end
+    return None if forgotten_end == UNKNOWN_END or forgotten_end > offset else state
 
 
 class SnapshotFiles:

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from logd_wire.control import is_marker
+
 from logd.storage.access import LogContext
 from logd.storage.damage import Damage
 from logd.storage.layout import snapshot_path
-from logd.storage.producers import ProducerState, load_snapshot
+from logd.storage.producers import ProducerState
 from logd.storage.segment import (
     SIDECAR_SUFFIXES,
     Segment,
     SegmentIndex,
     remove_segment_files,
 )
+from logd.storage.snapshots import load_for_replay
 from logd.storage.walk import Walker
 
 
@@ -101,13 +104,12 @@ def rebuild_producers(
     """Return the producer state at the end of `segments`."""
     state, start = ProducerState(ids_max), 0
     for offset in reversed([each for each in snapshots if each >= segments[0].base_offset]):
-        path = snapshot_path(context.directory, offset)
-        found = load_snapshot(context.files, path, context.identity, offset, ids_max)
+        found = load_for_replay(context, offset, ids_max)
         if found is not None:
             state, start = found, offset
             break
     for segment in segments:
-        if segment.next_offset > start and ids_max > 0:
+        if segment.next_offset > start:
             _replay(context, segment, state, start)
     return state
 
@@ -131,3 +133,5 @@ def _replay(context: LogContext, segment: Segment, state: ProducerState, start: 
             header = item.header
             if header.producer_id >= 0 <= header.base_sequence and header.base_offset >= start:
                 state.record(header, header.base_offset, context.opened_ms)
+            elif is_marker(header) and header.base_offset >= start:
+                state.record_marker(header, header.base_offset, context.opened_ms)

@@ -300,7 +300,10 @@ class Cleaner:
         return partition.log.cleaning.status(moment, self._limit(partition), asked=asked)
 
     def _limit(self, partition: Partition) -> int:
-        """What is cleaned is committed, durable, and below the end in the ledger."""
+        """What is cleaned is committed, durable, and below the end in the ledger.
+
+        The log lowers this to its stable end.
+        """
         return min(partition.high_watermark, self._ledger.ends.get(partition.key, 0))
 
     async def _clean(self, partition: Partition) -> None:

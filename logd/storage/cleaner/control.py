@@ -15,6 +15,7 @@ from logd.storage.cleaner.plan import (
     CleaningRequest,
     CleaningStatus,
     LogShape,
+    Verdict,
     cleaning_status,
     plan_cleaning,
 )
@@ -34,6 +35,7 @@ from logd.storage.files import is_no_space
 from logd.storage.journaling import Journaling
 from logd.storage.needed import NeededOffsets
 from logd.storage.producers import ProducerState
+from logd.storage.reader import LogView
 from logd.storage.retention import Moment
 from logd.storage.segment import Segment
 from logd.storage.sync import SyncState
@@ -54,6 +56,11 @@ class CleanedLog(Protocol):
     """What a log offers to its cleaning."""
 
     journaling: Journaling
+
+    @property
+    def view(self) -> LogView: ...
+
+    def stable_end(self, high_watermark: int) -> int | None: ...
 
     def cleaning_inputs(self) -> CleaningInputs: ...
 
@@ -84,10 +91,14 @@ class CleaningControl:
         shape = self._shape(inputs, limit_offset)
         if inputs.config.is_queue:
             return self._queue.choose(shape, inputs.config, moment, self.needed, asked=asked)[0]
-        return cleaning_status(self._context, shape, inputs.config, moment, asked=asked)
+        status = cleaning_status(self._context, shape, inputs.config, moment, asked=asked)
+        committed_end = min(limit_offset, inputs.durable_end)
+        if status.verdict is Verdict.ABOVE_LIMIT and shape.limit_offset < committed_end:
+            return status._replace(verdict=Verdict.OPEN_TRANSACTION)
+        return status
 
     def _shape(self, inputs: CleaningInputs, limit_offset: int) -> LogShape:
-        limit = min(limit_offset, inputs.durable_end)
+        limit = self._log.stable_end(min(limit_offset, inputs.durable_end)) or 0
         return LogShape(inputs.segments, inputs.start_offset, limit, self.state)
 
     def plan(
@@ -129,7 +140,8 @@ class CleaningControl:
             replicated_end=inputs.durable_end if replicated_end is None else replicated_end,
         )
         plan = plan_cleaning(self._context, shape, inputs.config, moment, status, request=request)
-        return replace(plan, needed=edges)
+        aborted = self._log.view.aborted(0, plan.end_offset)
+        return replace(plan, needed=edges, aborted=[number for one in aborted for number in one])
 
     def swap(self, result: CleaningResult, number: int) -> bool:
         """Put file `number` of a pass in place, in their order; False: the log has changed, or

@@ -83,6 +83,8 @@ class GroupWriter:
             header_crc=crc32c(batch[:HEAD_BYTES], segment.header_crc),
             index_interval=self._plan.index_interval,
         )
+        if header.is_control:
+            segment.add_marker(batch, 0, header, header.base_offset)
         self._chunks.append(batch)
         self._waiting += len(batch)
         if self._waiting >= _CHUNK_BYTES:
@@ -118,6 +120,7 @@ class GroupWriter:
             sources=tuple(source.base_offset for source in self._group),
             counters=segment.counters(),
             epoch_starts=tuple(segment.epoch_starts),
+            aborted=segment.aborted.encode().hex() if segment.aborted else "",
         )
         for suffix, data in segment.encode_sidecars(self._plan.identity):
             write_plain(self._files, join(self._plan.directory, cleaned.sidecar(suffix)), data)

@@ -3,7 +3,7 @@
     start        first dirty       cleanable end                    end
     | clean bytes | cleanable bytes | not cleanable: active segment, above the limit, too young |
 
-A segment is cleanable as a whole: sealed, below the limit (the high watermark, and what the ledger
+A segment is cleanable as a whole: sealed, below the limit (the stable end, and what the ledger
 vouches for), its last append at least `min.compaction.lag.ms` ago; the first that is not ends it.
 Lag is counted by append times, which cannot be chosen by whoever sends records.
 """
@@ -36,6 +36,7 @@ class Verdict(Enum):
     CLEAN = "everything below the active segment was looked at"
     YOUNG = "min.compaction.lag.ms has not passed"
     ABOVE_LIMIT = "the next segment reaches beyond the high watermark"
+    OPEN_TRANSACTION = "the next segment reaches beyond the start of an open transaction"
     BELOW_RATIO = "the dirty share is below min.cleanable.dirty.ratio"
     JOBS_KEPT = "a queue keeps what its last checkpoint needs, and what retention keeps"
 
@@ -123,11 +124,15 @@ class CleaningPlan:
     #: Of a queue: the edges of `NeededOffsets`, which decide in place of keys. Its sources need
     #: not be adjacent.
     needed: list[int] | None = None
+    #: The aborted transactions that overlap the sources, by marker. Each is three numbers in a row:
+    #: producer id, first offset, marker offset.
+    aborted: list[int] | None = None
 
     def to_plain(self) -> dict[str, Any]:
         """What JSON can carry."""
-        # `asdict` would copy the edges one by one.
-        return asdict(replace(self, needed=None)) | {"needed": self.needed}
+        # `asdict` would copy their numbers one by one.
+        lists = {"needed": self.needed, "aborted": self.aborted}
+        return asdict(replace(self, needed=None, aborted=None)) | lists
 
     @classmethod
     def from_plain(cls, plain: dict[str, Any]) -> CleaningPlan:

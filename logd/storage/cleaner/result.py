@@ -32,6 +32,8 @@ class CleanedFile:
     sources: tuple[int, ...]
     counters: dict[str, int]
     epoch_starts: tuple[tuple[int, int], ...]
+    #: The payload of its `.aborted` file, in hexadecimal.
+    aborted: str = ""
 
     def sidecar(self, suffix: str) -> str:
         """The name of a file beside it."""
@@ -46,7 +48,7 @@ class CleanedFile:
 @dataclass(frozen=True, slots=True)
 class CleaningResult:
     """One pass. The log is clean below `mapped_end` once all `files` are in place. The tombstones
-    that it drops lie below `forgotten_end`; 0: it drops none."""
+    and markers that it drops lie below `forgotten_end`; 0: it drops none."""
 
     generation: int
     tag: str

@@ -19,21 +19,27 @@ A tombstone goes in two steps, so that readers see it: the first pass that meets
 from which it may go into its batch (`delete horizon`), and a pass after that time drops it. What it
 deleted is gone by then: the pass that wrote the horizon had it in its map, with everything below.
 
+A pass stays below the stable end, and ends the transactions there. Aborted records enter no map and
+go; the batches that stay lose their transactional bit. A marker then goes as a tombstone does, but
+never in a pass that has met a batch of its transaction: files are swapped one after the other, and
+a replica that copies meanwhile must not get the batch without the marker.
+
 Whatever cannot be believed, or read, or made smaller ends the pass with CleaningError; nothing that
-is in use was touched. Batches of transactions' markers are kept as they are.
+is in use was touched. Other control batches are kept as they are.
 
 A queue has no first reading. Its records and decisions stay if the plan names their offsets.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from logd_wire import KeyMap, filter_batch, iter_keys
+from logd_wire import BatchHeader, KeyMap, filter_batch, iter_keys
+from logd_wire.control import is_marker, without_transaction
 from logd_wire.errors import LogdError, RecordTooLargeError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
@@ -97,6 +103,13 @@ class _Cleaning:
         self._forgotten_end = 0
         self._bytes_read = 0
         self._records = [0, 0]
+        # By producer id: first offset and marker of each aborted transaction in a row, ascending.
+        self._aborted: dict[int, list[int]] = {}
+        numbers = iter(plan.aborted or ())
+        for producer_id, first, marker in zip(numbers, numbers, numbers, strict=True):
+            self._aborted.setdefault(producer_id, []).extend((first, marker))
+        # Producers of which this pass has met a transactional batch, and not yet its marker.
+        self._unmarked: set[int] = set()
 
     def run(self) -> CleaningResult:
         plan = self._plan
@@ -151,10 +164,17 @@ class _Cleaning:
                 header = found.header
                 if header.next_offset <= first or not header.records_count or header.is_control:
                     continue
+                if self._is_aborted(header):
+                    continue
                 for offset, key, _ in _keys(found):
                     if key is not None and offset >= first and not put(key, offset):
                         self._mapped_end = offset
                         return
+
+    def _is_aborted(self, header: BatchHeader) -> bool:
+        if not header.is_transactional:
+            return False
+        return bisect_right(self._aborted.get(header.producer_id, ()), header.base_offset) % 2 == 1
 
     def _batches(self, source: Source) -> Iterator[Found]:
         """Every batch of a segment; CleaningError at the first that cannot be believed."""
@@ -193,6 +213,9 @@ class _Cleaning:
     def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
         header = found.header
         self._records[0] += header.records_count
+        if is_marker(header) and header.base_offset < self._mapped_end:
+            self._rewrite_marker(writer, found, source)
+            return
         if header.base_offset >= self._mapped_end or header.is_control:
             self._records[1] += header.records_count
             self._note_horizon(found, self._has_tombstone(found))
@@ -200,6 +223,8 @@ class _Cleaning:
             return
         if not header.records_count and header.producer_id < 0:
             return
+        if header.is_transactional:
+            self._unmarked.add(header.producer_id)
         kept = self._judge(found)
         survivors = sum(kept.verdicts)
         self._records[1] += survivors
@@ -208,13 +233,34 @@ class _Cleaning:
         horizon_ms = self._new_horizon(found, kept)
         self._note_horizon(found, kept.has_tombstone, horizon_ms)
         if survivors == header.records_count and horizon_ms is None:
-            writer.copy(found, source.last_append_ms)
+            if not header.is_transactional:
+                writer.copy(found, source.last_append_ms)
+                return
+            batch = found.buffer[found.at : found.at + header.size]
         else:
-            writer.put(_filtered(found, kept.verdicts, horizon_ms), source.last_append_ms)
+            batch = _filtered(found, kept.verdicts, horizon_ms)
+        if header.is_transactional:
+            batch = without_transaction(batch)
+        writer.put(batch, source.last_append_ms)
+
+    def _rewrite_marker(self, writer: GroupWriter, found: Found, source: Source) -> None:
+        header, plan = found.header, self._plan
+        is_needed = header.producer_id in self._unmarked
+        self._unmarked.discard(header.producer_id)
+        is_replicated = header.base_offset < plan.tombstones_kept_from
+        if not is_needed and is_replicated and self._horizon_has_passed(found):
+            self._forgotten_end = header.next_offset
+            return
+        self._records[1] += 1
+        horizon_ms = self._new_horizon(found, _Kept([True], True))
+        self._note_horizon(found, True, horizon_ms)
+        writer.put(_filtered(found, [True], horizon_ms), source.last_append_ms)
 
     def _judge(self, found: Found) -> _Kept:
         """The rules of the module's text; first for the usual batch, where few of them matter."""
         plan, get, header = self._plan, self._map.get, found.header
+        if self._is_aborted(header):
+            return _Kept([False] * header.records_count, False)
         records = list(_keys(found))
         is_mapped = (
             header.base_offset >= plan.start_offset and header.next_offset <= self._mapped_end
@@ -283,9 +329,9 @@ class _Cleaning:
     @staticmethod
     def _has_tombstone(found: Found) -> bool:
         header = found.header
-        if not header.has_delete_horizon or header.is_control:
+        if not header.has_delete_horizon:
             return False
-        return any(not has_value for _, _, has_value in _keys(found))
+        return header.is_control or any(not has_value for _, _, has_value in _keys(found))
 
     def _is_in_a_window(self, base_offset: int) -> bool:
         kept = self._plan.kept_batches

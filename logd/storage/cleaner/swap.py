@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from logd.storage.aborted import AbortedIndex
 from logd.storage.access import LogContext
 from logd.storage.cleaner.result import CleanedFile
 from logd.storage.deletion import Deletion
@@ -55,6 +56,8 @@ def _segment_of(context: LogContext, cleaned: CleanedFile) -> Segment:
     segment.size = cleaned.size
     segment.sealed = True
     segment.take_counters(cleaned.counters, list(cleaned.epoch_starts))
+    if cleaned.aborted:
+        segment.aborted = AbortedIndex(bytes.fromhex(cleaned.aborted))
     return segment
 
 
