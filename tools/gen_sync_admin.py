@@ -17,6 +17,8 @@ PACKAGE = ROOT / "client/logd_client"
 #: The modules that are generated from their namesakes in `aio`, and their docstrings.
 MODULES = {
     "_consumer/calls.py": "The calls of a consumer that wait.",
+    "_consumer/units.py": "Units of work around the batches of `run`.",
+    "_transaction.py": "A producer's transactions.",
     "admin.py": "The synchronous admin client.",
     "app.py": "Background jobs for synchronous callers.",
     "queue_admin.py": "Inspecting and changing a queue.",
@@ -29,7 +31,7 @@ FORMS = {
     r"\[(\w+) async for \1 in (.+)\]$": r"list(\2)",
     r"await _result\((.+)\)$": r"\1",
     r"await until_done\((.+)\)$": r"wait_for(\1, None)",
-    r"await (self\.|life\.|run\(|asend\(|wait_for_news\()": r"\1",
+    r"await (self\.|life\.|driver\.|run\(|asend\(|wait_for_news\()": r"\1",
     r"AsyncGenerator\[(.+)\]": r"Generator[\1, None]",
     r"\.app import BaseApp$": ".blocking import BlockingAdded, BlockingApp",
 }
@@ -38,6 +40,7 @@ SPELLINGS = {
     "AsyncGenerator": "Generator",
     "AsyncIterator": "Iterator",
     "logd_client.aio.": "logd_client.",
+    "import _result, ": "import ",
     "__aenter__": "__enter__",
     "__aexit__": "__exit__",
     ".until_closed(": ".wait_closed(",

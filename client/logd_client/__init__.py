@@ -58,7 +58,9 @@ from logd_wire.errors import (
     StorageFullError,
     TimeoutError,
     TopicExistsError,
+    TransactionAbortedError,
     TransactionNotFoundError,
+    TransactionStateError,
     UnknownTopicError,
     UnsupportedCompressionError,
 )
@@ -100,6 +102,7 @@ if TYPE_CHECKING:
     from logd_client import on_error
     from logd_client._consumer.calls import Batch
     from logd_client._delivery import BulkDelivery, Delivery
+    from logd_client._transaction import Transaction
     from logd_client.access_values import (
         AccessDecision,
         Acl,
@@ -155,11 +158,13 @@ if TYPE_CHECKING:
     from logd_client.rebalance import RebalanceListener
     from logd_client.serializers import json_deserializer, json_serializer, string_deserializer
     from logd_client.transaction_info import TransactionInfo
+    from logd_client.transaction_values import EndedTransaction, TransactionId
 else:
     #: The modules of the names above. A program imports only those that it uses.
     _NAMES = {
         "_consumer.calls": "Batch",
         "_delivery": "BulkDelivery Delivery",
+        "_transaction": "Transaction",
         "access_values": "AccessDecision Acl Denial DenialReport Identity ListenerInfo"
         " SecurityInfo UserInfo",
         "admin": "Admin",
@@ -179,6 +184,7 @@ else:
         "rebalance": "RebalanceListener",
         "serializers": "json_deserializer json_serializer string_deserializer",
         "transaction_info": "TransactionInfo",
+        "transaction_values": "EndedTransaction TransactionId",
     }
 
     def __getattr__(name: str) -> object:
@@ -224,6 +230,7 @@ __all__ = [
     "Denial",
     "DenialReport",
     "Deserializer",
+    "EndedTransaction",
     "ErrorCode",
     "EventKind",
     "EventStream",
@@ -308,8 +315,12 @@ __all__ = [
     "TopicExistsError",
     "TopicInfo",
     "TopicPartition",
+    "Transaction",
+    "TransactionAbortedError",
+    "TransactionId",
     "TransactionInfo",
     "TransactionNotFoundError",
+    "TransactionStateError",
     "UnknownTopicError",
     "UnsupportedCompressionError",
     "UserInfo",

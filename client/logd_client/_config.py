@@ -61,6 +61,8 @@ class ProducerOptions(SecurityOptions, total=False):
     request_timeout_ms: float
     metadata_max_age_ms: float
     partitioner: Partitioner | None
+    transactional_id: str | None
+    transaction_timeout_ms: float
 
 
 class ConsumerOptions(SecurityOptions, total=False):
@@ -161,6 +163,8 @@ def producer_config(
     buffer_memory: int,
     max_block_ms: float,
     delivery_timeout_ms: float,
+    transactional_id: str | None = None,
+    transaction_timeout_ms: float = 60_000,
 ) -> producer.ProducerConfig:
     """Checked settings of a producer. Raises ConfigError, UnsupportedCompressionError."""
     if not isinstance(compression_type, str):
@@ -169,6 +173,13 @@ def producer_config(
         )
     compression = Compression.parse(compression_type)
     BatchBuilder(compression)
+    if transactional_id is not None:
+        _name_of("transactional_id", transactional_id, GROUP_ID_BYTES_MAX)
+        if acks_of(acks) != -1 or not enable_idempotence:
+            raise ConfigError(
+                'transactions need acks="all" and enable_idempotence=True',
+                hint="leave both options out",
+            )
     batch_bytes = integer("batch_size", batch_size, 1, BASE_BATCH_BYTES_MAX)
     return producer.ProducerConfig(
         cluster=cluster,
@@ -182,6 +193,10 @@ def producer_config(
         acks=acks_of(acks),
         idempotent=switch("enable_idempotence", enable_idempotence),
         max_block_ms=number("max_block_ms", max_block_ms, 0),
+        transactional_id=transactional_id or "",
+        transaction_timeout_ms=integer(
+            "transaction_timeout_ms", transaction_timeout_ms, 1, 2**31 - 1
+        ),
     )
 
 
@@ -339,6 +354,8 @@ _PRODUCER: Final[dict[str, Callable[[str], object]]] = {
     "key_serializer": str,
     "value_serializer": str,
     "partitioner": str,
+    "transactional_id": str,
+    "transaction_timeout_ms": float,
 }
 _CONSUMER: Final[dict[str, Callable[[str], object]]] = {
     **_COMMON,
@@ -383,7 +400,6 @@ _NOT_OFFERED: Final = {
     "retries": "delivery.timeout.ms says how long a record is tried",
     "retry_backoff": "the client chooses; delivery.timeout.ms says how long a record is tried",
     **NOT_OFFERED,
-    "transaction": "there are no transactions yet",
 }
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, NoReturn, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar, Unpack, cast
 
-from logd_wire import Receipt, Runs
-from logd_wire.errors import ConfigError, RecordTooLargeError
+from logd_wire import Receipt, Runs, deferred
+from logd_wire.errors import ConfigError, ForkError, RecordTooLargeError
 
 from logd_client import _fork, _threads
 from logd_client._compressing import compress_ahead
@@ -32,6 +32,11 @@ from logd_client.values import (
     Time,
     time_to_ms,
 )
+
+if TYPE_CHECKING:
+    from logd_client._engine import transactional
+else:
+    transactional = deferred.module("logd_client._engine.transactional")
 
 #: Records of one `send_many` that are appended without letting go of the lock.
 CHUNK_RECORDS: Final = 512
@@ -66,27 +71,32 @@ class BaseProducer:
         key_serializer: Serializer[Any] | None = None,
         value_serializer: Serializer[Any] | None = None,
         partitioner: Partitioner | None = None,
+        transactional_id: str | None = None,
+        transaction_timeout_ms: float = 60_000,
         **security: Unpack[SecurityOptions],
     ) -> None:
-        self._appender = Appender(
-            self._environment,
-            bootstrap_servers,
-            security=security,
-            client_id=client_id,
-            acks=acks,
-            enable_idempotence=enable_idempotence,
-            compression_type=compression_type,
-            linger_ms=linger_ms,
-            batch_size=batch_size,
-            buffer_memory=buffer_memory,
-            max_block_ms=max_block_ms,
-            delivery_timeout_ms=delivery_timeout_ms,
-            request_timeout_ms=request_timeout_ms,
-            metadata_max_age_ms=metadata_max_age_ms,
-            key_serializer=key_serializer,
-            value_serializer=value_serializer,
-            partitioner=partitioner,
-        )
+        options: dict[str, Any] = {
+            "bootstrap_servers": bootstrap_servers,
+            "client_id": client_id,
+            "acks": acks,
+            "enable_idempotence": enable_idempotence,
+            "compression_type": compression_type,
+            "linger_ms": linger_ms,
+            "batch_size": batch_size,
+            "buffer_memory": buffer_memory,
+            "max_block_ms": max_block_ms,
+            "delivery_timeout_ms": delivery_timeout_ms,
+            "request_timeout_ms": request_timeout_ms,
+            "metadata_max_age_ms": metadata_max_age_ms,
+            "key_serializer": key_serializer,
+            "value_serializer": value_serializer,
+            "partitioner": partitioner,
+            "transactional_id": transactional_id,
+            "transaction_timeout_ms": transaction_timeout_ms,
+        }
+        self._appender = Appender(self._environment, security=security, **options)
+        #: The arguments that make another one like it.
+        self._options = {**options, **security}
         self._life = self._appender.life
         self._init_waiting()
 
@@ -144,9 +154,13 @@ class Appender:
         # One that knows who holds it: see `check_uninterrupted`.
         lock: OwnedLock = _threads.owned_lock()
         self.lock = lock
+        #: The process that has the transactional id, by forks since the first; None: none yet.
+        self._transacting: int | None = None
+        kind = transactional.TransactionalEngine if config.transactional_id else ProducerEngine
+        lends = environment.has_threads and not config.transactional_id
 
         def make(call_soon: CallSoon) -> ProducerEngine:
-            engine = ProducerEngine(
+            engine = kind(
                 transport(),
                 environment.clock,
                 environment.rng(),
@@ -154,7 +168,7 @@ class Appender:
                 lock=lock,
                 call_on_loop=call_soon,
                 encode_ahead=compress_ahead if config.batching.compression else None,
-                new_loan=new_loan if environment.has_threads else None,
+                new_loan=new_loan if lends else None,
             )
             engine.accumulator.process = _fork.current.number
             return engine
@@ -177,6 +191,28 @@ class Appender:
         engine = self.life.use()
         self.topics = engine.accumulator.topics
         return engine
+
+    def need_transactional_id(self) -> None:
+        if not self.config.transactional_id:
+            raise ConfigError(
+                "this producer has no transactional id", hint="Producer(..., transactional_id=...)"
+            )
+
+    def is_inherited(self) -> bool:
+        """Whether a process that this one was forked from has the transactional id."""
+        return self._transacting not in (None, _fork.current.number)
+
+    def transactional(self) -> transactional.TransactionalEngine:
+        """The engine, for a call about transactions. Raises ConfigError, ForkError, ClosedError."""
+        self.need_transactional_id()
+        if self.is_inherited():
+            raise ForkError(
+                f"the parent process has the transactional id {self.config.transactional_id!r}",
+                hint="create another producer in the child, with an id of its own",
+            )
+        check_uninterrupted(self.lock)
+        self._transacting = _fork.current.number
+        return cast("transactional.TransactionalEngine", self.use())
 
     def borrow(self) -> Loan | None:
         """See `Lender.borrow`."""

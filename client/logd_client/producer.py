@@ -15,7 +15,7 @@ from logd_client._config import ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
-from logd_client._producing import BaseProducer
+from logd_client._transaction import TransactionCalls
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
 
 K_contra = TypeVar("K_contra", contravariant=True)
@@ -29,7 +29,7 @@ Text = bytes | str
 _STUCK_SECONDS = 5.0
 
 
-class Producer(BaseProducer, Generic[K_contra, V_contra]):
+class Producer(TransactionCalls, Generic[K_contra, V_contra]):
     """Sends records; may be used by several threads at once.
 
     Nothing happens before the first use. A forked child may use it too, and gets connections of
@@ -44,6 +44,8 @@ class Producer(BaseProducer, Generic[K_contra, V_contra]):
     * `buffer_memory`: records not yet acknowledged; when full, `send` waits `max_block_ms`, then
       raises BufferFullError.
     * `delivery_timeout_ms`: how long a record is tried.
+    * `transactional_id`: records are sent inside of `transaction()` only. The coordinator aborts a
+      transaction `transaction_timeout_ms` after its first record.
     """
 
     if TYPE_CHECKING:
@@ -235,7 +237,8 @@ class Producer(BaseProducer, Generic[K_contra, V_contra]):
     def close(self, timeout: float | None = None) -> None:
         """Flush, for `timeout` seconds at most (None: as long as it takes), and close.
 
-        What is not acknowledged by then fails with ClosedError. Idempotent.
+        What is not acknowledged by then fails with ClosedError. An open transaction is aborted.
+        Idempotent.
 
         A signal handler may call it: where it has interrupted a `send`, the producer is flushed and
         closed once that goes on."""

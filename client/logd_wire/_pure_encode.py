@@ -20,6 +20,7 @@ from logd_wire.batch import (
     INT64_MAX,
     LENGTH_PREFIX_BYTES,
     MAGIC,
+    TRANSACTIONAL_BIT,
     BatchHeader,
 )
 from logd_wire.checksum import crc32c
@@ -387,7 +388,12 @@ class BatchBuilder:
         return self.count
 
     def build(
-        self, *, producer_id: int = -1, producer_epoch: int = -1, base_sequence: int = -1
+        self,
+        *,
+        producer_id: int = -1,
+        producer_epoch: int = -1,
+        base_sequence: int = -1,
+        transactional: bool = False,
     ) -> bytes:
         """Return the batch, with base offset 0 and leader epoch -1; may be called again.
 
@@ -401,7 +407,7 @@ class BatchBuilder:
             leader_epoch=-1,
             magic=MAGIC,
             crc=0,
-            attributes=self._compression,
+            attributes=self._compression | (TRANSACTIONAL_BIT if transactional else 0),
             last_offset_delta=self.count - 1,
             base_timestamp=self._base_timestamp,
             max_timestamp=self._base_timestamp + self._delta_max,

@@ -359,7 +359,8 @@ PyObject *speed_finish(speed_state *state, const batch_fields *fields, const uin
     return batch;
 }
 
-/* What the caller gave for leader epoch (NULL: -1), codec and producer; `fields` has the rest. */
+/* What the caller gave for leader epoch (NULL: -1), codec and producer; `fields` has the rest,
+ * and the attributes besides the codec. */
 static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject *leader_epoch,
                               PyObject *compression, PyObject *const *producer,
                               byte_area *area, int is_closed, PyObject *level)
@@ -372,7 +373,6 @@ static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject
         && plain_int(producer[1], -1, INT16_MAX, &producer_epoch)
         && plain_int(producer[2], -1, INT32_MAX, &sequence)) {
         fields->leader_epoch = (int32_t)epoch;
-        fields->attributes = 0;
         fields->producer_id = id;
         fields->producer_epoch = (int16_t)producer_epoch;
         fields->base_sequence = (int32_t)sequence;
@@ -381,8 +381,16 @@ static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject
                                 ? become_batch(area)
                                 : copied_batch(area->bytes, area->size));
     }
-    return finish_any(state, fields, leader_epoch, compression, producer,
-                      area->bytes == NULL ? (const uint8_t *)"" : area->bytes, area->size, level);
+    PyObject *attributes = fields->attributes == 0
+                               ? Py_NewRef(compression)
+                               : PyObject_CallMethod(compression, "__or__", "i", fields->attributes);
+    if (attributes == NULL)
+        return NULL;
+    PyObject *batch =
+        finish_any(state, fields, leader_epoch, attributes, producer,
+                   area->bytes == NULL ? (const uint8_t *)"" : area->bytes, area->size, level);
+    Py_DECREF(attributes);
+    return batch;
 }
 
 /* ---- encode_batch ---------------------------------------------------------------------------- */
@@ -699,15 +707,20 @@ static PyObject *builder_extend(builder *self, PyObject *const *args, Py_ssize_t
     return PyErr_Occurred() ? NULL : PyLong_FromSsize_t(at - start);
 }
 
+#define TRANSACTIONAL_BIT 0x10
+
 static PyObject *builder_build(builder *self, PyObject *const *args, Py_ssize_t nargs,
                                PyObject *kwnames)
 {
-    static const char *const names[] = {"producer_id", "producer_epoch", "base_sequence"};
+    static const char *const names[] = {"producer_id", "producer_epoch", "base_sequence",
+                                        "transactional"};
     PyObject *none = PyLong_FromLong(-1), *batch = NULL;
     if (none == NULL)
         return NULL;
-    PyObject *slots[3] = {none, none, none};
-    if (speed_arguments("build", names, 3, 0, 0, args, nargs, kwnames, slots) == 0) {
+    PyObject *slots[4] = {none, none, none, Py_False};
+    int is_transactional;
+    if (speed_arguments("build", names, 4, 0, 0, args, nargs, kwnames, slots) == 0
+        && (is_transactional = PyObject_IsTrue(slots[3])) >= 0) {
         if (self->count == 0) {
             PyObject *never = PyObject_CallFunction(self->state->check_placed, "ii", 0, -1);
             Py_XDECREF(never);
@@ -715,6 +728,7 @@ static PyObject *builder_build(builder *self, PyObject *const *args, Py_ssize_t 
                 PyErr_SetString(PyExc_SystemError, "an empty batch was not refused");
         } else {
             batch_fields fields = {
+                .attributes = is_transactional ? TRANSACTIONAL_BIT : 0,
                 .base_timestamp = self->base_timestamp,
                 .max_timestamp = self->max_timestamp,
                 .last_offset_delta = (int32_t)(self->count - 1),
@@ -743,7 +757,8 @@ static PyMethodDef builder_methods[] = {
      "extend($self, timestamp, values, start, /)\n--\n\n"
      "Add the values from index `start` on, as records that are nothing else; return how many."},
     {"build", (PyCFunction)(void (*)(void))builder_build, METH_FASTCALL | METH_KEYWORDS,
-     "build($self, *, producer_id=-1, producer_epoch=-1, base_sequence=-1)\n--\n\n"
+     "build($self, *, producer_id=-1, producer_epoch=-1, base_sequence=-1, transactional=False)"
+     "\n--\n\n"
      "Return the batch, with base offset 0 and leader epoch -1; may be called again."},
     {"close", (PyCFunction)builder_close, METH_NOARGS,
      "close($self)\n--\n\nBe full from now on; return the number of records."},

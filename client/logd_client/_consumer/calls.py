@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
+from logd_wire import deferred
 from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
@@ -27,6 +28,12 @@ from logd_client._engine.offsets import Spec
 from logd_client._io_thread import wait_for
 from logd_client.on_error import DeadLetter, OnError, Stop, stop
 from logd_client.values import Offset, OffsetAndTimestamp, Record, Time, TopicPartition, time_to_ms
+
+if TYPE_CHECKING:
+    from logd_client._consumer import units
+    from logd_client._producing import BaseProducer
+else:
+    units = deferred.module("logd_client._consumer.units")
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -260,6 +267,7 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
 
     # ---- handlers --------------------------------------------------------------------------
 
+    @overload
     def run(
         self,
         each_record: Callable[[Record[K_co, V_co]], object] | None = None,
@@ -267,6 +275,27 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         each_batch: Callable[[Batch[K_co, V_co]], object] | None = None,
         on_error: OnError | None = None,
         max_records: int | None = None,
+        producer: BaseProducer | None = None,
+    ) -> None: ...
+    @overload
+    def run(
+        self,
+        each_record: Callable[[Any, Record[K_co, V_co]], object] | None = None,
+        *,
+        each_batch: Callable[[Any, Batch[K_co, V_co]], object] | None = None,
+        on_error: OnError | None = None,
+        max_records: int | None = None,
+        database: units.Store,
+    ) -> None: ...
+    def run(
+        self,
+        each_record: Callable[..., object] | None = None,
+        *,
+        each_batch: Callable[..., object] | None = None,
+        on_error: OnError | None = None,
+        max_records: int | None = None,
+        producer: BaseProducer | None = None,
+        database: units.Store | None = None,
     ) -> None:
         """Call a handler with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
@@ -276,27 +305,48 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         `logd_client.on_error`; default: stop) says what becomes of a record at which the handler
         raises, or that a deserializer refuses; a partition that waits for another attempt does not
         keep the others waiting.
+
+        With a transactional `producer`, what the handler sends with it is committed together with
+        the offsets. With a `database`, the handler gets an SQL transaction first, which holds the
+        offsets too. A transaction takes the batches at hand for 100 ms, `max_records` at most if
+        that is given. When it fails, the handler is called again with its records.
         """
         check_handlers(each_record, each_batch, on_error)
         engine = self._life.use()
         count = self._read_state.most(max_records)
-        run = Run(engine, on_error or stop(), count, self._environment.monotonic_s)
-        handler = each_batch if each_record is None else self._by_record(each_record)
+        handler = each_batch if each_record is None else each_record
         assert handler is not None
+        arguments = engine, on_error or stop(), count, self._environment.monotonic_s
+        if producer is None and database is None:
+            run, driver = Run(*arguments), None
+        else:
+            unit = units.unit_of(self._membership, engine, producer, database)
+            driver = units.UnitDriver(
+                self._life, unit, Batch, arguments, bounded=max_records is not None
+            )
+            run, handler = driver.run, unit.bind(handler)
+        if each_record is not None:
+            handler = self._by_record(handler)
         try:
             fetcher = self._reader()
             if topic := run.dead_letter_topic:
                 self._life.run(run.check_dead_letter_topic(topic), "run")
-            while self._run_once(run, fetcher, handler):
+            while self._run_once(run, fetcher, handler, driver):
                 pass
         except ClosedError:
             if not self._life.closed:
                 raise
         finally:
             run.end()
+            if driver is not None:
+                driver.close()
 
     def _run_once(
-        self, run: Run, fetcher: Fetcher, handler: Callable[[Batch[Any, Any]], object]
+        self,
+        run: Run,
+        fetcher: Fetcher,
+        handler: Callable[[Batch[Any, Any]], object],
+        driver: units.UnitDriver | None,
     ) -> bool:
         """Handle what is there, or wait for something; False: that was all."""
         run.begin_wait(self._read_state.iteration_seconds)
@@ -304,9 +354,14 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
             if fetcher.take_wakeup():
                 return False
             self._tell()
+            if driver is not None:
+                driver.place()
             work = run.take()
             if work is not None:
-                self._handle(run, work, handler)
+                if driver is None:
+                    self._handle(run, work, handler)
+                else:
+                    driver.handle(work, handler)
                 return True
             if self._wait(fetcher, None, run.wait_until_s()):
                 continue

@@ -101,6 +101,10 @@ class Membership:
         """The offsets to commit. Raises ConfigError, or RebalanceError for records of a partition
         that is not ours any more."""
         reading = self.group_of(engine, "commit").reading
+        if reading.pinned:
+            raise ConfigError(
+                "run() commits the offsets with its transaction", hint="leave this call out"
+            )
         if wanted is None:
             return reading.finish_all()
         if isinstance(wanted, Record):

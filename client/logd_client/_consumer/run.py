@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import field
-from typing import Any, Generic, TypeVar
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
@@ -14,11 +16,18 @@ from logd_client._consumer.state import idle_waits
 from logd_client._core.deserializing import deserialized
 from logd_client._core.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.dead_letters import send_dead_letter
 from logd_client._runtime import Lifecycle
 from logd_client.on_error import Action, Always, DeadLetter, OnError, Retries, Retry, Skip, Stop
 from logd_client.values import Record, TopicPartition
 
+if TYPE_CHECKING:
+    from logd_client._engine.producer import ProducerEngine
+
 logger = logging.getLogger("logd.client.consumer")
+
+#: In a transaction the clock is read after so many records at most.
+_PART_RECORDS_MAX: Final = 16
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -49,6 +58,8 @@ class BatchView(Generic[K, V]):
         self.resolved_offset: int | None = None
         self._sought = reader.sought
         self.told_to_stop = False
+        #: Whether its transaction takes more records; None: there is none.
+        self._has_time: Callable[[], bool] | None = None
 
     @property
     def topic_partition(self) -> TopicPartition:
@@ -76,7 +87,10 @@ class BatchView(Generic[K, V]):
         """
         reader, state = self._reader, self._engine.fetcher.state
         generation = -1
-        for record in self.records:
+        records: Iterable[Record[K, V]] = self.records
+        if self._has_time is not None:
+            records = chain.from_iterable(self._parts(self._has_time))
+        for record in records:
             lease = state.lease
             changed = reader.generation != generation or reader.hold or state.woken or state.closed
             if changed or (lease is not None and lease.over()):
@@ -86,6 +100,12 @@ class BatchView(Generic[K, V]):
             reader.handed_until = behind = record.offset + 1
             yield record
             reader.finished = self.resolved_offset = behind
+
+    def _parts(self, has_time: Callable[[], bool]) -> Iterator[Sequence[Record[K, V]]]:
+        begin, size = 0, 1
+        while begin < len(self.records) and (begin == 0 or has_time()):
+            yield self.records[begin : begin + size]
+            begin, size = begin + size, min(size * 2, _PART_RECORDS_MAX)
 
     def is_running(self) -> bool:
         """False once the run is to end: after `wakeup` and `close`."""
@@ -102,7 +122,9 @@ class BatchView(Generic[K, V]):
         return stale
 
     def _to_commit(self) -> dict[TopicPartition, int]:
-        """What is resolved; nothing when the partition has gone."""
+        """What is resolved; nothing when the partition has gone, or a transaction commits it."""
+        if self._has_time is not None:
+            return {}
         if self.resolved_offset is None or not self._engine.reading.is_held(self._reader):
             return {}
         return {self._reader.tp: self.resolved_offset}
@@ -183,10 +205,10 @@ class Run:
         except LogdError as error:
             logger.info("the dead letter topic %r could not be checked: %s", topic, error)
 
-    def take(self) -> Work | None:
+    def take(self, most: float = math.inf) -> Work | None:
         """What to handle next, if something is there. Raises what stops a partition for good."""
         self._wake_rested()
-        found = self._fetcher.take_batch(self._max_records)
+        found = self._fetcher.take_batch(int(min(self._max_records, most)))
         if found is None:
             return None
         reader, raw, error = found
@@ -284,12 +306,16 @@ class Run:
                 logger.warning("%s goes to %s: %r", where, topic, error)
         return Failure(action, record, failures)
 
-    async def send_away(self, failure: Failure, error: Exception) -> None:
+    async def send_away(
+        self, failure: Failure, error: Exception, producer: ProducerEngine | None = None
+    ) -> None:
         """Send the record to the topic of dead letters; on the I/O thread."""
         assert isinstance(failure.action, DeadLetter)
-        await self._engine.dead_letters.send(
-            failure.action.topic, failure.record, error, failure.failures
-        )
+        letter = failure.action.topic, failure.record, error, failure.failures
+        if producer is None:
+            await self._engine.dead_letters.send(*letter)
+        else:
+            await send_dead_letter(producer, *letter)
 
     def sent_away(self, work: Work, failure: Failure) -> None:
         """The record is in the topic of dead letters."""

@@ -91,6 +91,9 @@ class Accumulator:
         self.closed = False
         #: Which process sends, by forks since the first.
         self.process = 0
+        #: Of a transactional producer: raises unless a transaction takes records. The intake does
+        #: not ask, so no batch may be open otherwise.
+        self.check_transaction: Callable[[], object] | None = None
         self._rng = rng
         self._monotonic_ms = monotonic_ms
         self._wake = wake
@@ -122,6 +125,8 @@ class Accumulator:
         if self.closed:
             # The caller was busy with its record while another one closed the producer.
             raise ClosedError("the producer is closed")
+        if self.check_transaction is not None:
+            self.check_transaction()
         # The topic may have been forgotten since the caller found it, and even looked up again.
         known = self.topics.setdefault(topic.name, topic)
         if known is not topic:
@@ -239,8 +244,13 @@ class Accumulator:
     def shut(self) -> list[ProducerBatch]:
         """Take no more records; return every batch that is not done, oldest first."""
         self.closed = True
-        rest = [batch for batch in self.by_age if not batch.done]
+        rest = self.close_all()
         self.by_age.clear()
+        return rest
+
+    def close_all(self) -> list[ProducerBatch]:
+        """Close the open batches; return every batch that is not done, oldest first."""
+        rest = [batch for batch in self.by_age if not batch.done]
         for batch in rest:
             if batch.queue.open is batch:
                 self.close(batch.queue)

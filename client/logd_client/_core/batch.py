@@ -157,6 +157,7 @@ class ProducerBatch:
             producer_id=self.producer_id,
             producer_epoch=self.producer_epoch,
             base_sequence=self.sequence,
+            transactional=self.queue.topic.accumulator.check_transaction is not None,
         )
 
     def identify(self, producer_id: int, producer_epoch: int, sequence: int) -> None:
@@ -328,6 +329,7 @@ class Batching(Protocol):
     lock: OwnedLock
     budget: Budget
     process: int
+    check_transaction: Callable[[], object] | None
 
     def has_room(self) -> bool:
         """Whether one more record may be taken."""

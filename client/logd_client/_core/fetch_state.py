@@ -129,6 +129,7 @@ class FetchState:
             del self.in_hand[reader]
             if reader.position is not None:
                 reader.finished = reader.position
+                reader.returned_until = reader.position
             held = held or bool(reader.hold)
         if held:
             self.on_finished()

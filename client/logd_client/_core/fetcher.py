@@ -130,9 +130,10 @@ class Fetcher:
                 f"offset {offset} is negative", hint="use seek_to_end() or Offset.END"
             )
         with self.lock:
-            self._move(self.reader(tp), number)
+            self.move(self.reader(tp), number)
 
-    def _move(self, reader: PartitionReader, offset: int) -> None:
+    def move(self, reader: PartitionReader, offset: int) -> None:
+        """`seek` for who holds the lock."""
         self.state.abandon(reader)
         reader.move_to(offset)
         reader.sought += 1

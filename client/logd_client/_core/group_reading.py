@@ -36,6 +36,12 @@ class GroupReading:
         self._lost: dict[TopicPartition, str] = {}
         #: When the member last gained a partition.
         self.taken_up_ms = -math.inf
+        #: Readers in a transaction of `run`, and what may be committed of each; None: nothing.
+        self.pinned: dict[PartitionReader, int | None] = {}
+        #: Whether the application sends offsets with transactions: nothing is committed by itself.
+        self._by_transactions = False
+        #: A partition that went before what was returned of it was committed.
+        self._gone_uncommitted: TopicPartition | None = None
 
     # ---- partitions come and go ----------------------------------------------------------------
 
@@ -50,6 +56,8 @@ class GroupReading:
             if state.lease is not None:
                 self.taken_up_ms = state.lease.now_ms()
             state.attend_all()
+            # A `run` may know better where they begin, and must not wait for a record to say so.
+            state.notify()
 
     def hold(self, partitions: Iterable[TopicPartition], why: Hold) -> None:
         """Hand out nothing of these from now on."""
@@ -83,6 +91,8 @@ class GroupReading:
         with self._lock:
             self._fetcher.shut_outlet()
             for reader in self._readers(partitions):
+                if self._is_uncommitted(reader):
+                    self._gone_uncommitted = reader.tp
                 self._state.drop(reader)
             self._state.wake()
 
@@ -213,11 +223,14 @@ class GroupReading:
     ) -> dict[TopicPartition, int]:
         """What may be committed by itself and is not yet: the offsets to go on from."""
         with self._lock:
+            if self._by_transactions:
+                return {}
             readers = self._state.readers
             return {
-                reader.tp: reader.finished
+                reader.tp: offset
                 for reader in self._readers(list(readers) if partitions is None else partitions)
-                if reader.finished is not None and reader.finished != reader.settled
+                if (offset := self.pinned.get(reader, reader.finished)) is not None
+                and offset != reader.settled
             }
 
     def finish_all(self) -> dict[TopicPartition, int]:
@@ -275,6 +288,56 @@ class GroupReading:
             code=ErrorCode.STALE_MEMBER_EPOCH,
         )
 
+    # ---- transactions --------------------------------------------------------------------------
+
+    def rely_on_transactions(self) -> None:
+        """The application sends offsets with a transaction. Raises RebalanceError if that may hold
+        results of records whose partition has gone: no offset would stand for them."""
+        with self._lock:
+            self._by_transactions = True
+            if self._gone_uncommitted is not None:
+                raise self.not_ours(self._gone_uncommitted)
+
+    def go_back(self) -> None:
+        """What was returned and is not committed comes again."""
+        with self._lock:
+            self._gone_uncommitted = None
+            readers = [each for each in self._state.readers.values() if self._is_uncommitted(each)]
+        for reader in readers:
+            reader.returned_until = -1
+            self.move(reader, _committed_until(reader))
+
+    def _is_uncommitted(self, reader: PartitionReader) -> bool:
+        until = reader.position if reader in self._state.in_hand else reader.returned_until
+        return until is not None and until > _committed_until(reader)
+
+    def move(self, reader: PartitionReader, offset: int) -> None:
+        """Seek, unless the reader stands there or has gone."""
+        with self._lock:
+            if self._state.readers.get(reader.tp) is reader and reader.position != offset:
+                self._fetcher.move(reader, offset)
+
+    def pin(self, reader: PartitionReader, offset: int | None) -> None:
+        """Only `offset` is committed by itself, whatever is finished; None: nothing."""
+        with self._lock:
+            self.pinned[reader] = offset
+
+    def unpin(self, reader: PartitionReader) -> None:
+        with self._lock:
+            del self.pinned[reader]
+
+    def roll_back(self, reader: PartitionReader, offset: int | None) -> None:
+        """As `settle`, whoever has sought. None: go on where the group says."""
+        state = self._state
+        with self._lock:
+            reader.handed_until = None
+            if state.readers.get(reader.tp) is reader:
+                state.abandon(reader)
+                reader.move_to(offset)
+                reader.finished = offset
+                state.attend(reader)
+                state.finish([reader])
+
     # ---- handlers ------------------------------------------------------------------------------
 
     def come_back(self) -> None:
@@ -318,3 +381,7 @@ class GroupReading:
                 reader.move_to(next_offset)
                 state.attend(reader)
             state.finish([reader])
+
+
+def _committed_until(reader: PartitionReader) -> int:
+    return reader.first_offset if reader.committed is None else reader.committed

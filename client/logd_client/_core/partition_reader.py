@@ -81,6 +81,7 @@ class PartitionReader(Place):
         "paused",
         "reset",
         "resets",
+        "returned_until",
         "settled",
         "sought",
         "subscription_id",
@@ -118,6 +119,8 @@ class PartitionReader(Place):
         self.finished = None
         #: Where what a handler was given ends that gets record by record; None: at the position.
         self.handed_until: int | None = None
+        #: Where what the application has come back from ends; unlike `finished`, without gaps.
+        self.returned_until = -1
         #: As the group keeps it; None: not known.
         self.committed: int | None = None
         #: What of `finished` needs no commit any more; None: nothing.

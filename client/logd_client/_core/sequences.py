@@ -27,6 +27,8 @@ class Sequences:
         self.wants_identity = False
         #: The queues that wait for it.
         self.waiting: dict[PartitionQueue, None] = {}
+        #: The queues that have taken an identity since `start_over`; None: that is not called.
+        self._used: list[PartitionQueue] | None = None
 
     def assign(self, queue: PartitionQueue, batch: ProducerBatch) -> bool:
         """Give `batch` its sequence; False: it has to wait."""
@@ -43,6 +45,8 @@ class Sequences:
                 return False
             queue.identity = self.identity
             queue.next_sequence = 0
+            if self._used is not None:
+                self._used.append(queue)
         batch.identify(*queue.identity, queue.next_sequence)
         queue.next_sequence = (queue.next_sequence + batch.count) & SEQUENCE_MASK
         return True
@@ -82,6 +86,13 @@ class Sequences:
             return False
         queue.next_sequence = batch.sequence
         return True
+
+    def start_over(self, identity: tuple[int, int]) -> None:
+        """The next transaction numbers its batches from 0. All earlier batches are done."""
+        for queue in self._used or ():
+            queue.identity, queue.needs_new_identity, queue.window = None, False, 1
+        self.identity, self._used = identity, []
+        self.stop_waiting()
 
     def renew_identity(self) -> None:
         """Queues were forgotten. Their successors start at sequence 0, and under the same producer

@@ -1,4 +1,4 @@
-"""Calls to the coordinator of one group: finding it, and following it when it moves."""
+"""Calls to the coordinator of a group or a transactional id: finding it, and following it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from google.protobuf.message import Message
-from logd_proto.v1 import group_pb2
+from logd_proto.v1 import common_pb2, group_pb2
 from logd_wire.errors import (
     CoordinatorLoadingError,
     LogdError,
@@ -39,12 +39,14 @@ class Coordinator:
     Coordinators are ordered by the leader epoch of the group's partition.
     """
 
+    kind = "group"
+
     def __init__(self, cluster: Cluster, clock: Clock, rng: Rng, group_id: str) -> None:
         self._cluster = cluster
         self._clock = clock
         self._rng = rng
         self._backoff = Backoff()
-        self.group_id = group_id
+        self.name = self.group_id = group_id
         #: Where it is; empty: not known.
         self.address = ""
         self._epoch = -1
@@ -69,7 +71,7 @@ class Coordinator:
             self._warn_at_ms = now_ms + REFUSED_MS
         elif now_ms >= self._warn_at_ms:
             self._warn_at_ms = math.inf
-            logger.warning("group %s waits: %s", self.group_id, error)
+            logger.warning("%s %s waits: %s", self.kind, self.name, error)
 
     async def _attempt(self, method: str, request: Message, timeout_ms: float) -> Any:
         if not self.address:
@@ -111,13 +113,17 @@ class Coordinator:
                 logger.info("group %s: %s, trying again", self.group_id, error)
             await self._clock.sleep_ms(delay_ms)
 
-    async def _find(self, timeout_ms: float) -> None:
+    async def _where(self, timeout_ms: float) -> common_pb2.LeaderHint:
         request = group_pb2.FindCoordinatorRequest(group_id=self.group_id)
         answer = await self._cluster.ask(FIND_COORDINATOR, request, timeout_ms=timeout_ms)
-        found = answer.coordinator
+        found: common_pb2.LeaderHint = answer.coordinator
+        return found
+
+    async def _find(self, timeout_ms: float) -> None:
+        found = await self._where(timeout_ms)
         if not self._hear_of(found.leader_id, found.leader_epoch, found.address):
             raise CoordinatorLoadingError(
-                f"nobody coordinates group {self.group_id!r} now", hint="try again"
+                f"nobody coordinates {self.kind} {self.name!r} now", hint="try again"
             )
 
     def _hear_of(self, node_id: int, epoch: int, address: str) -> bool:

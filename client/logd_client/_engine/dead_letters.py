@@ -57,23 +57,30 @@ class DeadLetters:
             batching = accumulator.BatchingConfig(linger_ms=0)
             config = producer.ProducerConfig(cluster=self._cluster, batching=batching)
             self._engine = producer.ProducerEngine(self._transport, self._clock, self._rng, config)
-        queues = await self._engine.topic(topic)
-        if len(record.value or b"") > queues.record_bytes_max:
-            await self._engine.limit_has_risen(queues)
-        cause = _fitting(record, cause_headers(record, error, failures), queues.record_bytes_max)
-        batch, index = await self._engine.send(
-            topic,
-            record.value,
-            key=record.key,
-            headers=(*record.headers, *cause),
-            timestamp_ms=self._clock.wall_ms(),
-        )
-        await self._engine.wait(batch, index)
+        await send_dead_letter(self._engine, topic, record, error, failures)
 
     async def close(self) -> None:
         self._closed = True
         if self._engine is not None:
             await self._engine.close()
+
+
+async def send_dead_letter(
+    engine: producer.ProducerEngine,
+    topic: str,
+    record: Record[Any, Any],
+    error: BaseException,
+    failures: int,
+) -> None:
+    """`DeadLetters.send` with any producer."""
+    queues = await engine.topic(topic)
+    if len(record.value or b"") > queues.record_bytes_max:
+        await engine.limit_has_risen(queues)
+    cause = _fitting(record, cause_headers(record, error, failures), queues.record_bytes_max)
+    batch, index = await engine.send(
+        topic, record.value, key=record.key, headers=(*record.headers, *cause)
+    )
+    await engine.wait(batch, index)
 
 
 def cause_headers(

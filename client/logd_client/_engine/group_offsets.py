@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from google.protobuf.message import Message
-from logd_proto.v1 import group_pb2
+from logd_proto.v1 import common_pb2, group_pb2
 from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicError
 
 from logd_client._core.group_member import Held
@@ -34,6 +34,13 @@ class Identity(NamedTuple):
     member_id: str = ""
     epoch: int = -1
     membership: int = 0
+
+
+class InTransaction(NamedTuple):
+    """The transaction that offsets are committed with."""
+
+    transactional_id: str
+    producer: common_pb2.ProducerEpoch
 
 
 class GroupOffsets:
@@ -94,6 +101,7 @@ class GroupOffsets:
                 member_id=known.member_id,
                 member_epoch=known.epoch,
                 topics=by_topic(wanted),
+                require_stable=True,
             )
 
         deadline_ms = self._clock.monotonic_ms() + self._cluster.config.request_timeout_ms
@@ -107,7 +115,11 @@ class GroupOffsets:
         return found, missing
 
     async def commit(
-        self, wanted: Callable[[], Offsets] | Offsets, *, timeout_ms: float | None = None
+        self,
+        wanted: Callable[[], Offsets] | Offsets,
+        *,
+        timeout_ms: float | None = None,
+        within: InTransaction | None = None,
     ) -> None:
         """Commit these; a function is asked when it is their turn. Nothing: no call.
 
@@ -123,7 +135,7 @@ class GroupOffsets:
                 raise self._reading.not_ours(next(iter(offsets)))
             self.committed_at_ms = self._clock.monotonic_ms()
             if offsets:
-                await self._commit(offsets, self._clock.monotonic_ms() + limit_ms)
+                await self._commit(offsets, self._clock.monotonic_ms() + limit_ms, within)
 
     async def until_done(self, timeout_ms: float) -> None:
         """Wait for the commits that were asked for before, so long at most."""
@@ -131,7 +143,9 @@ class GroupOffsets:
             async with asyncio.timeout(timeout_ms / 1000), self._turn:
                 return
 
-    async def _commit(self, offsets: Offsets, deadline_ms: float) -> None:
+    async def _commit(
+        self, offsets: Offsets, deadline_ms: float, within: InTransaction | None
+    ) -> None:
         held: list[Held] = []
         missing: dict[TopicPartition, LogdError] = {}
 
@@ -148,6 +162,9 @@ class GroupOffsets:
                 member_epoch=speaker.epoch,
                 sequence=self._sequence if speaker.member_id else 0,
             )
+            if within is not None:
+                request.transactional_id = within.transactional_id
+                request.producer.CopyFrom(within.producer)
             for topic_id, tp in held:
                 request.offsets.add(
                     topic_id=topic_id, partition=tp.partition, offset=offsets[tp], leader_epoch=-1
@@ -155,7 +172,7 @@ class GroupOffsets:
             return request
 
         answer = await self._call(COMMIT_OFFSETS, request_of, deadline_ms)
-        self._take(offsets, [tp for _, tp in held], answer, missing.values())
+        self._take(offsets, [tp for _, tp in held], answer, missing.values(), within)
 
     async def _call(
         self,
@@ -198,6 +215,7 @@ class GroupOffsets:
         order: list[TopicPartition],
         answer: group_pb2.CommitOffsetsResponse,
         missing: Iterable[LogdError],
+        within: InTransaction | None,
     ) -> None:
         stored: dict[TopicPartition, int] = {}
         refused = [*missing]
@@ -206,7 +224,8 @@ class GroupOffsets:
                 refused.append(from_proto(outcome.error, broker=self._coordinator.address))
             else:
                 stored[tp] = offsets[tp]
-        self._reading.committed(stored)
+        if within is None:
+            self._reading.committed(stored)
         if refused:
             raise refused[0]
 

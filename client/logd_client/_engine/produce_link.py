@@ -66,7 +66,9 @@ class ProduceLink:
         on_turn: Callable[[], None],
         *,
         encode_ahead: EncodeAhead | None = None,
+        transactional_id: str = "",
     ) -> None:
+        self._transactional_id = transactional_id
         self._encode_ahead = encode_ahead
         self.connection = connection
         self.suspect_at_ms: float | None = None
@@ -199,6 +201,8 @@ class ProduceLink:
     def _next_request(self) -> Outgoing | None:
         """Take as many batches off the queue as go into one message; None: none was to be sent."""
         request = log_pb2.ProduceRequest()
+        if self._transactional_id:
+            request.transactional_id = self._transactional_id
         add = request.batches.add
         taken: list[bytes] = []
         size = 0

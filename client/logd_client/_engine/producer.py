@@ -71,6 +71,9 @@ class ProducerConfig:
     asks_for_right: bool = False
     #: Let a node that is set to do so create a missing topic.
     creates_topics: bool = True
+    #: Empty: it has no transactions.
+    transactional_id: str = ""
+    transaction_timeout_ms: int = 60_000
 
 
 class ProducerEngine:
@@ -111,7 +114,7 @@ class ProducerEngine:
             rng,
             self.cluster.metadata.leader,
             idempotent=idempotent,
-            on_lost=self._losses.note,
+            on_lost=self._on_lost,
         )
         self._backoff = Backoff()
         self._links: dict[str, ProduceLink] = {}
@@ -170,6 +173,7 @@ class ProducerEngine:
                     self._on_result,
                     self._pump_soon,
                     encode_ahead=self._encode_ahead,
+                    transactional_id=self.config.transactional_id,
                 )
                 self._links[address] = link
             link.send(group)
@@ -220,6 +224,9 @@ class ProducerEngine:
             logger.info("the node refuses records for %s: %s", batch.topic, answer)
         if news:
             self.sender.on_metadata([batch.topic])
+
+    def _on_lost(self, batch: ProducerBatch, count: int, error: LogdError) -> None:
+        self._losses.note(batch, count, error)
 
     # ---- what the sender needs ---------------------------------------------------------------
 

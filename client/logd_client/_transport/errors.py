@@ -20,6 +20,11 @@ from logd_wire.words import printable
 
 #: Trailer of a call that failed, with a serialized `logd.v1.Error`.
 ERROR_TRAILER: Final = "logd-error-bin"
+#: Services that an earlier release lacks, and what they are about.
+_LATER_SERVICES: Final = {
+    "/logd.v1.Access": "users and rights",
+    "/logd.v1.Transaction": "transactions",
+}
 
 
 class Code(IntEnum):
@@ -85,9 +90,10 @@ def translate(status: Status, address: str, method: str) -> LogdError:
     details = printable(status.details) or status.code.name
     if status.code is Code.DEADLINE_EXCEEDED:
         return TimeoutError(f"no answer to {method} in time", broker=address)
-    if status.code is Code.UNIMPLEMENTED and method.startswith("/logd.v1.Access/"):
+    subject = _LATER_SERVICES.get(method.rpartition("/")[0])
+    if status.code is Code.UNIMPLEMENTED and subject is not None:
         return LogdError(
-            "this node's release has no users and rights",
+            f"this node's release has no {subject}",
             hint="upgrade every node first",
             broker=address,
             code=ErrorCode.UNSUPPORTED_VERSION,

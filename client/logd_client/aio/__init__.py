@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery
 from logd_client.aio._consumer.calls import Batch
+from logd_client.aio._transaction import Transaction
 from logd_client.aio.admin import Admin
 from logd_client.aio.consumer import Consumer
 from logd_client.aio.producer import Producer
@@ -71,6 +72,7 @@ __all__ = [
     "StoredJob",
     "Task",
     "TimeLimitError",
+    "Transaction",
     "exponential",
     "fixed",
 ]

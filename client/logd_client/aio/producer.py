@@ -17,7 +17,7 @@ from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
-from logd_client._producing import BaseProducer
+from logd_client.aio._transaction import TransactionCalls
 from logd_client.aio._turns import TakesTurns
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
 
@@ -32,7 +32,7 @@ Text = bytes | str
 _NO_LIMIT: Final = contextlib.nullcontext()
 
 
-class Producer(TakesTurns, BaseProducer, Generic[K_contra, V_contra]):
+class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
     """Sends records; may be used by several tasks at once.
 
     Nothing happens before the first use. A forked child may use it too, and gets connections of
@@ -47,6 +47,8 @@ class Producer(TakesTurns, BaseProducer, Generic[K_contra, V_contra]):
     * `buffer_memory`: records not yet acknowledged; when full, `send` waits `max_block_ms`, then
       raises BufferFullError.
     * `delivery_timeout_ms`: how long a record is tried.
+    * `transactional_id`: records are sent inside of `transaction()` only. The coordinator aborts a
+      transaction `transaction_timeout_ms` after its first record.
     """
 
     if TYPE_CHECKING:
@@ -291,7 +293,8 @@ class Producer(TakesTurns, BaseProducer, Generic[K_contra, V_contra]):
     async def close(self, timeout: float | None = None) -> None:
         """Flush, for `timeout` seconds at most (None: as long as it takes), and close.
 
-        What is not acknowledged by then fails with ClosedError. Idempotent.
+        What is not acknowledged by then fails with ClosedError. An open transaction is aborted.
+        Idempotent.
         """
         life = self._life
         if life.closed:

@@ -160,7 +160,7 @@ def test_a_dotted_configuration_works_unchanged() -> None:
         ("Consumer", "qwertz", "there are auto.commit.interval.ms, .*"),
         ("Admin", "acks", "not an option of Admin"),
         ("Consumer", "heartbeat.interval.ms", "session.timeout.ms is the time that counts"),
-        ("Producer", "transactional.id", "there are no transactions yet"),
+        ("Producer", "transaction.id", "did you mean 'transactional.id'"),
         ("Producer", "sasl.jaas.config", "a login takes sasl_plain_username"),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 
 from logd_client._core.fetcher import Fetcher
 from logd_client.values import TopicPartition
@@ -31,3 +32,9 @@ async def wait_for_news(
     finally:
         fetcher.forget_waiter(waiter)
     return True
+
+
+async def _result(answer: object) -> None:
+    """Callbacks and handlers may be coroutines, or not."""
+    if inspect.isawaitable(answer):
+        await answer

@@ -1,0 +1,242 @@
+"""The bookkeeping of a `run` whose batches take effect in transactions.
+
+A *span* is the batches of one transaction. Its partitions stay in hand until it has ended, so none
+is handed over or committed meanwhile. When a handler fails, the whole span is rolled back, because
+what the handler did before it raised must not count. The records before the one that failed are
+handled again. That one then gets its error without another call, as if a deserializer had refused
+it, and `on_error` acts within the transaction.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Callable, Iterable, Mapping
+from enum import Enum, auto
+from typing import Any, Final
+
+from logd_wire.errors import LogdError
+
+from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._core.group_member import Held
+from logd_client._core.partition_reader import Hold, PartitionReader
+from logd_client._engine.consumer import ConsumerEngine
+from logd_client.on_error import OnError
+from logd_client.values import TopicPartition
+
+logger = logging.getLogger("logd.client.consumer")
+
+#: A span takes further batches that are at hand for so long.
+SPAN_SECONDS: Final = 0.1
+_REST_SECONDS_MIN: Final = 0.05
+_REST_SECONDS_MAX: Final = 5.0
+
+
+class Fault(Enum):
+    """What an error in a transaction is due to."""
+
+    #: The record that the handler has; at a commit, any of them.
+    RECORD = auto()
+    #: One of the records so far. Smaller transactions find it.
+    ANY_RECORD = auto()
+    #: Nothing that lasts: the same records are handled again.
+    PASSING = auto()
+    #: The run ends with it, whatever `on_error` says.
+    FATAL = auto()
+
+
+class SpanRun(Run):
+    """A `Run` that settles its batches when their transaction has ended.
+
+    `span_records` bounds a span. `span_seconds` is the time after which a handler of single records
+    gets no more of its batch. `shares_offsets`: the transaction itself commits to the group.
+    """
+
+    def __init__(
+        self,
+        engine: ConsumerEngine,
+        on_error: OnError,
+        max_records: int,
+        clock_s: Callable[[], float],
+        *,
+        span_records: float,
+        span_seconds: float,
+        shares_offsets: bool,
+    ) -> None:
+        super().__init__(engine, on_error, max_records, clock_s)
+        self._reading = engine.reading
+        self._limit = self._span_records = span_records
+        self._span_seconds = span_seconds
+        self._shares_offsets = shares_offsets
+        #: Readers that stand where the transactions' store says.
+        self._placed: dict[PartitionReader, Held] = {}
+        #: The record that has failed, and is not yet reached again.
+        self._failing_at: dict[PartitionReader, tuple[int, Exception]] = {}
+        self._rest_s = 0.0
+        #: What the run raises once the span is committed.
+        self.ending: Exception | None = None
+        self._clear()
+
+    def _clear(self) -> None:
+        #: Where the span begins in each partition.
+        self._starts: dict[PartitionReader, int] = {}
+        #: The last work of each partition, and where it goes on if not behind that.
+        self._ends: dict[PartitionReader, tuple[Work, int | None]] = {}
+        self._handled = 0
+        self._is_cut = False
+        self._began_s = 0.0
+        #: The record that a handler was given last, or has failed at.
+        self._suspect: tuple[PartitionReader, int] | None = None
+
+    # ---- where partitions begin ----------------------------------------------------------------
+
+    def has_unplaced(self) -> bool:
+        with self._fetcher.lock:
+            return not self._placed.keys() >= set(self._fetcher.state.readers.values())
+
+    async def unplaced(self) -> dict[PartitionReader, Held]:
+        """The readers whose stored position is not known; on the I/O thread."""
+        with self._fetcher.lock:
+            readers = list(self._fetcher.state.readers.values())
+        placed, failing = self._placed, self._failing_at
+        self._placed = {each: placed[each] for each in readers if each in placed}
+        self._failing_at = {each: failing[each] for each in readers if each in failing}
+        new = [each for each in readers if each not in placed]
+        ids: dict[str, bytes] = {}
+        for topic in sorted({each.tp.topic for each in new if not each.topic_id}):
+            await self._engine.partitions_for(topic)
+            state = self._engine.cluster.metadata.topic(topic)
+            ids[topic] = b"" if state is None else state.topic_id
+        return {each: Held(each.topic_id or ids.get(each.tp.topic, b""), each.tp) for each in new}
+
+    def place(
+        self, readers: Mapping[PartitionReader, Held], offsets: Mapping[TopicPartition, int]
+    ) -> None:
+        """These go on at `offsets`, or where they stand."""
+        for reader in readers:
+            if reader.tp in offsets:
+                self._reading.move(reader, offsets[reader.tp])
+        self._placed.update(readers)
+
+    def held(self, reader: PartitionReader) -> Held | None:
+        """The partition of a reader that is placed, and reads the same topic as then."""
+        held = self._placed.get(reader)
+        return held if held is not None and reader.topic_id in (b"", held.topic_id) else None
+
+    # ---- filling a span ------------------------------------------------------------------------
+
+    def take(self, most: float = math.inf) -> Work | None:
+        work = super().take(min(most, self._limit - self._handled))
+        if work is None:
+            return None
+        reader, first = work.reader, work.raw[0].offset
+        if not self._starts:
+            self._began_s = self._clock_s()
+        if reader not in self._starts:
+            self._starts[reader] = first
+            # An ordinary commit would erase the offset that a transaction has pending.
+            self._reading.pin(reader, None if self._shares_offsets else first)
+        offset, error = self._failing_at.get(reader, (-1, None))
+        if offset > first:
+            work.records = [each for each in work.records if each.offset < offset]
+        elif self._failing_at.pop(reader, None) and offset == first:
+            work.records, work.error = [], error
+        return work
+
+    def take_more(self) -> Work | None:
+        """A batch for the same transaction. An error waits until that is committed."""
+        state = self._fetcher.state
+        if self._is_cut or self._handled >= self._limit or state.woken or self.has_unplaced():
+            return None
+        if self._age_s() >= SPAN_SECONDS or any(each.hold for each in self._starts):
+            return None
+        try:
+            return self.take()
+        except LogdError as error:
+            self.ending = error
+            return None
+
+    def is_first(self, work: Work) -> bool:
+        """Whether the span has nothing else of its partition."""
+        return work.reader not in self._ends
+
+    def handling(self, work: Work, batch: BatchView[Any, Any]) -> None:
+        """The handler is called with `batch`."""
+        self._handled += len(work.records)
+        self._suspect = work.reader, work.records[0].offset
+        batch._has_time = lambda: self._age_s() < self._span_seconds
+
+    def blame(self, work: Work, batch: BatchView[Any, Any]) -> None:
+        """The handler raised."""
+        self._suspect = work.reader, self._failing(work, batch).offset
+
+    def _age_s(self) -> float:
+        return self._clock_s() - self._began_s
+
+    def _settle(self, work: Work, next_offset: int | None) -> None:
+        self._ends[work.reader] = work, next_offset
+        self._is_cut = self._is_cut or next_offset is not None
+
+    # ---- ending it -----------------------------------------------------------------------------
+
+    def is_held(self) -> bool:
+        """Whether all of its partitions are this consumer's still."""
+        return all(self._reading.is_held(reader) for reader in self._starts)
+
+    def offsets(self) -> dict[Held, int]:
+        """Where its partitions go on."""
+        found: dict[Held, int] = {}
+        for reader, (work, offset) in self._ends.items():
+            position = reader.position if offset is None or reader.sought != work.sought else offset
+            found[self._placed[reader]] = work.raw[-1].offset + 1 if position is None else position
+        return found
+
+    def committed(self) -> None:
+        for reader, (work, offset) in self._ends.items():
+            super()._settle(work, offset)
+            self._reading.unpin(reader)
+        if self._age_s() < self._span_seconds:
+            self._limit = min(self._limit * 2, self._span_records)
+        self._rest_s = 0.0
+        self._clear()
+
+    def roll_back(self, *, in_doubt: bool = False) -> None:
+        """Its records come again. `in_doubt`: from where the group says, once that is decided."""
+        for reader, start in self._starts.items():
+            self._reading.roll_back(reader, None if in_doubt else start)
+            self._reading.unpin(reader)
+        self.ending = None
+        self._clear()
+
+    def forget_places(self) -> None:
+        """Ask again where the partitions of the span go on."""
+        for reader in self._starts:
+            self._placed.pop(reader, None)
+
+    def recover(self, fault: Fault, error: Exception) -> bool:
+        """Prepare to go on after the span has failed; False: the run ends with `error`."""
+        if fault is Fault.PASSING:
+            self.forget_places()
+            self._shrink()
+            self.rest((each.tp for each in self._starts), error)
+        elif fault is Fault.FATAL or self._suspect is None:
+            return False
+        elif fault is Fault.RECORD or self._handled == 1:
+            reader, offset = self._suspect
+            self._failing_at[reader] = offset, error
+        else:
+            logger.info("a transaction of %d records failed: %r", self._handled, error)
+            self._shrink()
+        return True
+
+    def _shrink(self) -> None:
+        if self._handled:
+            self._limit = max(1, self._handled // 2)
+
+    def rest(self, partitions: Iterable[TopicPartition], error: Exception) -> None:
+        """These wait for what has failed to pass, longer each time."""
+        self._rest_s = min(_REST_SECONDS_MAX, max(_REST_SECONDS_MIN, self._rest_s * 2))
+        logger.warning("a transaction failed, again in %.3g s: %s", self._rest_s, error)
+        resting = dict.fromkeys(partitions, self._clock_s() + self._rest_s)
+        self._reading.hold(resting, Hold.RESTING)
+        self._resting.update(resting)

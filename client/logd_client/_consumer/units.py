@@ -1,0 +1,299 @@
+# Generated from aio/_consumer/units.py by `make sync-admin`. Do not edit.
+"""Units of work around the batches of `run`."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Protocol
+
+from logd_wire.errors import (
+    AuthError,
+    ClosedError,
+    ConfigError,
+    FencedError,
+    ForkError,
+    OutcomeUnknownError,
+    RebalanceError,
+    TimeoutError,
+    TransactionAbortedError,
+)
+
+from logd_client._consumer.membership import Membership
+from logd_client._consumer.run import BatchView, Work
+from logd_client._consumer.span import Fault, SpanRun
+from logd_client._core.group_member import Held
+from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.coordinator import passes
+from logd_client._producing import Appender, BaseProducer
+from logd_client._runtime import Lifecycle
+from logd_client._transaction import Transaction
+from logd_client.on_error import DeadLetter, OnError, Stop
+from logd_client.values import TopicPartition
+
+if TYPE_CHECKING:
+    from logd_client._engine.producer import ProducerEngine
+
+logger = logging.getLogger("logd.client.consumer")
+
+
+class Unit:
+    """The transactions of one `run`, each of which holds the effects and offsets of some batches.
+
+    `positions` is called between transactions. `abort` follows every failure, also that of `begin`
+    or `commit`.
+    """
+
+    #: After so long a handler of single records gets no more in the same transaction.
+    seconds_max = 1.0
+    #: The producer whose transactions these are. They then hold the group's offsets and the dead
+    #: letters.
+    producer_engine: ProducerEngine | None = None
+
+    def bind(self, handler: Callable[..., object]) -> Callable[[Any], object]:
+        """The application's handler as a function of a record or a batch alone."""
+        return handler
+
+    def positions(self, partitions: Sequence[Held]) -> Mapping[TopicPartition, int]:
+        """Where partitions go on, of those for which the unit keeps that itself."""
+        return {}
+
+    def begin(self) -> None:
+        raise NotImplementedError
+
+    def claim(self, partition: Held) -> bool:
+        """Before its first batch in a transaction. False: another member has got further."""
+        return True
+
+    def commit(self, offsets: Mapping[Held, int]) -> None:
+        raise NotImplementedError
+
+    def abort(self) -> None:
+        raise NotImplementedError
+
+    def close(self) -> None:
+        """The run has ended."""
+
+    def fault(self, error: Exception) -> Fault:
+        """What an error of the handler, or of a method of this class, is due to."""
+        raise NotImplementedError
+
+
+class Store(Protocol):
+    """What `run` takes as its `database`."""
+
+    def _unit_of_run(self, group_id: str | None) -> Unit: ...
+
+
+class ProducerUnit(Unit):
+    """The transactions of a producer, which hold the offsets of the consumer's group."""
+
+    def __init__(self, appender: Appender, consumer: ConsumerEngine) -> None:
+        self._appender = appender
+        self._life = appender.life
+        self.producer_engine = self._engine = appender.transactional()
+        self.seconds_max = min(Unit.seconds_max, appender.config.transaction_timeout_ms / 4000)
+        self._consumer = consumer
+        self._transaction = Transaction(appender)
+        self._is_adding_offsets = False
+
+    def begin(self) -> None:
+        self._transaction, self._is_adding_offsets = Transaction(self._appender), False
+        self._transaction._begin()
+
+    def commit(self, offsets: Mapping[Held, int]) -> None:
+        progress = self._transaction._progress
+        assert progress is not None
+        self._is_adding_offsets = progress.failure is None
+        by_name = {held.tp: offset for held, offset in offsets.items()}
+        self._life.run(self._engine.add_offsets(self._consumer, by_name), "commit")
+        self._is_adding_offsets = False
+        try:
+            self._transaction._commit()
+        except OutcomeUnknownError as error:
+            logger.warning("waiting for the outcome of a transaction: %s", error)
+            self._await_outcome(error)
+            # It is decided, so this only tells how.
+            self._transaction._commit()
+
+    def _await_outcome(self, error: OutcomeUnknownError) -> None:
+        state = self._consumer.fetcher.state
+        while not (state.woken or state.closed) and self._engine.is_asking:
+            with contextlib.suppress(OutcomeUnknownError):
+                self._life.run(self._engine.last_transaction(), "_await_outcome")
+        progress = self._transaction._progress
+        if progress is not None and progress.committed is None:
+            raise error
+
+    def abort(self) -> None:
+        # The next `begin` raises it.
+        with contextlib.suppress(FencedError):
+            self._transaction._abort()
+
+    def fault(self, error: Exception) -> Fault:
+        progress = self._transaction._progress
+        if progress is None:
+            return Fault.PASSING if isinstance(error, TimeoutError) else Fault.FATAL
+        cause = progress.failure
+        if isinstance(error, FencedError | ClosedError | ForkError) or isinstance(cause, AuthError):
+            return Fault.FATAL
+        if cause is None:
+            is_own = self._is_adding_offsets or self._engine.is_in_doubt
+            return Fault.FATAL if is_own else Fault.RECORD
+        if passes(cause) or isinstance(
+            cause, OutcomeUnknownError | RebalanceError | TransactionAbortedError
+        ):
+            return Fault.PASSING
+        return Fault.ANY_RECORD
+
+
+def unit_of(
+    membership: Membership,
+    engine: ConsumerEngine,
+    producer: BaseProducer | None,
+    database: Store | None,
+) -> Unit:
+    """The unit for the arguments of `run`. Raises ConfigError."""
+    if producer is not None and database is not None:
+        raise ConfigError(
+            "run takes a producer or a database: no transaction holds both",
+            hint="with a database, send records through an Outbox",
+        )
+    if database is not None:
+        if not hasattr(database, "_unit_of_run"):
+            raise ConfigError(f"database is a {type(database).__name__}", hint="Database(url)")
+        group = engine.config.group
+        return database._unit_of_run(None if group is None else group.group_id)
+    if not isinstance(producer, BaseProducer):
+        raise ConfigError(
+            f"producer is a {type(producer).__name__}", hint="Producer(transactional_id=...)"
+        )
+    membership.group_of(engine, "run(producer=...)")
+    return ProducerUnit(producer._appender, engine)
+
+
+class UnitDriver:
+    """The part of `run` that wraps its batches in the transactions of a `Unit`.
+
+    `arguments` are those of a `Run`. `bounded`: a transaction holds no more records than a batch.
+    """
+
+    def __init__(
+        self,
+        life: Lifecycle[ConsumerEngine],
+        unit: Unit,
+        batch_type: type[BatchView[Any, Any]],
+        arguments: tuple[ConsumerEngine, OnError, int, Callable[[], float]],
+        *,
+        bounded: bool,
+    ) -> None:
+        self._life = life
+        self.run = SpanRun(
+            *arguments,
+            span_records=arguments[2] if bounded else math.inf,
+            span_seconds=unit.seconds_max,
+            shares_offsets=unit.producer_engine is not None,
+        )
+        self._unit = unit
+        self._batch_type = batch_type
+        #: What an error that the unit calls `Fault.RECORD` is due to at this step.
+        self._record_fault = Fault.FATAL
+
+    def close(self) -> None:
+        self._unit.close()
+
+    def place(self) -> None:
+        """Move new partitions to where the unit says."""
+        run = self.run
+        while run.has_unplaced():
+            readers = self._life.run(run.unplaced(), "place")
+            try:
+                offsets = self._unit.positions(list(readers.values()))
+            except Exception as error:
+                if self._unit.fault(error) is not Fault.PASSING:
+                    raise
+                run.rest((each.tp for each in readers), error)
+                return
+            run.place(readers, offsets)
+
+    def handle(self, work: Work, handler: Callable[[Any], object]) -> None:
+        """Handle `work`, and what else is at hand, in one transaction."""
+        run = self.run
+        self._record_fault = Fault.FATAL
+        try:
+            self._unit.begin()
+            is_whole = self._fill(work, handler)
+            if is_whole and run.is_held():
+                self._record_fault = Fault.ANY_RECORD
+                self._unit.commit(run.offsets())
+                run.committed()
+            else:
+                run.forget_places()
+                self._roll_back()
+        except BaseException as error:
+            goes_on = False
+            try:
+                goes_on = isinstance(error, Exception) and run.recover(self._fault(error), error)
+            finally:
+                is_commit = self._record_fault is Fault.ANY_RECORD
+                self._roll_back(in_doubt=is_commit and not goes_on)
+            if not goes_on:
+                raise
+        ending, run.ending = run.ending, None
+        if ending is not None:
+            raise ending
+
+    def _fault(self, error: Exception) -> Fault:
+        fault = self._unit.fault(error)
+        if fault is Fault.RECORD:
+            fault = self._record_fault
+        elif self._record_fault is Fault.FATAL and fault is Fault.ANY_RECORD:
+            fault = Fault.FATAL
+        # What has failed with a partition that is gone is no failure of this member.
+        return fault if fault is Fault.FATAL or self.run.is_held() else Fault.PASSING
+
+    def _roll_back(self, *, in_doubt: bool = False) -> None:
+        try:
+            self._unit.abort()
+        finally:
+            self.run.roll_back(in_doubt=in_doubt and self._unit.producer_engine is not None)
+
+    def _fill(self, work: Work | None, handler: Callable[[Any], object]) -> bool:
+        """False: a partition does not stand where the unit has it."""
+        run = self.run
+        while work is not None:
+            if run.is_first(work):
+                held = run.held(work.reader)
+                if held is None or not self._unit.claim(held):
+                    return False
+            if work.error is None:
+                self._call(work, handler)
+            else:
+                self._pass_failed(work, work.error)
+            work = run.take_more()
+        return True
+
+    def _call(self, work: Work, handler: Callable[[Any], object]) -> None:
+        batch = self._batch_type(self._life, work.reader, work.records)
+        self.run.handling(work, batch)
+        try:
+            handler(batch)
+        except Exception:
+            self._record_fault = Fault.RECORD
+            self.run.blame(work, batch)
+            raise
+        self.run.done(work, batch)
+
+    def _pass_failed(self, work: Work, error: Exception) -> None:
+        """Do what `on_error` says about a record of which the transaction holds nothing."""
+        run = self.run
+        failure = run.failed(work, None, error)
+        if isinstance(failure.action, Stop):
+            run.ending = error
+        elif isinstance(failure.action, DeadLetter):
+            self._life.run(
+                run.send_away(failure, error, self._unit.producer_engine), "_pass_failed"
+            )
+            run.sent_away(work, failure)
