@@ -75,6 +75,7 @@ class _Fetching:
             min_bytes=request["min_bytes"],
             max_wait_ms=request["max_wait_ms"],
             bytes_max=request["max_bytes"],
+            read_committed=form.reads_committed,
         )
         response = _respond(call, form, cast("_News", news), listing)
         if is_kept:
@@ -123,10 +124,13 @@ def _respond(call: Call, form: Form, news: _News, listing: Listing | None) -> Fi
         if isinstance(result, LogdError):
             row.answer = form.answer(_refusal(call, row, result, response))
             continue
-        head = form.answer_head(row.number, row.high_watermark, row.log_start_offset)
+        offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
+        head = form.answer_head(*offsets)
         row.answer = head + form.no_records
         if result:
             later.append((row, row.answer))
+            if row.aborted:
+                head, row.aborted = form.answer_head(*offsets, row.aborted), ()
             head += encoded_length(INT32, len(result), form.flexible)
             if len(result) > COPIED_BYTES_MAX:
                 row.answer, large[row] = head, result

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, lru_cache, partial
+from operator import attrgetter
 from struct import Struct
 from typing import Final
 
+from logd_wire.isolation import Aborted
 from logd_wire.records import Buffer
 
 from logd.kafka.codec import Codec, Raw, Side
@@ -34,6 +36,7 @@ class Form:
 
     def __init__(self, version: int, reads_committed: bool) -> None:
         self.version = version
+        self.reads_committed = reads_committed
         self.flexible = flexible = version in _FETCH.flexible
         #: The field by which a request names a topic.
         self.naming = "topic_id" if version >= FIRST_VERSION_BY_ID else "topic"
@@ -46,7 +49,9 @@ class Form:
         self._offsets = Struct(">i2xqqq")
         self._offsets_size = self._offsets.size - 8 * (not has_start)
         self._no_transactions = encoded_length(INT32, 0 if reads_committed else -1, flexible)
-        self._no_transactions += b"\xff\xff\xff\xff" * (version >= _FIRST_VERSION_WITH_READ_REPLICA)
+        self._no_replica = b"\xff\xff\xff\xff" * (version >= _FIRST_VERSION_WITH_READ_REPLICA)
+        self._no_transactions += self._no_replica
+        self._transaction = Struct(f">qq{flexible:d}x")
         #: What follows `answer_head` in an answer without records.
         self.no_records = encoded_length(INT32, 0, flexible) + self.tags
         answers = _FETCH.sides["response"].named("responses").named("partitions")
@@ -58,10 +63,28 @@ class Form:
         values = self.entry.unpack(entry)
         return values if self._has_epoch else (values[0], -1, *values[1:])
 
-    def answer_head(self, partition: int, high_watermark: int, log_start_offset: int) -> bytes:
+    def answer_head(
+        self,
+        partition: int,
+        high_watermark: int,
+        stable_end: int,
+        log_start_offset: int,
+        aborted: Sequence[Aborted] = (),
+    ) -> bytes:
         """An answer without an error, up to the length of its records."""
-        offsets = self._offsets.pack(partition, high_watermark, high_watermark, log_start_offset)
-        return offsets[: self._offsets_size] + self._no_transactions
+        offsets = self._offsets.pack(partition, high_watermark, stable_end, log_start_offset)
+        if not aborted:
+            return offsets[: self._offsets_size] + self._no_transactions
+        # kafkajs takes them to be in this order.
+        listed = sorted(aborted, key=attrgetter("first_offset"))
+        return b"".join(
+            (
+                offsets[: self._offsets_size],
+                encoded_length(INT32, len(listed), self.flexible),
+                *(self._transaction.pack(each.producer_id, each.first_offset) for each in listed),
+                self._no_replica,
+            )
+        )
 
     def topic_head(self, topic: str | bytes, answers: int) -> bytes:
         """What precedes the answers of a topic."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from logd_wire.errors import LogdError
@@ -26,16 +27,17 @@ _NOT_TRIMMED: Final = {
 
 async def list_offsets(call: Call, request: Fields) -> Fields:
     topics = []
+    offset = partial(_offset, call, bool(request["isolation_level"]))
     for topic in _topics(request):
         answers = [
-            {"partition_index": each["partition_index"], **await _offset(call, topic["name"], each)}
+            {"partition_index": each["partition_index"], **await offset(topic["name"], each)}
             for each in topic["partitions"]
         ]
         topics.append({"name": topic["name"], "partitions": answers})
     return {"topics": topics}
 
 
-async def _offset(call: Call, name: str, asked: Fields) -> Fields:
+async def _offset(call: Call, read_committed: bool, name: str, asked: Fields) -> Fields:
     timestamp: int = asked["timestamp"]
     epoch = asked["current_leader_epoch"]
     try:
@@ -44,7 +46,8 @@ async def _offset(call: Call, name: str, asked: Fields) -> Fields:
             return {}
         if timestamp < 0 and timestamp not in _PLACES:
             return {"error_code": Code.UNSUPPORTED_VERSION}
-        offset, timestamp = await log.find(_PLACES.get(timestamp, timestamp))
+        place = _PLACES.get(timestamp, timestamp)
+        offset, timestamp = await log.find(place, read_committed=read_committed)
     except LogdError as error:
         code = code_of(error, asked_epoch=epoch)
         is_old = call.version < _FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE

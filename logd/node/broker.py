@@ -15,10 +15,8 @@ rest is in its parts:
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import Literal, TypeVar
 from weakref import WeakValueDictionary
 
@@ -63,11 +61,10 @@ from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Answer, Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.queue_stream import read_jobs
+from logd.runtime.records.read_once import read_once, wait_for_records
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.transactions.coordinator import TransactionCoordinator
-from logd.storage import ReadResult
 
 R = TypeVar("R", bound=Reply)
 
@@ -313,53 +310,34 @@ class Broker:
             raise self._out_of_service()
 
     async def read(
-        self, topic_id: bytes, partition: int, offset: int, *, bytes_max: int, wait_ms: int
+        self,
+        topic_id: bytes,
+        partition: int,
+        offset: int,
+        *,
+        bytes_max: int,
+        wait_ms: int,
+        read_committed: bool = False,
     ) -> Chunk:
         """Read once; waits up to `wait_ms` for a first record at the end of the log."""
         log = self.find(TopicPartitionId(TopicId(topic_id), partition), -1)
-        if log.high_watermark <= offset <= log.view.written_end_offset and wait_ms > 0:
-            await self._wait_for_records(log, offset, min(wait_ms, READ_WAIT_MS_MAX))
-            self._check_readable(log)
-        limit = log.high_watermark
-        if limit < offset <= log.view.written_end_offset:
-            # It is there, and not committed yet.
-            result = ReadResult(b"", offset)
-        else:
-            read = log.view.read if log.config.queue is None else partial(read_jobs, log.view)
-            work = partial(read, offset, bytes_max=bytes_max, limit_offset=limit)
-            try:
-                result = await self._disk.read(work)
-            except LogdError as error:
-                raise log.read_failed(error) from error
-        log.traffic.fetched(result.next_offset - offset, len(result.records))
-        return Chunk(
-            records=result.records,
-            next_offset=result.next_offset,
-            high_watermark=limit,
-            log_start_offset=log.view.start_offset,
-            leader_epoch=log.leader_epoch,
-        )
-
-    async def _wait_for_records(self, partition: Partition, offset: int, wait_ms: int) -> None:
-        moved = asyncio.Event()
-        partition.listen(moved.set)
-        try:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(wait_ms / 1000):
-                    while partition.high_watermark <= offset:
-                        moved.clear()
-                        await moved.wait()
-                        self._check_readable(partition)
-        finally:
-            partition.unlisten(moved.set)
+        if wait_ms > 0:
+            wait_ms, check = min(wait_ms, READ_WAIT_MS_MAX), self._check_readable
+            await wait_for_records(log, offset, wait_ms, check, committed=read_committed)
+        return await read_once(log, self._disk, offset, bytes_max, committed=read_committed)
 
     async def list_offset(
-        self, topic_id: bytes, partition: int, spec: Literal["earliest", "latest"] | int
+        self,
+        topic_id: bytes,
+        partition: int,
+        spec: Literal["earliest", "latest"] | int,
+        *,
+        read_committed: bool = False,
     ) -> tuple[int, int, int]:
         """Offset, timestamp and leader epoch of the first record, of the end, or of the first
         record at or after a time in ms; -1 where there is none."""
         log = self.offsets(TopicPartitionId(TopicId(topic_id), partition), -1)
-        return *await log.find(spec), log.leader_epoch
+        return *await log.find(spec, read_committed=read_committed), log.leader_epoch
 
     def offsets(self, key: TopicPartitionId, leader_epoch: int) -> OffsetLookup:
         """Looks up offsets of a partition; raises as `find`."""

@@ -61,7 +61,9 @@ class Poller:
         """Refuse more positions than a connection may have."""
         check_count("partitions", count, SUBSCRIPTIONS_MAX)
 
-    async def poll(self, *, min_bytes: int, max_wait_ms: int, bytes_max: int) -> News:
+    async def poll(
+        self, *, min_bytes: int, max_wait_ms: int, bytes_max: int, read_committed: bool = False
+    ) -> News:
         """What the client has not been told. A refusal ends the wait."""
         now_ms = self._clock.monotonic_ms()
         rights = self._follow_cluster(now_ms).access
@@ -78,6 +80,7 @@ class Poller:
             min_bytes=min_bytes,
             max_wait_ms=min(max_wait_ms, limits.FETCH_WAIT_MS_MAX),
             bytes_max=bytes_max,
+            read_committed=read_committed,
         )
         if self._broker.image.access is not rights:
             self._refuse_revoked(news)

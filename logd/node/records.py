@@ -92,6 +92,7 @@ class Reader:
         max_wait_ms: int,
         partition_max_bytes: int,
         batch_bytes_max: int = 0,
+        read_committed: bool = False,
     ) -> None:
         """Set how eagerly frames are pushed; zeros mean the defaults."""
         check_range("min_bytes", min_bytes, 0, INT32_MAX)
@@ -102,6 +103,7 @@ class Reader:
             max_wait_ms=max_wait_ms,
             partition_max_bytes=partition_max_bytes,
             batch_bytes_max=batch_bytes_max,
+            read_committed=read_committed,
         )
 
     def add(
@@ -206,6 +208,7 @@ class RecordService:
         *,
         max_records: int = 0,
         wait_ms: int = 0,
+        read_committed: bool = True,
     ) -> Chunk:
         """Read whole batches once. `max_records` is how many records the edge is to decode."""
         topic = self._access.topic(caller, Operation.READ, name)
@@ -215,7 +218,12 @@ class RecordService:
         check_range("max_wait_ms", wait_ms, 0, limits.READ_WAIT_MS_MAX)
         topic.partition(partition)
         chunk = await self._broker.read(
-            topic.topic_id, partition, offset, bytes_max=limits.READ_BYTES_MAX, wait_ms=wait_ms
+            topic.topic_id,
+            partition,
+            offset,
+            bytes_max=limits.READ_BYTES_MAX,
+            wait_ms=wait_ms,
+            read_committed=read_committed,
         )
         self._check_again(caller, Operation.READ, name)
         return chunk
@@ -226,7 +234,13 @@ class RecordService:
             self._access.check_topic(caller, operation, name)
 
     async def list_offset(
-        self, caller: Caller, name_or_id: str | bytes, partition: int, spec: OffsetSpec | None
+        self,
+        caller: Caller,
+        name_or_id: str | bytes,
+        partition: int,
+        spec: OffsetSpec | None,
+        *,
+        read_committed: bool = False,
     ) -> tuple[int, int, int]:
         """Offset, timestamp and leader epoch at `spec`; -1 where there is none."""
         topic = self._access.topic(caller, Operation.DESCRIBE, name_or_id)
@@ -238,7 +252,9 @@ class RecordService:
             )
         if isinstance(spec, int):
             check_range("timestamp_ms", spec, 0, INT64_MAX)
-        return await self._broker.list_offset(topic.topic_id, partition, spec)
+        return await self._broker.list_offset(
+            topic.topic_id, partition, spec, read_committed=read_committed
+        )
 
     def offsets(self, caller: Caller, name: str, partition: int, leader_epoch: int) -> OffsetLookup:
         """Looks up offsets of a partition that is led here in `leader_epoch` (-1: any)."""

@@ -27,6 +27,8 @@ METHOD: Final = "/logd.v1.Log/Fetch"
 RESPONSE_BYTES: Final = MIB
 #: What a frame has besides its records: most of it is the text of an error, if it has one.
 FRAME_OVERHEAD_BYTES: Final = 128
+#: The most that one aborted transaction takes.
+ABORTED_BYTES: Final = 32
 
 
 class FetchStream:
@@ -58,6 +60,7 @@ class FetchStream:
                 max_wait_ms=request.max_wait_ms,
                 partition_max_bytes=request.partition_max_bytes,
                 batch_bytes_max=request.batch_bytes_max,
+                read_committed=request.read_committed,
             )
             self._configured = True
         for subscription_id in request.remove:
@@ -109,7 +112,7 @@ def next_response(frames: list[FetchFrame]) -> Outgoing:
         frame = frames.pop()
         size += len(frame.records) + FRAME_OVERHEAD_BYTES
         taken.append(frame.records)
-        add(
+        entry = add(
             subscription_id=frame.subscription_id,
             error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
             high_watermark=frame.high_watermark,
@@ -118,6 +121,15 @@ def next_response(frames: list[FetchFrame]) -> Outgoing:
             leader_epoch=frame.leader_epoch,
             preferred_replica=-1,
         )
+        if frame.stable_end is not None:
+            entry.stable_end = frame.stable_end
+        for each in frame.aborted:
+            entry.aborted.add(
+                producer_id=each.producer_id,
+                first_offset=each.first_offset,
+                marker_offset=each.marker_offset,
+            )
+            size += ABORTED_BYTES
     return with_records(response, "partitions", taken)
 
 

@@ -35,7 +35,11 @@ class OffsetHandlers:
     async def _answer(self, query: log_pb2.OffsetQuery, caller: Caller) -> log_pb2.OffsetAnswer:
         try:
             offset, timestamp_ms, leader_epoch = await self._records.list_offset(
-                caller, query.topic_id or query.topic, query.partition, _spec(query)
+                caller,
+                query.topic_id or query.topic,
+                query.partition,
+                _spec(query),
+                read_committed=query.read_committed,
             )
         except Exception as error:
             failure = to_proto(presentable(error, METHOD))

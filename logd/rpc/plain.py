@@ -84,6 +84,7 @@ class PlainHandlers:
             request.offset,
             max_records=request.max_records,
             wait_ms=request.max_wait_ms,
+            read_committed=not request.read_uncommitted,
         )
         count = request.max_records or READ_RECORDS_DEFAULT
         return await self._decoded(chunk, request.offset, count)

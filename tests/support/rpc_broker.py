@@ -93,6 +93,8 @@ def frame(
         log_start_offset=0,
         next_offset=next_offset,
         leader_epoch=0,
+        stable_end=None,
+        aborted=(),
     )
 
 
@@ -296,7 +298,14 @@ class FakeBroker:
         return self.sessions[-1]
 
     async def read(
-        self, topic_id: bytes, partition: int, offset: int, *, bytes_max: int, wait_ms: int
+        self,
+        topic_id: bytes,
+        partition: int,
+        offset: int,
+        *,
+        bytes_max: int,
+        wait_ms: int,
+        read_committed=False,
     ) -> Any:
         self._fail("read")
         log = self.log(topic_id, partition)
@@ -313,7 +322,7 @@ class FakeBroker:
         )
 
     async def list_offset(
-        self, topic_id: bytes, partition: int, spec: str | int
+        self, topic_id: bytes, partition: int, spec: str | int, *, read_committed=False
     ) -> tuple[int, int, int]:
         self._fail("list_offset")
         log = self.log(topic_id, partition)

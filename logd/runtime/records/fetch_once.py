@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
 from logd_wire import iter_headers
 from logd_wire.errors import LogdError
+from logd_wire.isolation import Aborted
 from logd_wire.limits import MIB
 
 from logd.runtime.ports import Clock, Disk
@@ -38,6 +39,7 @@ class Position:
     """Where a client reads one partition: `bytes_max` from `offset` on, or one larger batch."""
 
     __slots__ = (
+        "aborted",
         "bytes_max",
         "high_watermark",
         "leader_epoch",
@@ -46,6 +48,7 @@ class Position:
         "number",
         "offset",
         "partition",
+        "stable_end",
         "tail",
         "topic",
     )
@@ -60,7 +63,9 @@ class Position:
         #: -1: any.
         self.leader_epoch = -1
         #: What the client was told last; -1: nothing, or a refusal.
-        self.high_watermark = self.log_start_offset = -1
+        self.high_watermark = self.stable_end = self.log_start_offset = -1
+        #: For a `read_committed` reader: the aborted transactions among the records read last.
+        self.aborted: Sequence[Aborted] = ()
         #: The partition that it listens to.
         self.partition: Partition | None = None
         #: What lies at and above it was committed after the last look.
@@ -71,7 +76,7 @@ class Position:
 News = dict[Position, bytes | LogdError]
 #: Raises LogdError.
 Find = Callable[[Position], Partition]
-#: A read for another thread: the position, its log, and the high watermark.
+#: A read for another thread: the position, its log, and the readable end.
 _Read = tuple[Position, LogView, int]
 _Results = dict[Position, ReadResult | LogdError]
 
@@ -79,9 +84,10 @@ _Results = dict[Position, ReadResult | LogdError]
 class _Survey:
     """What one fetch has found at the positions that it looked at, in the order of their turns."""
 
-    __slots__ = ("available", "is_new", "is_refused", "sizes")
+    __slots__ = ("available", "is_new", "is_refused", "read_committed", "sizes")
 
-    def __init__(self) -> None:
+    def __init__(self, read_committed: bool) -> None:
+        self.read_committed = read_committed
         #: An estimate of the committed bytes, 0 only if there are none; or a refusal.
         self.sizes: dict[Position, int | LogdError] = {}
         self.available = 0
@@ -105,7 +111,7 @@ class OnceFetcher:
         #: These three are ordered sets.
         self.positions: dict[Position, None] = {}
         self._touched: dict[Position, None] = {}
-        #: Refused, or below the high watermark. The least recently served comes first.
+        #: Refused, or below the readable end. The least recently served comes first.
         self._behind: dict[Position, None] = {}
         self._waiter: asyncio.Future[None] | None = None
         #: When the `tail` of every position was true.
@@ -137,17 +143,19 @@ class OnceFetcher:
         """The topics of the positions that the next fetch looks at first."""
         return {position.topic: None for position in self._behind | self._touched}
 
-    async def fetch(self, find: Find, *, min_bytes: int, max_wait_ms: int, bytes_max: int) -> News:
+    async def fetch(
+        self, find: Find, *, min_bytes: int, max_wait_ms: int, bytes_max: int, read_committed: bool
+    ) -> News:
         """The caller calls `sent` afterwards, in any case."""
         bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
         min_bytes = min(min_bytes, bytes_max)
-        survey = _Survey()
+        survey = _Survey(read_committed)
         self._touched = self._behind | self._touched
         self._look(find, survey)
         if max_wait_ms > 0 and survey.available < min_bytes and not survey.is_refused:
             await self._wait(find, survey, min_bytes, max_wait_ms)
         reads = [
-            (position, partition.view, partition.high_watermark)
+            (position, partition.view, partition.readable_end(read_committed))
             for position, size in survey.sizes.items()
             if size and (partition := position.partition)
         ]
@@ -155,6 +163,10 @@ class OnceFetcher:
         is_fresh = survey.is_new and self._looked_ms - before_ms <= RECENT_MS
         recent = is_fresh and survey.available <= RESERVE_BYTES
         results = await self._read(reads, bytes_max, recent=recent) if reads else {}
+        if read_committed:
+            for position, view, _ in reads:
+                if isinstance(result := results.get(position), ReadResult):
+                    position.aborted = view.aborted(position.offset, result.next_offset)
         return self._news(survey, results)
 
     def sent(self) -> None:
@@ -194,7 +206,7 @@ class OnceFetcher:
                 continue
             if partition is not position.partition:
                 self._listen(position, partition)
-            offset, end, size = position.offset, partition.high_watermark, 0
+            offset, end, size = position.offset, partition.readable_end(survey.read_committed), 0
             view = partition.view
             if not view.start_offset <= offset <= view.written_end_offset:
                 # The read says so. An offset that is written but not committed is in range.
@@ -202,7 +214,7 @@ class OnceFetcher:
             elif offset < end:
                 size = view.size_from(offset, end) or 1
                 survey.is_new &= offset >= position.tail
-            position.tail = end
+            position.tail = partition.high_watermark
             before = sizes.get(position, 0)
             survey.available += size - (before if isinstance(before, int) else 0)
             sizes[position] = size
@@ -273,6 +285,7 @@ class OnceFetcher:
                 waiting[position] = None
             if end != position.high_watermark or start != position.log_start_offset:
                 position.high_watermark, position.log_start_offset = end, start
+                position.stable_end = partition.readable_end(True)
                 news.setdefault(position, b"")
         self._behind = waiting | served
         return news
@@ -285,7 +298,7 @@ def _read_all(reads: list[_Read], room: int) -> tuple[_Results, int]:
     for position, view, end in reads:
         bytes_max = max(min(position.bytes_max, room - size), 1)
         try:
-            result = _read_records(view, position.offset, bytes_max, end)
+            result = _read_records(view, position.offset, bytes_max, max(end, view.start_offset))
         except LogdError as error:
             results[position] = error
             continue

@@ -15,13 +15,14 @@ what a record costs does not grow with the partitions that a stream reads.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, RecordTooLargeError
+from logd_wire.isolation import Aborted
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB, MIB
 
 from logd.model.ids import TopicId, TopicPartitionId
@@ -60,6 +61,9 @@ class FetchFrame(NamedTuple):
     log_start_offset: int
     next_offset: int
     leader_epoch: int
+    #: For a `read_committed` reader, where it is below the high watermark.
+    stable_end: int | None = None
+    aborted: Sequence[Aborted] = ()
 
 
 @dataclass(slots=True)
@@ -71,7 +75,9 @@ class _Subscription:
     offset: int
     #: Called by the partition whenever there may be something new.
     listener: Callable[[], None]
-    #: High watermark and start offset that the client was told last.
+    #: Whether its isolation level is `read_committed`.
+    committed: bool
+    #: Readable end and start offset that the client was told last.
     told: tuple[int, int] = (-1, -1)
     #: `Partition.appended_bytes` when this reader had caught up last, or as if it had.
     seen_bytes: int = 0
@@ -81,11 +87,7 @@ class _Subscription:
     @property
     def has_more(self) -> bool:
         """Whether there is something to read, or to refuse."""
-        if self.offset < self.partition.high_watermark:
-            return True
-        view = self.partition.view
-        # What is here and not committed yet is waited for.
-        return not view.start_offset <= self.offset <= view.written_end_offset
+        return not self.partition.is_ahead(self.offset, self.committed)
 
 
 #: One read to do: whose, of what, from which offset up to which. Taken on the loop.
@@ -146,8 +148,10 @@ class FetchSession:
         max_wait_ms: int,
         partition_max_bytes: int,
         batch_bytes_max: int = 0,
+        read_committed: bool = False,
     ) -> None:
         """Set how frames are pushed; zeros mean the defaults (1 B, 500 ms, 1 MiB, 8 MiB)."""
+        self._committed = read_committed
         self._batch_bytes_max = max(batch_bytes_max, BASE_BATCH_BYTES_MAX)
         self._min_bytes = min(max(min_bytes, 1), BASE_BATCH_BYTES_MAX)
         self._max_wait_ms = max_wait_ms or MAX_WAIT_MS_DEFAULT
@@ -183,6 +187,7 @@ class FetchSession:
                 led,
                 offset,
                 listener,
+                self._committed,
                 seen_bytes=led.appended_bytes - lacks_bytes,
             )
             led.listen(listener)
@@ -338,10 +343,10 @@ class FetchSession:
         behind = max(len(self._behind), 1)
         large = min(room // FRAMES_PER_PUSH, room * TURN_PUSHES // behind)
         share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
-        reads = [
-            (item, item.partition.view, item.offset, item.partition.high_watermark)
-            for item in ready
-        ]
+        reads = []
+        for item in ready:
+            view, end = item.partition.view, item.partition.readable_end(item.committed)
+            reads.append((item, view, item.offset, view.start_offset if end < 0 else end))
         return reads, share
 
     def _frames(
@@ -349,10 +354,10 @@ class FetchSession:
     ) -> list[FetchFrame]:
         """What was read; those of `reads` that were not come first next time."""
         frames = []
-        for (subscription, _, _, limit_offset), result in zip(reads, results, strict=False):
+        for read, result in zip(reads, results, strict=False):
             # The client may have removed it while the disk was read.
-            if self._subscriptions.get(subscription.id) is subscription:
-                frames.append(self._frame(subscription, limit_offset, result))
+            if self._subscriptions.get(read[0].id) is read[0]:
+                frames.append(self._frame(read, result))
         return frames
 
     def _ready(self) -> list[_Subscription]:
@@ -390,10 +395,8 @@ class FetchSession:
             return wanted
         return RESERVE_BYTES
 
-    def _frame(
-        self, subscription: _Subscription, limit_offset: int, result: tuple[bytes, int] | LogdError
-    ) -> FetchFrame:
-        offset = subscription.offset
+    def _frame(self, read: _Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
+        subscription, view, offset, limit_offset = read
         if isinstance(result, LogdError):
             self.remove(subscription.id)
             error = subscription.partition.read_failed(result)
@@ -410,17 +413,32 @@ class FetchSession:
         self._behind.pop(subscription.id, None)
         if subscription.has_more:
             self._behind[subscription.id] = subscription
-        return self._told(subscription, records)
+        aborted = view.aborted(offset, next_offset) if subscription.committed else ()
+        return self._told(subscription, records, aborted)
 
-    def _told(self, subscription: _Subscription, records: bytes) -> FetchFrame:
+    def _told(
+        self, subscription: _Subscription, records: bytes, aborted: Sequence[Aborted] = ()
+    ) -> FetchFrame:
         partition = subscription.partition
+        end = partition.readable_end(subscription.committed)
         high_watermark, start = partition.high_watermark, partition.view.start_offset
-        subscription.told = (high_watermark, start)
+        subscription.told = (end, start)
         if subscription.offset >= high_watermark:
             subscription.seen_bytes = partition.appended_bytes
             subscription.caught_up = True
         offset, epoch = subscription.offset, partition.leader_epoch
-        return FetchFrame(subscription.id, None, records, high_watermark, start, offset, epoch)
+        stable_end = end if end < high_watermark else None
+        return FetchFrame(
+            subscription.id,
+            None,
+            records,
+            high_watermark,
+            start,
+            offset,
+            epoch,
+            stable_end,
+            aborted,
+        )
 
     def _news(self) -> list[FetchFrame]:
         """Leave alone who has everything; frames without records for those who do not know it."""
@@ -433,8 +451,9 @@ class FetchSession:
                 # It is the turn of another one.
                 self._wake.set()
             partition = subscription.partition
-            known = (subscription.offset, partition.view.start_offset)
-            if subscription.offset == partition.high_watermark and subscription.told != known:
+            end = partition.readable_end(subscription.committed)
+            is_new = subscription.told != (end, partition.view.start_offset)
+            if is_new and 0 <= end <= subscription.offset <= partition.high_watermark:
                 frames.append(self._told(subscription, b""))
         return frames
 

@@ -8,8 +8,9 @@ from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
-from logd_wire import read_header
+from logd_wire import BatchHeader, iter_headers, read_header
 from logd_wire.errors import InvalidRequestError, LogdError, NotLeaderError
+from logd_wire.isolation import MARKER_BITS, AbortedBatches
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
@@ -23,7 +24,7 @@ from logd.runtime.peers import (
 )
 from logd.runtime.ports import Disk
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.queue_stream import Tail, count_unread, find_tail
+from logd.runtime.records.queue_stream import COUNTED_BYTES_MAX, Tail, count_unread, find_tail
 from logd.storage import LogView, PartitionLog
 
 #: Partitions in one call to a node.
@@ -130,13 +131,16 @@ class LogBounds:
             partition = self._find(query.partition)
             partition.check_latest()
             view, end = partition.view, partition.high_watermark
-            appended_ms = -1
+            appended_ms, skipped = -1, 0
             if 0 <= query.offset < end:
                 offset = max(query.offset, view.start_offset)
                 if partition.config.queue is not None:
                     return await self._of_queue(partition.log, view, offset, end)
-                appended_ms = await self._disk.read(partial(_append_time, view, offset, end))
-            return Bounds(view.start_offset, end, appended_ms)
+                first, appended_ms = await self._disk.read(
+                    partial(_first_unread, view, offset, end)
+                )
+                skipped = first - offset
+            return Bounds(view.start_offset, end, appended_ms, skipped)
         except LogdError as error:
             return error
 
@@ -150,15 +154,31 @@ class LogBounds:
         return Bounds(view.start_offset, end, appended_ms, skipped=end - offset - jobs)
 
 
-def _append_time(view: LogView, offset: int, end: int) -> int:
-    """When the record at `offset`, or the first one after it, was appended; -1: nobody knows.
+def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
+    """The offset behind the markers and aborted batches at `offset`, and its append time.
 
-    The log keeps the time of every few kilobytes. In between the record's own time decides.
+    They are no lag: most clients commit the offset behind their last record.
     """
+    bytes_max, room = 1, COUNTED_BYTES_MAX
+    while offset < end and room > 0:
+        read = view.read(offset, bytes_max=bytes_max, limit_offset=end)
+        aborted = AbortedBatches(view.aborted(offset, read.next_offset))
+        for _, header in iter_headers(read.records):
+            if header.attributes & MARKER_BITS != MARKER_BITS and not aborted.holds(header):
+                return offset, _time_of(view, header)
+            offset = header.next_offset
+        bytes_max = room = room - len(read.records)
+    return offset, _append_time(view, offset, end)
+
+
+def _append_time(view: LogView, offset: int, end: int) -> int:
+    """When the record at `offset`, or the first one after it, was appended; -1: nobody knows."""
     read = view.read(offset, bytes_max=1, limit_offset=end)
-    if not read.records:
-        return -1
-    header = read_header(read.records)
+    return _time_of(view, read_header(read.records)) if read.records else -1
+
+
+def _time_of(view: LogView, header: BatchHeader) -> int:
+    """The log keeps the time of every few kilobytes. In between the record's own time decides."""
     if header.is_append_time:
         return header.max_timestamp
     earliest_ms, latest_ms = view.append_times_around(header.base_offset)

@@ -23,12 +23,13 @@ class OffsetLookup:
         self._disk = disk
         self.leader_epoch = partition.leader_epoch
 
-    async def find(self, place: Place) -> tuple[int, int]:
-        """Offset and timestamp among the committed records; -1 where there is none."""
+    async def find(self, place: Place, *, read_committed: bool = False) -> tuple[int, int]:
+        """Offset and timestamp below the readable end; -1 where there is none."""
         partition = self._partition
-        view, end = partition.view, partition.high_watermark
+        view = partition.view
         if place == "earliest":
             return view.start_offset, -1
+        end = partition.known_end(read_committed)
         if place == "latest":
             partition.check_latest()
             return end, -1

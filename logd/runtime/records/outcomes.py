@@ -35,6 +35,7 @@ class Chunk:
 
     records: bytes
     next_offset: int
+    #: The stable end, for a `read_committed` reader.
     high_watermark: int
     log_start_offset: int
     leader_epoch: int

@@ -217,6 +217,30 @@ class Partition(Replica):
         if not self.is_readable:
             raise self._moved()
 
+    def readable_end(self, committed: bool) -> int:
+        """The high watermark, or for a `read_committed` reader the stable end; -1: not known yet.
+
+        Both move only with the high watermark or the start of the log, which listeners hear of.
+        """
+        if not committed:
+            return self.high_watermark
+        end = self.log.stable_end(self.high_watermark)
+        return -1 if end is None else end
+
+    def known_end(self, committed: bool) -> int:
+        """As `readable_end`, but raises OffsetNotAvailableError while it is not known."""
+        end = self.readable_end(committed)
+        if end < 0:
+            raise end_unknown(self.name)
+        return end
+
+    def is_ahead(self, offset: int, committed: bool) -> bool:
+        """Whether a reader at `offset` waits: it is in range, and may read nothing there yet."""
+        if offset < self.readable_end(committed):
+            return False
+        view = self.view
+        return view.start_offset <= offset <= view.written_end_offset
+
     def read_failed(self, error: LogdError) -> LogdError:
         """What a reader is told: what is lost only here is read at the next leader."""
         if not isinstance(error, DataLossError) or not self.hand_over_damage():

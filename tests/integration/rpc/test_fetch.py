@@ -126,6 +126,7 @@ async def test_settings_come_with_the_first_message(consumer: Consumer, edge: Se
     with pytest.raises(Exception, match="in use twice"):
         await consumer.frame()
     assert edge.broker.sessions[0].configured == {
+        "read_committed": False,
         "min_bytes": 10,
         "max_wait_ms": 20,
         "partition_max_bytes": 30,

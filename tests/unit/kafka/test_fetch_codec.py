@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from types import SimpleNamespace
 
 import pytest
 
@@ -73,17 +74,22 @@ def test_requests_are_read_or_refused_alike(version):
 @pytest.mark.parametrize("reads_committed", [False, True])
 def test_answers_have_the_same_bytes(version, reads_committed):
     form = form_of(version, reads_committed)
-    head, records = form.answer_head(7, 2**40, 2**33), bytes(300)
+    head, records = form.answer_head(7, 2**40, 2**39, 2**33), bytes(300)
     fields = {
         "partition_index": 7,
         "high_watermark": 2**40,
-        "last_stable_offset": 2**40,
+        "last_stable_offset": 2**39,
         "log_start_offset": 2**33,
         "aborted_transactions": () if reads_committed else None,
     }
     assert head + form.no_records == form.answer(fields)
     length = encoded_length(INT32, len(records), form.flexible)
     assert head + length + records + form.tags == form.answer(fields | {"records": records})
+    aborted = [{"producer_id": 2**35, "first_offset": 4}, {"producer_id": 1, "first_offset": 9}]
+    head = form.answer_head(
+        7, 2**40, 2**39, 2**33, [SimpleNamespace(**one) for one in aborted[::-1]]
+    )
+    assert head + form.no_records == form.answer(fields | {"aborted_transactions": aborted})
 
 
 class Owner:
