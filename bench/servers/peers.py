@@ -125,6 +125,8 @@ def start_kafka(processes: Processes, durability: str, nodes: int) -> str:
     cluster_id = urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
     processes.settings = {
         "offsets.topic.replication.factor": nodes,
+        "transaction.state.log.replication.factor": nodes,
+        "transaction.state.log.min.isr": 2 if nodes > 1 else 1,
         "default.replication.factor": nodes,
         "min.insync.replicas": 2 if nodes > 1 else 1,
         # Between runs only: groups form at once, and a deleted topic's pages are dropped
