@@ -84,13 +84,16 @@ prometheus-client adds `process_*` and `python_gc_*`.
 | data are damaged | `logd_damaged_partitions > 0` |
 | a certificate expires within two weeks | `logd_tls_certificate_expires_seconds < 14 * 86400` |
 | renewed certificates are refused | `increase(logd_tls_reload_failures_total[5m]) > 3` |
+| a transaction holds readers back | `max(logd_transaction_oldest_open_seconds) > 120` |
 | a queue has dead letters | `sum by (queue) (logd_queue_jobs{state="failed"}) > 0` |
 | syncs are slow | `histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1` |
 
 A dead node exports nothing, so the first alert also looks at Prometheus's own `up` (replace `logd`
 by the name of your scrape job) and at series that ended within the last hour. The latter finds a
 node that service discovery has dropped, and fires for an hour after a node is removed on purpose.
-[queue-alerts.yml](../cluster/queue-alerts.yml) is a rule file for queues.
+[queue-alerts.yml](../cluster/queue-alerts.yml) is a rule file for queues, and
+[transaction-alerts.yml](../cluster/transaction-alerts.yml) one for
+[transactions](operations.md#when-a-transaction-holds-readers-back).
 """
 
 

@@ -220,6 +220,8 @@ class QuorumInfo:
     progress: tuple[ProgressInfo, ...]
     #: What keeps this node from writing: a name such as `disk_full`, and a message.
     problems: tuple[tuple[str, str], ...] = ()
+    #: The longest that a transaction has held readers back in a partition that it leads; 0: none.
+    oldest_transaction_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)

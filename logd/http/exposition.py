@@ -75,6 +75,8 @@ _OF_GAUGES: Final[dict[str, Callable[[Gauges], int]]] = {
     "logd_cluster_under_min_isr_partitions": lambda gauges: gauges.under_min_isr,
     "logd_groups": lambda gauges: gauges.groups.count,
     "logd_groups_loading_partitions": lambda gauges: gauges.groups.loading,
+    "logd_transactional_ids": lambda gauges: gauges.transactions.ids,
+    "logd_transactions_open": lambda gauges: gauges.transactions.open,
     "logd_damaged_partitions": lambda gauges: gauges.damaged_partitions,
 }
 
@@ -109,6 +111,7 @@ _OF_QUEUE_TOTALS: Final = {
     "logd_queue_moved_total": "moved",
 }
 
+_OUTCOMES: Final = ("committed", "aborted", "timed_out")
 _ROLES: Final = ("follower", "pre-candidate", "candidate", "leader")
 
 
@@ -244,6 +247,11 @@ def _add_gauges(families: _Families, gauges: Gauges) -> None:
     for name, of_recovery in _OF_RECOVERY.items():
         families.add(name, of_recovery(gauges.recovery))
     _add_groups(families, gauges.groups, gauges.label_of)
+    for outcome in _OUTCOMES:
+        families.add(
+            "logd_transactions_total", gauges.transactions.outcomes.get(outcome, 0), outcome
+        )
+    families.add("logd_transaction_oldest_open_seconds", gauges.transactions.oldest_ms / 1000)
     _add_queues(families, gauges.queues, gauges.label_of)
     for name, of_status in _OF_STATUS.items():
         families.add(name, of_status(gauges.status))

@@ -106,6 +106,8 @@ class Broker:
         self._metadata = metadata
         self._partitions = partitions
         self.copies = partitions.copies
+        self.local_partitions = partitions.all
+        self.steady_ms = steady.wall_ms
         self._serving = serving
         self._consensus = consensus
         self.groups = groups

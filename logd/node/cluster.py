@@ -35,6 +35,7 @@ from logd.node.checks import (
     check_range,
     check_text,
 )
+from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
@@ -90,6 +91,11 @@ class ClusterService:
         """What keeps this node from writing."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return await self.find_problems() if self.find_problems else []
+
+    def oldest_transaction_ms(self, caller: Caller) -> int:
+        """The longest that a transaction has held readers back here."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        return oldest_transaction_ms(self._broker)
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""

@@ -17,6 +17,7 @@ from logd.metadata import ClusterImage, MetadataSettings
 from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId
 from logd.node.broker import Broker
+from logd.node.transaction_gauges import TransactionGauges, measure_transactions
 from logd.observe import QuorumStatus
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.queues.watch import QueueGauges
@@ -80,6 +81,7 @@ class Gauges:
     damaged_partitions: int
     recovery: RecoveryGauges
     groups: GroupGauges
+    transactions: TransactionGauges
     partitions: tuple[PartitionGauges, ...]
     queues: QueueGauges
     #: Turns a topic's name into its label: a queue has the name that it was declared with.
@@ -117,6 +119,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Gauge
         damaged_partitions=sum(bool(partition.view.damage) for partition in here),
         recovery=_recovery(here),
         groups=broker.groups.watch.gauges(),
+        transactions=measure_transactions(broker),
         queues=broker.queues.watch.gauges(),
         label_of=image.shown_name,
         partitions=tuple(_of_partition(partition, image) for partition in islice(here, detailed)),

@@ -232,6 +232,22 @@ _GROUPS: Final = (
     ),
 )
 
+_TRANSACTIONS: Final = (
+    _counter(
+        "logd_transactions_total",
+        "Transactions that this node has ended as their coordinator: `committed`, `aborted` or "
+        "`timed_out`.",
+        "outcome",
+    ),
+    _gauge("logd_transactions_open", "Incomplete transactions that this node coordinates."),
+    _gauge("logd_transactional_ids", "Transactional ids that this node coordinates."),
+    _gauge(
+        "logd_transaction_oldest_open_seconds",
+        "Age of the oldest transaction that holds a stable end back, or has offsets pending, in a "
+        "partition that this node leads; 0 without one.",
+    ),
+)
+
 _QUEUES: Final = (
     _gauge(
         "logd_queue_jobs",
@@ -284,5 +300,14 @@ _QUORUM: Final = (
 #: What there is, by name, in the order of the documentation.
 METRICS: Final[dict[str, Metric]] = {
     metric.name: metric
-    for metric in (*_NODE, *_TRAFFIC, *_PARTITIONS, *_RECOVERY, *_GROUPS, *_QUEUES, *_QUORUM)
+    for metric in (
+        *_NODE,
+        *_TRAFFIC,
+        *_PARTITIONS,
+        *_RECOVERY,
+        *_GROUPS,
+        *_TRANSACTIONS,
+        *_QUEUES,
+        *_QUORUM,
+    )
 }

@@ -20,12 +20,16 @@ from logd.reports.diagnosis import (
 )
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, NOT_REGISTERED, Problems, state_of, states_of
+from logd.reports.transactions import age_ms, holding_back
 
 if TYPE_CHECKING:
-    from logd_client import ClusterInfo, TopicInfo
+    from logd_client import ClusterInfo, QuorumInfo, TopicInfo, TransactionInfo
 
 #: Partitions with the same problem that are named.
 _NAMED_MAX = 20
+#: Twice the clients' default timeout, which ends the transaction of a dead producer by itself.
+_TRANSACTION_MS_MAX = 120_000
+TRANSACTION_OPEN = "transaction_open"
 
 
 class Problem(NamedTuple):
@@ -79,6 +83,30 @@ def cluster_health(
         "partitions": sum(len(topic.partitions) for topic in topics),
     }
     return Health(problems, summary)
+
+
+def node_problems(node: QuorumInfo) -> Problems:
+    """What a node contributes to the health of its cluster."""
+    if node.oldest_transaction_ms <= _TRANSACTION_MS_MAX:
+        return node.problems
+    words = (
+        f"a transaction has held readers back for {node.oldest_transaction_ms // 60_000} min; see"
+        " `logd transaction list --open`, and docs/operations.md if that lacks it"
+    )
+    return (*node.problems, (TRANSACTION_OPEN, words))
+
+
+def with_transactions(health: Health, listed: Sequence[TransactionInfo], now_ms: int) -> Health:
+    """Name the transactions that the nodes report, as far as their coordinators list them."""
+    old = [each for each in listed if (age_ms(each, now_ms) or 0) > _TRANSACTION_MS_MAX]
+    if not old:
+        return health
+    old.sort(key=lambda each: each.start_time_ms or 0)
+    words = [printable(holding_back(each, now_ms)) for each in old[:_NAMED_MAX]]
+    if len(old) > _NAMED_MAX:
+        words.append(f"{len(old) - _NAMED_MAX} more; see `logd transaction list --open`")
+    others = (each for each in health.problems if each.name != TRANSACTION_OPEN)
+    return Health([*others, *(Problem(TRANSACTION_OPEN, each) for each in words)], health.summary)
 
 
 def membership_health(cluster: ClusterInfo, own: Problems) -> Health:

@@ -92,6 +92,7 @@ class QuorumHandlers:
                 for each in status.progress
             ],
             problems=dict(problems),
+            oldest_transaction_ms=self._cluster.oldest_transaction_ms(caller),
         )
 
     async def read_raft_log(

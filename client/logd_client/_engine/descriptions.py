@@ -219,6 +219,7 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse) -> QuorumInfo:
             for each in answer.progress
         ),
         problems=tuple(sorted(answer.problems.items())),
+        oldest_transaction_ms=answer.oldest_transaction_ms,
     )
 
 

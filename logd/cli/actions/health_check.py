@@ -16,12 +16,15 @@ from logd.cli.exits import ExitCode, UsageProblem
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit, hand_over
 from logd.reports.health import (
+    TRANSACTION_OPEN,
     Health,
     Problem,
     cluster_health,
     health_document,
     membership_health,
+    node_problems,
     readiness_problems,
+    with_transactions,
 )
 from logd.reports.nodes import Problems
 
@@ -47,7 +50,16 @@ def ask_cluster(invocation: Invocation) -> Health:
         (node for node in cluster.nodes if node.id != cluster.node_id),
         **security_options(invocation),
     )
-    return cluster_health(cluster, topics, own, answering)
+    health = cluster_health(cluster, topics, own, answering)
+    if any(problem.name == TRANSACTION_OPEN for problem in health.problems):
+        # Without the list, the nodes' reports stand.
+        with (
+            contextlib.suppress(LogdError),
+            open_admin(invocation, request_timeout_ms=_ASK_MS) as admin,
+        ):
+            listed = admin.list_transactions(only_open=True)
+            health = with_transactions(health, listed, time.time_ns() // 1_000_000)
+    return health
 
 
 def _own_problems(admin: Admin, node_id: int) -> Problems:
@@ -55,7 +67,7 @@ def _own_problems(admin: Admin, node_id: int) -> Problems:
     try:
         # Its advertised address may not work from here.
         first = admin.describe_quorum()
-        return (first if first.node_id == node_id else admin.describe_quorum(node_id)).problems
+        return node_problems(first if first.node_id == node_id else admin.describe_quorum(node_id))
     except LogdError:
         return ()
 

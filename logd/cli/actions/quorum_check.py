@@ -10,6 +10,7 @@ from logd_wire.errors import AuthError, LogdError
 
 from logd.cli.connection.connect import security_options
 from logd.cli.options import Invocation
+from logd.reports.health import node_problems
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import Problems
 
@@ -35,7 +36,7 @@ def _problems_of(node: NodeInfo, security: dict[str, Any]) -> Problems | None:
 
     try:
         with Admin(node.address, request_timeout_ms=_ASK_MS, **security) as admin:
-            return admin.describe_quorum().problems
+            return node_problems(admin.describe_quorum())
     except AuthError as error:
         return (("login_refused", error.message),)
     except LogdError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 import shutil
@@ -12,6 +13,7 @@ import pytest
 
 from logd.testing import run
 from tests.architecture.sources import ROOT
+from tests.support.open_transactions import OLDEST, completed, left_open, transaction_samples
 from tests.support.queue_metrics import add_failed, queue_lines
 from tools import gen_metrics
 
@@ -43,6 +45,7 @@ FAULTS: list[tuple[str, dict[str, str]]] = [
         "a queue has dead letters",
         {'logd_queue_jobs{state="failed"}': "0x10 1x10", 'logd_queue_jobs{state="done"}': "9x20"},
     ),
+    ("a transaction holds readers back", {"logd_transaction_oldest_open_seconds": "0x8 60+60x11"}),
     ("data are damaged", {"logd_damaged_partitions": "0x10 1x10"}),
     (
         "a certificate expires within two weeks",
@@ -115,6 +118,35 @@ def test_the_shipped_rules_fire_on_the_failed_jobs_of_a_node(tmp_path: Path) -> 
     ]
     test = {"interval": "1m", "input_series": series, "alert_rule_test": expected}
     evaluate(tmp_path, rule_files=[str(ROOT / "cluster/queue-alerts.yml")], tests=[test])
+
+
+@needs_promtool
+def test_the_shipped_rule_fires_while_a_transaction_holds_readers_back(tmp_path: Path) -> None:
+    """The node is scraped once a minute; an operator aborts the transaction after three."""
+
+    async def scenario(cluster):
+        await cluster.create_topic("invoices")
+        scrapes = []
+        async with left_open(cluster, "billing-1"):
+            for _ in range(4):
+                scrapes.append(transaction_samples(cluster)[OLDEST])
+                await asyncio.sleep(60.5)
+            await cluster.admin().abort_transaction("billing-1")
+            await completed(cluster)
+        return [*scrapes, transaction_samples(cluster)[OLDEST]]
+
+    summary = "Readers wait for a transaction. `logd cluster health` names it, and the remedy."
+    alert = {"exp_labels": {"severity": "warning"}, "exp_annotations": {"summary": summary}}
+    name = "LogdTransactionHoldsReadersBack"
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": OLDEST, "values": " ".join(map(str, run(scenario)))}],
+        "alert_rule_test": [
+            {"alertname": name, "eval_time": f"{minute}m", "exp_alerts": [alert] * fires}
+            for minute, fires in enumerate((False, False, True, True, False))
+        ],
+    }
+    evaluate(tmp_path, rule_files=[str(ROOT / "cluster/transaction-alerts.yml")], tests=[test])
 
 
 def evaluate(folder: Path, **document: object) -> None:
