@@ -124,7 +124,6 @@ class Subscriptions:
         except InvalidGroupError:
             # It was one when the member joined: by the engine of another version.
             return _NONE
-        names = (
-            name for name, view in self._topics.items() if not is_internal(name, view.topic_id)
-        )
+        topics = self._topics
+        names = (name for name in topics if not is_internal(name, topics[name].topic_id))
         return frozenset(name for name in names if compiled.fullmatch(name))

@@ -20,6 +20,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_count, check_partition, check_range
 from logd.runtime.ports import Clock
+from logd.storage.producers import KnownProducer
 from logd.transactions import PARTITIONS_MAX, Description, Entry, Initialized
 
 _EPOCH_MAX: Final = 2**15 - 1
@@ -39,7 +40,11 @@ class TransactionService:
         self._broker = broker
         self._access = access
         self._clock = clock
-        self.node_id = broker.identity.node_id
+
+    @property
+    def node_id(self) -> int:
+        """Of this node, which coordinates the ids that it describes."""
+        return self._broker.identity.node_id
 
     def new_connection(self) -> int:
         """A number above those of all earlier connections to this node."""
@@ -189,6 +194,13 @@ class TransactionService:
             transactional_id,
             lambda machine, _now_ms, wall_ms: machine.abort(transactional_id, wall_ms),
         )
+
+    def producers(self, caller: Caller, name: str, partition: int) -> list[KnownProducer]:
+        """The producers that a partition remembers, with their open transactions. Its leader
+        answers."""
+        topic = self._access.topic(caller, Operation.READ, name)
+        topic.partition(partition)
+        return self._broker.find(TopicPartitionId(topic.topic_id, partition), -1).log.producers()
 
     def _described(self, caller: Caller, name: str, entry: Entry) -> Description:
         topics = []

@@ -271,8 +271,8 @@ MUTANTS = (
     Mutant(
         "patterns-find-internal-topics",
         "subscriptions",
-        "        names = (name for name in self._topics if not is_internal(name))\n",
-        "        names = (name for name in self._topics if is_internal(name) or name)\n",
+        "if not is_internal(name, topics[name].topic_id))\n",
+        "if is_internal(name) or name)\n",
         "test_topics.py::test_a_pattern_finds_no_internal_topic_and_a_name_does",
     ),
     Mutant(

@@ -28,6 +28,7 @@ from tests.support.rpc_forge import field, many, nested_groups
 from tests.support.rpc_hostile_access import ACCESS_UNARY, faulty_access
 from tests.support.rpc_hostile_groups import GROUP_UNARY, faulty_groups
 from tests.support.rpc_hostile_queues import QUEUE_UNARY, faulty_queues, work_cases
+from tests.support.rpc_hostile_transactions import TRANSACTION_UNARY, faulty_transactions
 from tests.support.rpc_server import ADMIN, LOG, call
 
 UNARY: Final[dict[str, type[Message]]] = {
@@ -55,6 +56,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     **GROUP_UNARY,
     **ACCESS_UNARY,
     **QUEUE_UNARY,
+    **TRANSACTION_UNARY,
 }
 #: Methods that take more values than others.
 _ROOMY: Final = {"Append", "CommitOffsets"}
@@ -325,6 +327,7 @@ def unary_cases() -> Iterable[Case]:
         *faulty_groups(),
         *faulty_access(),
         *faulty_queues(),
+        *faulty_transactions(),
     )
     for name, method, request, code in faulty:
         short = method.rpartition("/")[2]

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from logd_wire.errors import (
-    CoordinatorLoadingError,
     NotCoordinatorError,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
@@ -47,7 +46,7 @@ from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
-from logd.runtime.machines.internal_topic import Coordinators, InternalTopic
+from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -62,9 +61,6 @@ PARTITIONS: Final = 16
 #: How long a commit waits for news of a topic that this node does not know, and for a leader that
 #: says whether an offset may be committed.
 COMMIT_TIMEOUT_MS: Final = 500
-#: How long a request waits for a coordinator that is loading, and how often it looks.
-LOAD_WAIT_MS: Final = 1_000
-_LOAD_POLL_MS: Final = 10
 _MISSING_NAMES_MAX: Final = 10_000
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
@@ -186,18 +182,7 @@ class GroupCoordinator:
 
     async def wait_loaded(self, group_id: str) -> None:
         """Wait a moment if this node is about to coordinate the group."""
-        await self._wait_loaded(lambda: [self._coordinators.driver_of(group_id)])
-
-    async def _wait_loaded(self, drivers: Callable[[], list[GroupDriver]]) -> None:
-        for _ in range(LOAD_WAIT_MS // _LOAD_POLL_MS):
-            try:
-                if all(driver.machine is not None for driver in drivers()):
-                    return
-            except NotCoordinatorError:
-                return
-            except CoordinatorLoadingError:
-                pass
-            await self._clock.sleep_ms(_LOAD_POLL_MS)
+        await wait_loaded(lambda: [self._coordinators.driver_of(group_id)], self._clock)
 
     # --- Kafka's clients ---------------------------------------------------------------------
 
@@ -307,27 +292,12 @@ class GroupCoordinator:
     async def listing(self) -> list[GroupListing]:
         """The groups that this node coordinates, by id. Waits a moment for partitions that are
         loading, then raises CoordinatorLoadingError: the list would lack their groups."""
-        await self._wait_loaded(self._all_drivers)
+        await wait_loaded(self._coordinators.all_drivers, self._clock)
         listed: list[GroupListing] = []
-        for driver in self._all_drivers():
+        for driver in self._coordinators.all_drivers():
             with contextlib.suppress(NotCoordinatorError):
                 listed += await driver.read(Groups.listing)
         return sorted(listed, key=lambda each: each.group_id)
-
-    def _all_drivers(self) -> list[GroupDriver]:
-        """One for each partition that the metadata gives this node to lead."""
-        image, drivers = self._metadata.image, []
-        has_topic = GROUP_TOPIC in image.topic_ids
-        for state in image.topic_named(GROUP_TOPIC).partitions if has_topic else ():
-            if driver := self._drivers.leading(GROUP_TOPIC, state.partition):
-                drivers.append(driver)
-            elif state.leader_id == self._node_id:
-                raise CoordinatorLoadingError(
-                    f"node {self._node_id} has yet to begin to lead"
-                    f" {GROUP_TOPIC}-{state.partition}, so it cannot list its groups",
-                    hint="try again in a moment",
-                )
-        return drivers
 
     async def read(self, group_id: str, look: Callable[[Groups], T]) -> T:
         """What the coordinator of the group says of it, once that is committed."""

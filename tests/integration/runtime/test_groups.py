@@ -21,7 +21,7 @@ from logd_wire.errors import (
 
 from logd.groups import Groups
 from logd.model.names import GROUP_TOPIC
-from logd.runtime.groups.coordinator import LOAD_WAIT_MS
+from logd.runtime.machines.internal_topic import LOAD_WAIT_MS
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.support.group_calls import GroupCaller, Member, settled
