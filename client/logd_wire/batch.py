@@ -204,12 +204,13 @@ def verify_batch(buffer: Buffer, position: int = 0, *, exact: bool = False) -> B
     return header
 
 
-def verify_produced_batch(buffer: Buffer) -> BatchHeader:
+def verify_produced_batch(buffer: Buffer, *, transactional: bool = False) -> BatchHeader:
     """`verify_batch(exact=True)` and the rules for what a producer may send.
 
     One record for each offset, at least one; no flag that only brokers set; no time below -1;
     epoch and sequence with a producer id (without one they mean nothing, and several Kafka clients
-    send 0). Raises CorruptBatchError or InvalidRecordError.
+    send 0). `transactional`: it may be part of a transaction.
+    Raises CorruptBatchError or InvalidRecordError.
     """
     header = verify_batch(buffer, exact=True)
     if header.records_count != header.last_offset_delta + 1:
@@ -218,9 +219,7 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
             " offsets; a producer sends one record for each offset"
         )
     if header.attributes & ~CODEC_MASK:
-        raise InvalidRecordError(
-            f"the batch has attributes {header.attributes:#06x}; a producer may set the codec only"
-        )
+        _check_flags(header, transactional)
     if header.base_timestamp < -1 or header.max_timestamp < -1:
         raise InvalidRecordError(
             f"the batch has base timestamp {header.base_timestamp} and largest timestamp"
@@ -234,6 +233,29 @@ def verify_produced_batch(buffer: Buffer) -> BatchHeader:
             hint="set all three, or leave the id at -1",
         )
     return header
+
+
+def _check_flags(header: BatchHeader, transactional: bool) -> None:
+    if header.attributes & ~(CODEC_MASK | TRANSACTIONAL_BIT):
+        raise InvalidRecordError(
+            f"the batch has attributes {header.attributes:#06x}; a producer may set the codec only,"
+            " and the flag of a transaction"
+        )
+    if not transactional:
+        raise InvalidRecordError(
+            "the batch is transactional, and the request names no transactional id",
+            hint="set the producer's transactional id",
+        )
+    if header.producer_id < 0:
+        raise InvalidRecordError(
+            "the batch is transactional, and has no producer id",
+            hint="use the id and epoch that the transaction's coordinator has given",
+        )
+
+
+def has_transactional_flag(batch: Buffer) -> bool:
+    """Whether a batch, which need not be verified, says that it is transactional."""
+    return len(batch) > CRC_POSITION + 1 and bool(batch[CRC_POSITION + 1] & TRANSACTIONAL_BIT)
 
 
 def empty_batch(base_offset: int, next_offset: int, leader_epoch: int) -> bytes:

@@ -65,6 +65,8 @@ from logd.runtime.records.read_once import read_once, wait_for_records
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.transactions.coordinator import TransactionCoordinator
+from logd.runtime.transactions.gate import TransactionGate
+from logd.runtime.transactions.led_logs import LedLogs
 
 R = TypeVar("R", bound=Reply)
 
@@ -152,6 +154,11 @@ class Broker:
             ports=ports,
             steady=steady,
         )
+        logs = LedLogs(self.writable, partitions.all, groups, steady.wall_ms)
+        self.transaction_gate = TransactionGate(
+            logs, transactions, self, config=config, clock=ports.clock, spawn=spawn
+        )
+        transactions.write_markers = self.transaction_gate.write_markers
 
     @property
     def image(self) -> ClusterImage:

@@ -299,7 +299,9 @@ class Node:
         )
         self.services = Services(self.broker, ports.clock, ports.hashing)
         self.peers.serve(
-            relay=self.broker.messages.serve, denials=self.services.security.own_denials
+            relay=self.broker.messages.serve,
+            denials=self.services.security.own_denials,
+            transactions=self.broker.transaction_gate.answer,
         )
 
     def _coordinate(self, member: Membership) -> None:
@@ -341,6 +343,7 @@ class Node:
         if hasattr(self, "services"):
             self.services.security.follow()
             self.broker.messages.follow(image)
+            self.broker.transaction_gate.follow(image)
 
     def _replicate(self, member: Membership) -> None:
         """Let partitions be led and copied here, as this member of the cluster."""

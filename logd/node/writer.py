@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from logd_wire.batch import has_transactional_flag
 from logd_wire.errors import LogdError
 from logd_wire.limits import (
     BASE_BATCH_BYTES_MAX,
@@ -26,6 +27,7 @@ from logd_wire.records import Buffer
 
 from logd.model.access import Operation
 from logd.model.ids import TopicPartitionId
+from logd.model.transactions import Transactional
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -62,6 +64,8 @@ class Batch:
     #: -1: all in-sync replicas; 0 and 1: the leader.
     acks: int
     records: Buffer
+    #: What the request says of its transaction. Without it, a transactional batch is refused.
+    transactional: Transactional | None = None
 
 
 Result = ProduceOutcome | LogdError
@@ -98,6 +102,8 @@ class Writer:
         self._topic_ids: dict[str, bytes] = {}
         #: Topics that the caller has been allowed, and whether that was under `_rights`.
         self._authorized: dict[bytes, bool] = {}
+        #: The transactional id that the caller has been allowed last, under `_rights`.
+        self._transactional: Transactional | None = None
 
     @property
     def has_room(self) -> bool:
@@ -173,6 +179,7 @@ class Writer:
         if before is self._rights:
             return False
         self._authorized = dict.fromkeys(self._authorized, False)
+        self._transactional = None
         return True
 
     def _passes(self, batch: Batch) -> bool:
@@ -183,6 +190,7 @@ class Writer:
             and -1 <= batch.leader_epoch <= INT32_MAX
             and batch.acks in ACKS
             and BATCH_HEADER_BYTES <= len(batch.records) <= BATCH_BYTES_MAX
+            and (batch.transactional is None or batch.transactional == self._transactional)
         ):
             return True
         try:
@@ -219,6 +227,11 @@ class Writer:
         check_leader_epoch(batch.leader_epoch)
         check_acks(batch.acks)
         check_batch_size(size)
+        named = batch.transactional
+        if named is not None and self._access.check_transactional_id(
+            self._caller, Operation.WRITE, named.transactional_id
+        ):
+            self._transactional = named
         if self._authorized.get(topic_id):
             return
         known = topic_id in self._authorized
@@ -248,9 +261,19 @@ class Writer:
             reply = partial(self._done, batch, len(records), begun_ns)
             try:
                 key = tuple.__new__(TopicPartitionId, (batch.topic_id, batch.partition))
-                broker.append(
-                    key, records, batch.leader_epoch, batch.acks, reply, admit=self._admit
-                )
+                if batch.transactional is None or not has_transactional_flag(records):
+                    broker.append(
+                        key, records, batch.leader_epoch, batch.acks, reply, admit=self._admit
+                    )
+                else:
+                    broker.transaction_gate.submit(
+                        key,
+                        records,
+                        batch.leader_epoch,
+                        batch.acks,
+                        reply,
+                        transactional=batch.transactional,
+                    )
             except MetadataLacksError as error:
                 if may_defer:
                     batch.records = records

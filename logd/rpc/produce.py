@@ -8,6 +8,7 @@ from typing import Final
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError
 
+from logd.model.transactions import Transactional
 from logd.node.checks import check_count
 from logd.node.limits import PRODUCE_BATCHES_MAX
 from logd.node.writer import Batch, Result
@@ -101,6 +102,10 @@ class ProduceStream:
                 Batch(each.id, each.topic_id, each.partition, each.leader_epoch, acks, each.records)
             )
             self._unanswered += acks != 0
+        if request.transactional_id:
+            transactional = Transactional(request.transactional_id)
+            for batch in batches:
+                batch.transactional = transactional
         return batches, each.size if count == 1 else 0
 
     def _answer(self, batch: Batch, result: Result) -> None:

@@ -7,7 +7,7 @@ its sender, so that a node of another cluster, or an emptied one, is refused in 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
@@ -18,6 +18,7 @@ from logd.metadata import Command, Reply
 from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
+from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
 from logd.runtime.relay_frames import RelaySource, RelayStream
 from logd.runtime.replica_frames import ReplicaSource, ReplicaStream
 
@@ -27,6 +28,10 @@ R_co = TypeVar("R_co", bound=Reply, covariant=True)
 UNKNOWN_COMMAND: Final = "a command of no kind that this version knows"
 #: A release without queues refuses each of their settings with these words.
 UNKNOWN_QUEUE_SETTINGS: Final = {f"unknown topic setting {each.name!a}" for each in QUEUE_SETTINGS}
+#: In one call about transactions. An addition may have 4 KiB, and a request 1 MiB.
+MARKERS_MAX: Final = 1_000
+ADDITIONS_MAX: Final = 200
+LEFTOVERS_MAX: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,9 +163,85 @@ class DenialsTold:
     denials: tuple[Denial, ...]
 
 
-PeerCall = Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds | AskDenials
+class AddressedMarker(NamedTuple):
+    """A marker for one leadership of its partition."""
+
+    marker: Marker
+    leader_epoch: int
+
+
+@dataclass(frozen=True, slots=True)
+class WriteMarkers:
+    """End transactions in partitions that you lead. Answered by `MarkersWritten`."""
+
+    coordinator_partition: int
+    serial: Serial
+    markers: tuple[AddressedMarker, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class MarkersWritten:
+    #: In the order of the markers; None: that one is committed.
+    errors: tuple[LogdError | None, ...]
+
+
+class Claim(NamedTuple):
+    """The transaction that a client says it is in."""
+
+    transactional: Transactional
+    producer_id: int
+    epoch: int
+
+
+class Addition(NamedTuple):
+    """A partition that a transaction is about to write to, and the epoch of its leader."""
+
+    claim: Claim
+    partition: TopicPartitionId
+    leader_epoch: int
+
+
+@dataclass(frozen=True, slots=True)
+class AddToTransaction:
+    """Will these partitions get a marker? Answered by `PartitionsAdded`."""
+
+    additions: tuple[Addition, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionsAdded:
+    #: In the order of the additions.
+    answers: tuple[Serial | LogdError, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AskTransactions:
+    """What became of these transactions? Answered by `TransactionsTold`."""
+
+    coordinator_partition: int
+    leftovers: tuple[Leftover, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionsTold:
+    serial: Serial
+    #: In the order of the leftovers.
+    verdicts: tuple[Verdict, ...]
+
+
+TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
+TransactionAnswer = MarkersWritten | PartitionsAdded | TransactionsTold
+PeerCall = (
+    Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds | AskDenials | TransactionCall
+)
 PeerAnswer = (
-    Identified | Submitted[Reply] | NodeHeartbeatAnswer | ChunkTaken | BoundsTold | DenialsTold
+    Identified
+    | Submitted[Reply]
+    | NodeHeartbeatAnswer
+    | ChunkTaken
+    | BoundsTold
+    | DenialsTold
+    | TransactionAnswer
 )
 
 

@@ -59,7 +59,22 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.topology import Binding, Exchange
-from logd.runtime.peers import PeerIdentity, SnapshotChunk, Submitted
+from logd.model.transactions import (
+    COORDINATOR_PARTITIONS,
+    Leftover,
+    Marker,
+    Serial,
+    Transactional,
+    Verdict,
+)
+from logd.runtime.peers import (
+    Addition,
+    AddressedMarker,
+    Claim,
+    PeerIdentity,
+    SnapshotChunk,
+    Submitted,
+)
 
 T = TypeVar("T")
 Any_ = st.SearchStrategy[Any]
@@ -135,7 +150,9 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
     text, flag = how.texts(), st.just(True) if how.full else st.booleans()
     plain: dict[Any, Any_] = {
         bool: flag,
-        int: how.numbers(INT32_MAX),
+        int: how.numbers(
+            COORDINATOR_PARTITIONS - 1 if name == "coordinator_partition" else INT32_MAX
+        ),
         str: how.addresses() if name.endswith("address") else how.texts(),
         bytes: ids if name.endswith(("_id", "owner")) else how.binaries(),
         type(None): st.none(),
@@ -274,6 +291,27 @@ def _rules(_how: Drawing) -> Any_:
     return st.builds(Rule, _names.map("User:{}".format), *what, _names, *manner)
 
 
+def _leftovers(how: Drawing) -> st.SearchStrategy[Leftover]:
+    return st.builds(Leftover, _partitions(how), how.numbers(INT64_MAX), how.numbers(2**15 - 2))
+
+
+def _markers(how: Drawing) -> Any_:
+    flag = _plain(bool, "", how)
+    markers = st.builds(
+        lambda ended, raises, commit: Marker(*ended, ended.epoch + raises, commit),
+        _leftovers(how),
+        flag,
+        flag,
+    )
+    return st.builds(AddressedMarker, markers, how.numbers(INT32_MAX))
+
+
+def _additions(how: Drawing) -> Any_:
+    named = st.builds(Transactional, _names, _plain(bool, "", how))
+    claims = st.builds(Claim, named, how.numbers(INT64_MAX), how.numbers(2**15 - 1))
+    return st.builds(Addition, claims, _partitions(how), how.numbers(INT32_MAX))
+
+
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     RestoreStep: lambda _: st.sampled_from(RestoreStep),
     MetadataRecord: lambda how: _dataclass(ExchangeDeleted, how),
@@ -296,6 +334,12 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     SnapshotChunk: _chunks,
     # Errors are not compared: a test of their own has them.
     LogdError: lambda _how: st.nothing(),
+    LogdError | None: lambda _how: st.none(),
+    Serial: lambda how: st.builds(Serial, how.numbers(INT32_MAX), how.numbers(INT64_MAX)),
+    Verdict: lambda _how: st.sampled_from(Verdict),
+    Leftover: _leftovers,
+    AddressedMarker: _markers,
+    Addition: _additions,
     TopicImage: _topics,
     TopicPartitionId: _partitions,
     AllocateProducerIds: _allocations,

@@ -13,6 +13,7 @@ from logd_wire.errors import ErrorCode, LogdError
 from logd.consensus.messages import Body, HeartbeatRequest, Message
 from logd.metadata import ProducerIdBlock
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
+from logd.model.transactions import Serial, Verdict
 from logd.rpc.api import Methods
 from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
 from logd.rpc.peers.network import PeerNetwork
@@ -20,22 +21,28 @@ from logd.rpc.peers.transport import RpcPeerTransport
 from logd.rpc.server import RpcServer
 from logd.runtime.adapters import SystemClock, SystemRng
 from logd.runtime.peers import (
+    AddToTransaction,
     AskBounds,
     AskDenials,
+    AskTransactions,
     Bounds,
     BoundsTold,
     ChunkTaken,
     DenialsTold,
     Identified,
     Identify,
+    MarkersWritten,
     NodeHeartbeat,
     NodeHeartbeatAnswer,
+    PartitionsAdded,
     PeerAnswer,
     PeerCall,
     PeerIdentity,
     SnapshotChunk,
     Submit,
     Submitted,
+    TransactionsTold,
+    WriteMarkers,
 )
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaSource
 from tests.support.nodes import free_port
@@ -97,6 +104,9 @@ class FakePeerHandler:
             self._check(sender)
         if self.answers is not None:
             return await self.answers(call)
+        return self._usual_answer(call)
+
+    def _usual_answer(self, call: PeerCall) -> PeerAnswer:
         match call:
             case Identify():
                 return Identified(self.me, Term(1), NO_NODE, "")
@@ -108,6 +118,12 @@ class FakePeerHandler:
                 return ChunkTaken(call.position + len(call.data))
             case AskDenials():
                 return DenialsTold(())
+            case WriteMarkers():
+                return MarkersWritten((None,) * len(call.markers))
+            case AddToTransaction():
+                return PartitionsAdded((Serial(3, 4),) * len(call.additions))
+            case AskTransactions():
+                return TransactionsTold(Serial(3, 4), (Verdict.OPEN,) * len(call.leftovers))
             case AskBounds():
                 return BoundsTold(tuple(Bounds(0, 7, 9) for _ in call.queries))
 

@@ -1079,3 +1079,105 @@ class RelayAnswer(_message.Message):
     work: _queue_pb2.WorkResponse
     error: _common_pb2.Error
     def __init__(self, number: _Optional[int] = ..., done: _Optional[_Union[RelayAnswer.Done, _Mapping]] = ..., work: _Optional[_Union[_queue_pb2.WorkResponse, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
+
+class TransactionPart(_message.Message):
+    __slots__ = ("topic_id", "partition", "producer_id", "epoch")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    producer_id: int
+    epoch: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., producer_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
+
+class CoordinatorSerial(_message.Message):
+    __slots__ = ("epoch", "number")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    number: int
+    def __init__(self, epoch: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
+
+class TransactionResult(_message.Message):
+    __slots__ = ("error", "serial")
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
+    error: _common_pb2.Error
+    serial: CoordinatorSerial
+    def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., serial: _Optional[_Union[CoordinatorSerial, _Mapping]] = ...) -> None: ...
+
+class TransactionMarker(_message.Message):
+    __slots__ = ("ended", "epoch", "commit", "leader_epoch")
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    ended: TransactionPart
+    epoch: int
+    commit: bool
+    leader_epoch: int
+    def __init__(self, ended: _Optional[_Union[TransactionPart, _Mapping]] = ..., epoch: _Optional[int] = ..., commit: bool = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+
+class WriteMarkersRequest(_message.Message):
+    __slots__ = ("sender", "coordinator_partition", "serial", "markers")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    COORDINATOR_PARTITION_FIELD_NUMBER: _ClassVar[int]
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
+    MARKERS_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    coordinator_partition: int
+    serial: CoordinatorSerial
+    markers: _containers.RepeatedCompositeFieldContainer[TransactionMarker]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., coordinator_partition: _Optional[int] = ..., serial: _Optional[_Union[CoordinatorSerial, _Mapping]] = ..., markers: _Optional[_Iterable[_Union[TransactionMarker, _Mapping]]] = ...) -> None: ...
+
+class WriteMarkersResponse(_message.Message):
+    __slots__ = ("results",)
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[TransactionResult]
+    def __init__(self, results: _Optional[_Iterable[_Union[TransactionResult, _Mapping]]] = ...) -> None: ...
+
+class TransactionAddition(_message.Message):
+    __slots__ = ("transactional_id", "adds", "part", "leader_epoch")
+    TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDS_FIELD_NUMBER: _ClassVar[int]
+    PART_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    transactional_id: str
+    adds: bool
+    part: TransactionPart
+    leader_epoch: int
+    def __init__(self, transactional_id: _Optional[str] = ..., adds: bool = ..., part: _Optional[_Union[TransactionPart, _Mapping]] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+
+class AddToTransactionRequest(_message.Message):
+    __slots__ = ("sender", "additions")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    ADDITIONS_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    additions: _containers.RepeatedCompositeFieldContainer[TransactionAddition]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., additions: _Optional[_Iterable[_Union[TransactionAddition, _Mapping]]] = ...) -> None: ...
+
+class AddToTransactionResponse(_message.Message):
+    __slots__ = ("results",)
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[TransactionResult]
+    def __init__(self, results: _Optional[_Iterable[_Union[TransactionResult, _Mapping]]] = ...) -> None: ...
+
+class AskTransactionsRequest(_message.Message):
+    __slots__ = ("sender", "coordinator_partition", "leftovers")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    COORDINATOR_PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LEFTOVERS_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    coordinator_partition: int
+    leftovers: _containers.RepeatedCompositeFieldContainer[TransactionPart]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., coordinator_partition: _Optional[int] = ..., leftovers: _Optional[_Iterable[_Union[TransactionPart, _Mapping]]] = ...) -> None: ...
+
+class AskTransactionsResponse(_message.Message):
+    __slots__ = ("serial", "verdicts")
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
+    VERDICTS_FIELD_NUMBER: _ClassVar[int]
+    serial: CoordinatorSerial
+    verdicts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, serial: _Optional[_Union[CoordinatorSerial, _Mapping]] = ..., verdicts: _Optional[_Iterable[int]] = ...) -> None: ...

@@ -33,25 +33,31 @@ from logd.consensus.messages import (
 )
 from logd.model.access import Denial
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc.peers import values
+from logd.rpc.peers import transaction_codec, values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.runtime.peers import (
+    AddToTransaction,
     AskBounds,
     AskDenials,
+    AskTransactions,
     BoundsTold,
     ChunkTaken,
     DenialsTold,
     Identified,
     Identify,
+    MarkersWritten,
     NodeHeartbeat,
     NodeHeartbeatAnswer,
+    PartitionsAdded,
     PeerAnswer,
     PeerCall,
     PeerIdentity,
     SnapshotChunk,
     Submit,
     Submitted,
+    TransactionsTold,
+    WriteMarkers,
 )
 from logd.runtime.records.log_bounds import QUERIES_MAX
 
@@ -75,6 +81,9 @@ PEER_RESPONSES: Final[dict[str, type[ProtoMessage]]] = {
     SNAPSHOT_CHUNK: pb.SnapshotChunkResponse,
     ASK_BOUNDS: pb.AskBoundsResponse,
     ASK_DENIALS: pb.AskDenialsResponse,
+    transaction_codec.WRITE_MARKERS: pb.WriteMarkersResponse,
+    transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionResponse,
+    transaction_codec.ASK_TRANSACTIONS: pb.AskTransactionsResponse,
     REPLICATE: pb.ReplicateResponse,
     RELAY: pb.RelayResponse,
 }
@@ -96,6 +105,7 @@ CallRequest = (
     | pb.SnapshotChunkRequest
     | pb.AskBoundsRequest
     | pb.AskDenialsRequest
+    | transaction_codec.Request
 )
 CallResponse = (
     pb.IdentifyResponse
@@ -104,6 +114,7 @@ CallResponse = (
     | pb.SnapshotChunkResponse
     | pb.AskBoundsResponse
     | pb.AskDenialsResponse
+    | transaction_codec.Response
 )
 
 
@@ -334,6 +345,8 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 size_bytes=call.size_bytes,
                 data=call.data,
             )
+        case WriteMarkers() | AddToTransaction() | AskTransactions():
+            return transaction_codec.encode_call(speaker, call)
         case AskDenials():
             return ASK_DENIALS, pb.AskDenialsRequest(sender=speaker)
         case AskBounds():
@@ -368,6 +381,8 @@ def decode_call(request: CallRequest) -> PeerCall:
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)
+        case pb.WriteMarkersRequest() | pb.AddToTransactionRequest() | pb.AskTransactionsRequest():
+            return transaction_codec.decode_call(request)
         case pb.AskDenialsRequest():
             return AskDenials()
         case pb.AskBoundsRequest():
@@ -410,6 +425,8 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
             return pb.HeartbeatResponse(fenced=answer.fenced)
         case ChunkTaken():
             return pb.SnapshotChunkResponse(position=answer.position)
+        case MarkersWritten() | PartitionsAdded() | TransactionsTold():
+            return transaction_codec.encode_answer(answer)
         case DenialsTold():
             return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
         case BoundsTold():
@@ -435,6 +452,10 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
             return NodeHeartbeatAnswer(response.fenced)
         case pb.SnapshotChunkResponse():
             return ChunkTaken(values.number("position", response.position))
+        case (
+            pb.WriteMarkersResponse() | pb.AddToTransactionResponse() | pb.AskTransactionsResponse()
+        ):
+            return transaction_codec.decode_answer(response)
         case pb.AskDenialsResponse():
             values_of = attrgetter(*Denial._fields)
             return DenialsTold(tuple(Denial(*values_of(each)) for each in response.denials))

@@ -31,17 +31,19 @@ from logd.rpc.peers.codec import (
 )
 from logd.rpc.peers.relay_streams import PeerRelaySource
 from logd.rpc.peers.replica_streams import PeerReplicaSource
+from logd.rpc.peers.transaction_codec import ADD_TO_TRANSACTION, ASK_TRANSACTIONS, WRITE_MARKERS
 from logd.rpc.peers.values import malformed
 from logd.runtime.peers import PeerHandler
 
 #: Full names of the services that `build_peer_methods` answers.
 PEER_SERVICES: Final = (PEER_SERVICE,)
 #: Each node has four connections to each other: for raft messages, replicas, queues, and calls,
-#: which are the commands that it passes on, and a few others.
+#: which are the commands that it passes on (128), questions (32) and markers (16) of transactions,
+#: and a few others.
 PEER_LIMITS: Final = CallLimits(
     calls_max=4_096,
     connections_max=256,
-    calls_per_connection_max=160,
+    calls_per_connection_max=208,
     configurable=False,
 )
 
@@ -105,6 +107,9 @@ def build_peer_methods(handler: PeerHandler, voters_of: VotersOf) -> Methods:
             HEARTBEAT: UnaryMethod(pb.HeartbeatRequest, handlers.call),
             ASK_BOUNDS: UnaryMethod(pb.AskBoundsRequest, handlers.call),
             ASK_DENIALS: UnaryMethod(pb.AskDenialsRequest, handlers.call),
+            WRITE_MARKERS: UnaryMethod(pb.WriteMarkersRequest, handlers.call),
+            ADD_TO_TRANSACTION: UnaryMethod(pb.AddToTransactionRequest, handlers.call),
+            ASK_TRANSACTIONS: UnaryMethod(pb.AskTransactionsRequest, handlers.call),
             SNAPSHOT_CHUNK: UnaryMethod(pb.SnapshotChunkRequest, handlers.call),
         },
         streams={

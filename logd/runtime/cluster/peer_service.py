@@ -40,8 +40,10 @@ from logd.model.ids import NO_NODE, ClusterId, DirectoryId, NodeId, Term, format
 from logd.runtime.addresses import AddressBook
 from logd.runtime.cluster.incarnations import Incarnations
 from logd.runtime.peers import (
+    AddToTransaction,
     AskBounds,
     AskDenials,
+    AskTransactions,
     BoundsAnswer,
     BoundsQuery,
     BoundsTold,
@@ -55,6 +57,8 @@ from logd.runtime.peers import (
     PeerIdentity,
     SnapshotChunk,
     Submit,
+    TransactionCall,
+    WriteMarkers,
 )
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.controller import Controller
@@ -101,6 +105,7 @@ class PeerService:
         self._left = False
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
         self._relay: Callable[[RelaySource], Awaitable[None]] | None = None
+        self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
 
     def introduce(self, identity: PeerIdentity) -> None:
         """The data directory is open: answer as `identity`."""
@@ -115,8 +120,10 @@ class PeerService:
         *,
         relay: Callable[[RelaySource], Awaitable[None]],
         denials: Callable[[], tuple[Denial, ...]],
+        transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]],
     ) -> None:
-        """The node serves clients: accept relays, and report the calls that it has denied."""
+        """The node serves clients: accept relays and transactions, and report denied calls."""
+        self._transactions = transactions
         self._relay = relay
         self._denials = denials
 
@@ -170,6 +177,11 @@ class PeerService:
             case AskDenials():
                 _check_directory(sender, member)
                 return DenialsTold(self._denials())
+            case WriteMarkers() | AddToTransaction() | AskTransactions():
+                _check_directory(sender, member)
+                if self._transactions is None:
+                    raise self._not_yet("is starting")
+                return await self._transactions(call)
             case _:
                 assert_never(call)
 

@@ -27,3 +27,6 @@ class ControlType:
 # that are not written, because they do not speak of them.
 QUEUE_TURN: Final = ControlType(b"\x00\x00QT", uses_reserve=True, overtakes=True)
 QUEUE_CHECKPOINT: Final = ControlType(b"\x00\x00QC", uses_reserve=True, overtakes=True)
+# Without its marker, a transaction would hold readers back for as long as the disk is full.
+ABORT_MARKER: Final = ControlType(b"\x00\x00\x00\x00", uses_reserve=True)
+COMMIT_MARKER: Final = ControlType(b"\x00\x00\x00\x01", uses_reserve=True)

@@ -47,9 +47,9 @@ def _uses_reserve(operation: Operation) -> bool:
         return True
     if isinstance(operation, QueuedAppend):
         return operation.control is not None and operation.control.uses_reserve
-    if not (isinstance(operation, QueuedCopy) and operation.of_queue):
+    if not isinstance(operation, QueuedCopy):
         return False
-    # In the log of a queue, every control batch is one of its decisions.
+    # Every control batch is a queue's decision or a transaction's marker.
     return all(header.is_control for _, header in iter_headers(operation.batches))
 
 

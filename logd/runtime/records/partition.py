@@ -21,6 +21,7 @@ from logd_wire.records import Buffer
 from logd.model.ids import NO_NODE, TopicPartitionId
 from logd.model.names import GROUP_TOPIC, TRANSACTION_TOPIC_ID
 from logd.model.topic_config import TopicConfig
+from logd.model.transactions import Marker
 from logd.observe import Traffic
 from logd.runtime.records.batch_checks import check_batch, check_records, check_timestamps
 from logd.runtime.records.control_types import ControlType
@@ -33,6 +34,7 @@ from logd.runtime.records.disk_operations import (
     reply_to,
 )
 from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.records.queued_marker import QueuedMarker
 from logd.runtime.records.record_ages import bounds_ages, check_ages
 from logd.runtime.records.refusals import (
     appended_then,
@@ -139,6 +141,17 @@ class Partition(Replica):
     ) -> asyncio.Future[ProduceOutcome]:
         return self.append(batch, leader_epoch=leader_epoch, acks=-1, own=True)
 
+    def append_marker(
+        self, marker: Marker, coordinator_epoch: int
+    ) -> asyncio.Future[ProduceOutcome]:
+        """Queue a marker. With too few replicas it is written too, and fails until committed."""
+        self.check_led_here()
+        future: asyncio.Future[ProduceOutcome] = asyncio.get_running_loop().create_future()
+        queued = QueuedMarker(self, marker, coordinator_epoch, self.leader_epoch, reply_to(future))
+        self.appended_bytes += queued.size
+        self._driver.submit(queued)
+        return future
+
     def submit(
         self,
         records: Buffer,
@@ -173,7 +186,7 @@ class Partition(Replica):
     def settle(self, queued: QueuedAppend, appended: Appended) -> None:
         base_offset, next_offset, time_ms, duplicate = appended
         if duplicate:
-            self.traffic.duplicates += 1
+            self.traffic.duplicates += not queued.header.is_control
         elif not queued.header.attributes & CONTROL_BIT:
             self.traffic.produced(next_offset - base_offset, queued.size)
         if queued.leader_epoch != self.leader_epoch:

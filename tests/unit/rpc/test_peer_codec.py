@@ -32,6 +32,7 @@ from tests.support.peer_values import (
 
 ME = PeerIdentity(ClusterId(b"c" * 16), NodeId(1), DirectoryId(b"d" * 16))
 ROUTE = codec.Route(ME, NodeId(2))
+PART = {"topic_id": b"t" * 16, "epoch": 2}
 
 BODIES = get_args(Body)
 CALLS = get_args(PeerCall)
@@ -246,6 +247,12 @@ def test_whoever_does_not_say_who_speaks_is_refused() -> None:
         (pb.HeartbeatRequest(incarnation_id=b"x"), "incarnation_id has 1 bytes"),
         (pb.HeartbeatRequest(node_id=-1), "node_id is -1"),
         (pb.AskBoundsRequest(queries=[pb.BoundsQuery()]), "topic_id has 0 bytes"),
+        (pb.WriteMarkersRequest(coordinator_partition=16), "coordinator_partition is 16"),
+        (pb.WriteMarkersRequest(markers=[{}] * 1_001), "at most 1000"),
+        (pb.WriteMarkersRequest(markers=[{"ended": PART, "epoch": 1}]), "epoch is 1"),
+        (pb.AddToTransactionRequest(additions=[{"part": PART}]), "without a transactional id"),
+        (pb.AddToTransactionRequest(additions=[{}] * 201), "at most 200"),
+        (pb.AskTransactionsRequest(leftovers=[PART | {"epoch": 2**15}]), "epoch is 32768"),
         (pb.SnapshotChunkRequest(size_bytes=-1), "size_bytes is -1"),
         (pb.SnapshotChunkRequest(position=1), "position is 1"),
         (pb.SnapshotChunkRequest(data=b"xy", size_bytes=1), "2 bytes at 0 of a snapshot of 1"),
@@ -266,6 +273,7 @@ def test_answers_that_make_no_sense_are_refused() -> None:
             pb.AskBoundsResponse(answers=[pb.BoundsAnswer(high_watermark=-1)]),
             "high_watermark is -1",
         ),
+        (pb.AskTransactionsResponse(verdicts=[4]), "verdict is 4"),
         (pb.RaftResponse(), "RaftResponse answers no call"),
     ):
         with pytest.raises(LogdError, match=words):
@@ -278,6 +286,9 @@ REQUESTS: list[type[Any]] = [
     pb.HeartbeatRequest,
     pb.SnapshotChunkRequest,
     pb.AskBoundsRequest,
+    pb.WriteMarkersRequest,
+    pb.AddToTransactionRequest,
+    pb.AskTransactionsRequest,
 ]
 
 

@@ -1,0 +1,42 @@
+"""A transaction's marker on its way to the disk."""
+
+from __future__ import annotations
+
+from logd_wire import read_header
+from logd_wire.control import encode_marker
+
+from logd.model.transactions import Marker
+from logd.runtime.records.control_types import ABORT_MARKER, COMMIT_MARKER
+from logd.runtime.records.disk_operations import QueuedAppend, WrittenLog
+from logd.runtime.records.outcomes import Answer
+from logd.storage import Appended
+
+
+class QueuedMarker(QueuedAppend):
+    """Is written only where its transaction is open, once the batches before it are written.
+
+    Otherwise it is answered when all that the log holds is committed: it may be there already.
+    """
+
+    __slots__ = ("_ended_epoch",)
+
+    def __init__(
+        self,
+        target: WrittenLog,
+        marker: Marker,
+        coordinator_epoch: int,
+        leader_epoch: int,
+        reply: Answer,
+    ) -> None:
+        batch = encode_marker(marker.producer_id, marker.epoch, marker.commit, coordinator_epoch)
+        header, control = read_header(batch), COMMIT_MARKER if marker.commit else ABORT_MARKER
+        super().__init__(target, batch, header, leader_epoch, -1, reply, len(batch), control)
+        self._ended_epoch = marker.ended_epoch
+
+    def perform(self, now_ms: int) -> None:
+        log = self.target.log
+        found = log.transactions.get(self.header.producer_id)
+        if found is not None and found.epoch == self._ended_epoch:
+            super().perform(now_ms)
+        else:
+            self.result = Appended(log.written_end, log.written_end, now_ms, duplicate=True)

@@ -1,0 +1,218 @@
+"""A partition leader's side of transactions: batches, offsets and markers on their way in.
+
+    batch -> checks -> admitted? -- no --> held, while the coordinator is asked -> the disk's queue
+    marker -> its leader epoch and serial -> the disk's queue -> committed -> the coordinator
+
+`admission` has the rules, `questions` the calls to coordinators, `leftovers` the repair.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Sequence
+from typing import Final, Protocol, assert_never
+
+from logd_wire import Buffer, verify_produced_batch
+from logd_wire.errors import InvalidRecordError, InvalidRequestError, LogdError, OutcomeUnknownError
+
+from logd.metadata import ClusterImage
+from logd.model.ids import NodeId, TopicPartitionId
+from logd.model.node_config import NodeConfig
+from logd.model.transactions import TRANSACTIONS_LEVEL, Marker, Serial, Transactional
+from logd.runtime.peers import (
+    AddressedMarker,
+    AddToTransaction,
+    AskTransactions,
+    Claim,
+    MarkersWritten,
+    PeerAnswer,
+    PeerCall,
+    TransactionCall,
+    WriteMarkers,
+)
+from logd.runtime.ports import Clock, Spawn
+from logd.runtime.records.batch_checks import check_size
+from logd.runtime.records.disk_operations import reply_to
+from logd.runtime.records.outcomes import Answer
+from logd.runtime.records.partition import Partition
+from logd.runtime.records.refusals import other_epoch
+from logd.runtime.transactions.admission import Admissions, Entrant
+from logd.runtime.transactions.coordinator import TransactionCoordinator
+from logd.runtime.transactions.led_logs import LedLogs
+from logd.runtime.transactions.leftovers import SWEEP_INTERVAL_MS, Leftovers
+from logd.runtime.transactions.questions import Questions, mismatch
+
+#: How long one marker may take to be committed, and a call that has many.
+MARKER_TIMEOUT_MS: Final = 4_000
+CALL_TIMEOUT_MS: Final = 5_000
+
+
+class Cluster(Protocol):
+    """The metadata and the other nodes, as this node sees them."""
+
+    @property
+    def image(self) -> ClusterImage: ...
+
+    def ask(self, node_id: NodeId, call: PeerCall, *, timeout_ms: int) -> Awaitable[PeerAnswer]: ...
+
+
+class TransactionGate:
+    """The only way for a transaction into a partition that this node leads."""
+
+    def __init__(
+        self,
+        logs: LedLogs,
+        coordinator: TransactionCoordinator,
+        cluster: Cluster,
+        *,
+        config: NodeConfig,
+        clock: Clock,
+        spawn: Spawn,
+    ) -> None:
+        self._own_id = config.node.id
+        self._logs = logs
+        self._cluster = cluster
+        self._clock = clock
+        self._spawn = spawn
+        self._questions = Questions(coordinator, lambda: cluster.image, self._call, spawn)
+        self._leftovers = Leftovers(logs, self._questions)
+        self.admissions = Admissions(
+            logs,
+            self._questions,
+            self._leftovers,
+            held_bytes_max=config.limits.produce_bytes // 4,
+            clock=clock,
+            spawn=spawn,
+        )
+        self._sweeps = False
+        self.follow(cluster.image)
+
+    def follow(self, image: ClusterImage) -> None:
+        """Begin to look for leftovers once the cluster can have any."""
+        if not self._sweeps and image.level >= TRANSACTIONS_LEVEL:
+            self._sweeps = True
+            self._spawn(self._sweep_loop(), "transaction leftovers")
+
+    async def _sweep_loop(self) -> None:
+        while True:
+            await self._clock.sleep_ms(SWEEP_INTERVAL_MS)
+            self.admissions.forget_idle()
+            await self._leftovers.sweep(self.admissions.is_active)
+
+    # --- batches and offsets -----------------------------------------------------------------
+
+    def submit(
+        self,
+        key: TopicPartitionId,
+        records: Buffer,
+        leader_epoch: int,
+        acks: int,
+        reply: Answer,
+        *,
+        transactional: Transactional,
+    ) -> None:
+        """As `Partition.submit`, for a transactional batch."""
+        partition = self._logs.find(key)
+        partition.check_epoch(leader_epoch)
+        _check_target(partition, acks)
+        check_size(partition.name, partition.config, len(records))
+        try:
+            header = verify_produced_batch(records, transactional=True)
+        except LogdError as error:
+            error.message = f"batch for {partition.name}: {error.message}"
+            raise
+        entrant = Entrant(
+            Claim(transactional, header.producer_id, header.producer_epoch),
+            header.base_sequence,
+            len(records),
+            lambda led: led.submit(records, leader_epoch, acks, reply, header),
+            reply,
+        )
+        self.admissions.offer(partition, entrant)
+
+    async def admit(
+        self, key: TopicPartitionId, transactional: Transactional, producer_id: int, epoch: int
+    ) -> None:
+        """Return once the transaction may write offsets; that holds until the caller waits.
+
+        Raises the coordinator's refusal, NotLeaderError, or CONCURRENT_TRANSACTIONS.
+        """
+        claim = Claim(transactional, producer_id, epoch)
+        while not self.admissions.is_admitted(partition := self._logs.find(key), claim):
+            entered: asyncio.Future[object] = asyncio.get_running_loop().create_future()
+            reply = reply_to(entered)
+            self.admissions.offer(partition, Entrant(claim, -1, 0, reply, reply))
+            await entered
+
+    # --- markers -----------------------------------------------------------------------------
+
+    async def write_markers(
+        self, node_id: NodeId, coordinator_partition: int, serial: Serial, markers: Sequence[Marker]
+    ) -> Sequence[LogdError | None]:
+        """Have a node, which may be this one, write markers. None: that one is committed.
+
+        Raises LogdError where the whole call fails.
+        """
+        image = self._cluster.image
+        addressed = tuple(AddressedMarker(m, _leader_epoch(image, m.partition)) for m in markers)
+        call = WriteMarkers(coordinator_partition, serial, addressed)
+        told = await self._call(node_id, call, CALL_TIMEOUT_MS)
+        if not isinstance(told, MarkersWritten) or len(told.errors) != len(markers):
+            raise mismatch(node_id)
+        return told.errors
+
+    async def _mark(self, call: WriteMarkers, addressed: AddressedMarker) -> LogdError | None:
+        marker, leader_epoch = addressed
+        try:
+            self._questions.hear(call.coordinator_partition, call.serial)
+            partition = self._logs.find(marker.partition)
+            if leader_epoch != partition.leader_epoch:
+                # Another leader may have admitted the producer's next transaction since.
+                return other_epoch(partition.name, partition.leader_epoch, leader_epoch)
+            async with asyncio.timeout(MARKER_TIMEOUT_MS / 1000):
+                await self.admissions.mark(partition, marker, call.serial)
+        except LogdError as error:
+            return error
+        except TimeoutError:
+            return OutcomeUnknownError(f"the marker is not committed after {MARKER_TIMEOUT_MS} ms")
+        return None
+
+    # --- calls between nodes -----------------------------------------------------------------
+
+    async def _call(self, node_id: NodeId, call: TransactionCall, timeout_ms: int) -> PeerAnswer:
+        if node_id == self._own_id:
+            return await self.answer(call)
+        return await self._cluster.ask(node_id, call, timeout_ms=timeout_ms)
+
+    async def answer(self, call: TransactionCall) -> PeerAnswer:
+        """Answer a leader or a coordinator. Raises LogdError."""
+        match call:
+            case WriteMarkers():
+                errors = await asyncio.gather(*(self._mark(call, each) for each in call.markers))
+                return MarkersWritten(tuple(errors))
+            case AddToTransaction():
+                return await self._questions.answer_additions(call)
+            case AskTransactions():
+                return await self._questions.answer_leftovers(call)
+            case _:
+                assert_never(call)
+
+
+def _check_target(partition: Partition, acks: int) -> None:
+    if partition.config.queue is not None:
+        raise InvalidRecordError(
+            f"{partition.topic!a} is a queue, and a transaction cannot write to one",
+            hint="commit the job with your data through the outbox: task.options(tx=tx).send(...)",
+        )
+    if acks != -1:
+        raise InvalidRequestError(
+            f"a transactional batch for {partition.name} asks for acks={acks}",
+            hint="transactions need acks=all",
+        )
+
+
+def _leader_epoch(image: ClusterImage, key: TopicPartitionId) -> int:
+    try:
+        return image.topic(key.topic_id).partition(key.partition).leader_epoch
+    except LogdError:
+        return -1
