@@ -76,11 +76,17 @@ def plan_ranges(
     return ranges
 
 
-def offset_of_last(consumer: Consumer[bytes, bytes], partition: TopicPartition, count: int) -> int:
-    """Where the last `count` jobs of a queue begin. It reads them: decisions have offsets too."""
+def offset_of_last(
+    consumer: Consumer[bytes, bytes],
+    partition: TopicPartition,
+    count: int,
+    *,
+    is_queue: bool = True,
+) -> int:
+    """Where the last `count` records begin. It reads them: not every offset holds one."""
     start = consumer.beginning_offsets([partition])[partition]
     until = consumer.end_offsets([partition])[partition]
-    step = max(count, _FIRST_STEP_BACK)
+    step = max(count, _FIRST_STEP_BACK) if is_queue else 2 * count
     while until - start > count:
         since = max(until - step, start)
         last: deque[int] = deque(maxlen=count)

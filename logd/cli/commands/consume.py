@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
-from logd_wire.errors import UnknownTopicError
+from logd_wire.errors import AuthError, UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
@@ -175,7 +175,7 @@ def _consume_alone(
     followed = topics if waits and numbers is None else []
     with open_admin(invocation) as admin:
         chosen = _partitions_of(invocation, admin, topics, numbers)
-        placed = _last_jobs(invocation, admin, chosen, selection)
+        placed = _last_records(invocation, admin, chosen, selection, level)
     with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
         _warn_about_missing(invocation, ranges)
@@ -185,26 +185,44 @@ def _consume_alone(
         _print_all(invocation, found, render, number)
 
 
-def _last_jobs(
-    invocation: Invocation, admin: Any, partitions: list[TopicPartition], selection: Selection
+def _last_records(
+    invocation: Invocation,
+    admin: Any,
+    partitions: list[TopicPartition],
+    selection: Selection,
+    level: str | None,
 ) -> dict[tuple[TopicPartition, Bound], int]:
-    """The offsets that bounds such as -10 mean in the partitions of queues."""
+    """The offsets that bounds such as -10 mean where decisions or markers take up offsets."""
     from logd.cli.actions.range_reader import offset_of_last
     from logd.cli.connection.connect import open_consumer
     from logd.cli.input.offsets import BoundKind
 
     bounds = [each for each in selection.bounds() if each.kind is BoundKind.END and each.value]
-    topics = {each.topic for each in partitions} if bounds else ()
+    topics = {each.topic for each in partitions} if bounds else set()
     queues = {topic for topic in topics if "queue" in admin.describe_topic(topic).config}
-    if not queues:
+    searched = topics if topics != queues and _has_transactions(admin) else queues
+    if not searched:
         return {}
-    with open_consumer(invocation) as consumer:
+    with open_consumer(invocation, isolation_level=level) as consumer:
         return {
-            (partition, bound): offset_of_last(consumer, partition, -bound.value)
+            (partition, bound): offset_of_last(
+                consumer, partition, -bound.value, is_queue=partition.topic in queues
+            )
             for partition in partitions
-            if partition.topic in queues
+            if partition.topic in searched
             for bound in bounds
         }
+
+
+def _has_transactions(admin: Any) -> bool:
+    """Whether the cluster has had any, as far as the caller may know."""
+    from logd.model.names import TRANSACTION_TOPIC
+
+    try:
+        admin.describe_topic(TRANSACTION_TOPIC)
+    except (UnknownTopicError, AuthError):
+        return False
+    return True
 
 
 def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, offset: str) -> None:
