@@ -172,6 +172,12 @@ PROOFS: tuple[Proof, ...] = (
         whole="flows",
     ),
     Proof(
+        "transactions-machine",
+        "in 10^6 states of the coordinator, a client and two partitions, no transaction is torn, "
+        "hangs or gets an untrue answer",
+        tests("tests/unit/transactions/test_every_order.py"),
+    ),
+    Proof(
         "queues-planted",
         "each bug planted into queues is found within 50 seeds; the machine agrees with a naive "
         "twin and with its own log in 1 000 random histories",

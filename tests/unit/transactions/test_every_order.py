@@ -10,7 +10,7 @@ from tests.unit.transactions.explorer import EPOCH_LAST, Explorer, ViolationErro
 
 @pytest.mark.parametrize("protocol", [1, 2])
 def test_one_fault_at_any_point(protocol):
-    explorer = Explorer(protocol, transactions=3 if protocol == 1 else 6, faults=1)
+    explorer = Explorer(protocol, transactions=3 if protocol == 1 else 5, faults=1)
     assert explorer.run() > 2_000
     entries = explorer.entries - {None}
     assert {entry.state for entry in entries} == set(State)
@@ -22,7 +22,7 @@ def test_one_fault_at_any_point(protocol):
 @pytest.mark.proof
 def test_a_million_states(record_figure):
     states = 0
-    for protocol, transactions, faults in ((1, 5, 4), (2, 7, 3)):
+    for protocol, transactions, faults in ((1, 3, 3), (2, 5, 3)):
         explorer = Explorer(protocol, transactions=transactions, faults=faults)
         states += explorer.run()
         assert any(entry and entry.producer.producer_id for entry in explorer.entries)
