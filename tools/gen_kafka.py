@@ -43,6 +43,15 @@ SERVED = {
         "ConsumerGroupHeartbeat": (0, 1),
         "ConsumerGroupDescribe": (0, 1),
     },
+    "transactions": {
+        "AddPartitionsToTxn": (0, 3),
+        "AddOffsetsToTxn": (0, 4),
+        "EndTxn": (0, 5),
+        "TxnOffsetCommit": (0, 5),
+        "DescribeProducers": (0, 0),
+        "DescribeTransactions": (0, 0),
+        "ListTransactions": (0, 1),
+    },
     "admin": {
         "CreateTopics": (2, 7),
         "DeleteTopics": (1, 6),

@@ -21,15 +21,24 @@ from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call, FramesApi
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
+from logd.kafka.transactions import admin, producer
 
 _SOFTWARE_CHARACTERS_MAX: Final = 64
+_FEATURE: Final = "transaction.version"
+#: Java 4 and franz-go use V2 of transactions only where this feature says so.
+_FEATURES: Final[Fields] = {
+    "supported_features": [{"name": _FEATURE, "min_version": 1, "max_version": 2}],
+    "finalized_features_epoch": 1,
+    "finalized_features": [{"name": _FEATURE, "min_version_level": 2, "max_version_level": 2}],
+}
 
 
 async def api_versions(call: Call, request: Fields) -> Fields:
     call.session.software = request["client_software_name"][:_SOFTWARE_CHARACTERS_MAX]
     call.session.software_version = request["client_software_version"][:_SOFTWARE_CHARACTERS_MAX]
     is_served = call.version in SCHEMAS["ApiVersions"].versions
-    return {
+    call.session.draw_number()
+    return _FEATURES | {
         "error_code": Code.NONE if is_served else Code.UNSUPPORTED_VERSION,
         "api_keys": [
             {
@@ -56,4 +65,6 @@ APIS: Final[dict[str, Api | FramesApi]] = {
     **produce.APIS,
     **fetch.APIS,
     **groups.APIS,
+    **producer.APIS,
+    **admin.APIS,
 }

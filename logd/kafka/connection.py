@@ -35,6 +35,7 @@ from logd.kafka.schema import Schema
 from logd.kafka.stream import SMALL_FRAME_BYTES, Stream
 from logd.model.node_config import LimitsSection
 from logd.node.incidents import presentable
+from logd.transactions import LateRequestError
 
 #: Batches without a response. librdkafka sends a request for each batch, and a round
 #: of the writer holds no more of them than this.
@@ -113,8 +114,9 @@ class Connection:
     async def run(self) -> None:
         """Serve until the client ends, sends something unusable, or `stop` is called."""
         self._task = asyncio.current_task()
+        self.session.draw_number()
         try:
-            with contextlib.suppress(EOFError, asyncio.CancelledError):
+            with contextlib.suppress(EOFError, LateRequestError, asyncio.CancelledError):
                 await self._serve()
         except Exception as error:
             self._log(presentable(error, "a Kafka request"))

@@ -86,6 +86,10 @@ class Session:
     software_version: str = ""
     #: As in the latest request.
     client_id: str = ""
+    #: Orders a node's connections by when they last showed that their client is alive.
+    number: int = 0
+    #: The transactional id that was initialized last, and the number that counts for it since.
+    initialized: tuple[str, int] = ("", 0)
     #: Called once the current response is sent or the connection is gone.
     after_response: Callable[[], None] | None = None
     #: Called when the connection is gone.
@@ -100,6 +104,11 @@ class Session:
         """Whether the client has shown no identity, and has to."""
         is_stranger = self.login is None and self.origin.certificate is None
         return is_stranger and self.edge.services.logins.is_required(self.origin)
+
+    def draw_number(self) -> None:
+        """At the start, and again at ApiVersions, whose answer a client awaits. kafkajs asks for
+        the versions on its first connection only."""
+        self.number = self.edge.services.transactions.new_connection()
 
     def log_in(self, login: Login) -> None:
         assert self.login is None and not self._state, "handlers keep state for one caller"

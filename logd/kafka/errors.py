@@ -55,7 +55,12 @@ class Code(IntEnum):
     POLICY_VIOLATION = 44
     OUT_OF_ORDER_SEQUENCE_NUMBER = 45
     INVALID_PRODUCER_EPOCH = 47
+    INVALID_TXN_STATE = 48
+    INVALID_PRODUCER_ID_MAPPING = 49
+    INVALID_TRANSACTION_TIMEOUT = 50
+    CONCURRENT_TRANSACTIONS = 51
     TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
+    OPERATION_NOT_ATTEMPTED = 55
     KAFKA_STORAGE_ERROR = 56
     SASL_AUTHENTICATION_FAILED = 58
     NON_EMPTY_GROUP = 68
@@ -74,16 +79,20 @@ class Code(IntEnum):
     NO_REASSIGNMENT_IN_PROGRESS = 85
     GROUP_SUBSCRIBED_TO_TOPIC = 86
     INVALID_RECORD = 87
+    UNSTABLE_OFFSET_COMMIT = 88
+    PRODUCER_FENCED = 90
     RESOURCE_NOT_FOUND = 91
     DUPLICATE_RESOURCE = 92
     UNACCEPTABLE_CREDENTIAL = 93
     UNKNOWN_TOPIC_ID = 100
+    TRANSACTIONAL_ID_NOT_FOUND = 105
     FETCH_SESSION_TOPIC_ID_ERROR = 106
     FENCED_MEMBER_EPOCH = 110
     UNRELEASED_INSTANCE_ID = 111
     UNSUPPORTED_ASSIGNOR = 112
     STALE_MEMBER_EPOCH = 113
     MISMATCHED_ENDPOINT_TYPE = 114
+    TRANSACTION_ABORTABLE = 120
     INVALID_REGULAR_EXPRESSION = 128
 
 
@@ -101,6 +110,7 @@ _CODES: Final = {
     ErrorCode.GROUP_NOT_FOUND: Code.GROUP_ID_NOT_FOUND,
     ErrorCode.INVALID_PATTERN: Code.INVALID_REGULAR_EXPRESSION,
     ErrorCode.INVALID_TOPIC_NAME: Code.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.INVALID_TRANSACTION_STATE: Code.INVALID_TXN_STATE,
     ErrorCode.NOT_LEADER: Code.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.OUTCOME_UNKNOWN: Code.REQUEST_TIMED_OUT,
     ErrorCode.OUT_OF_ORDER_SEQUENCE: Code.OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -114,6 +124,7 @@ _CODES: Final = {
     ErrorCode.UNKNOWN_MEMBER: Code.UNKNOWN_MEMBER_ID,
     ErrorCode.UNKNOWN_PARTITION: Code.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC: Code.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TRANSACTIONAL_ID: Code.INVALID_PRODUCER_ID_MAPPING,
     ErrorCode.UNSUPPORTED_COMPRESSION: Code.UNSUPPORTED_COMPRESSION_TYPE,
 }
 #: Clients repeat a request after these codes, so a final refusal gets the code beside each.
@@ -158,12 +169,3 @@ def is_transient(error: LogdError) -> bool:
 def message_of(error: LogdError) -> str:
     """The text for an `error_message` field, with the hint."""
     return str(error)[:_MESSAGE_CHARACTERS_MAX]
-
-
-def no_transactions() -> LogdError:
-    """The refusal of a request that names a transactional id."""
-    return LogdError(
-        "logd does not support transactions",
-        hint="remove transactional.id; enable.idempotence works",
-        code=ErrorCode.UNSUPPORTED_VERSION,
-    )

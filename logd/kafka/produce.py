@@ -1,4 +1,4 @@
-"""Produce and InitProducerId."""
+"""Produce, and InitProducerId without a transactional id."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ from logd_wire.records import Buffer
 
 from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, FramesApi, KafkaEdge, Session
-from logd.kafka.errors import Code, code_of, message_of, no_transactions
+from logd.kafka.edge import Call, FramesApi, KafkaEdge, Session
+from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
 from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.produce_codec import PRODUCE, Request, RequestReader, write_success
+from logd.kafka.transactions.codes import batch_code
 from logd.node import limits
 from logd.node.checks import ACKS, check_count
 from logd.node.writer import Batch, Result
@@ -80,7 +81,9 @@ class _Response(Owed):
 
     def _code(self, error: LogdError) -> Code:
         request = self._request
-        code = code_of(error) if request.acks in ACKS else Code.INVALID_REQUIRED_ACKS
+        if request.acks not in ACKS:
+            return Code.INVALID_REQUIRED_ACKS
+        code = batch_code(request.version, error) if request.transactional else code_of(error)
         # Clients repeat a batch after this code. That helps only if it was damaged on its way.
         if code is Code.CORRUPT_MESSAGE and not isinstance(error, ChecksumError):
             code = Code.INVALID_RECORD
@@ -150,15 +153,13 @@ class _Producing:
         """Owe the response, and add those batches that are not refused at once."""
         response = _Response(self._edge, request, size, self._next_id)
         self._outbox.add(response)
-        records = iter(request.batches)
+        records, acks, transactional = iter(request.batches), request.acks, request.transactional
         for name, partitions in request.topics:
             for index in partitions:
-                batch = Batch(self._next_id, b"", index, -1, request.acks, next(records))
+                batch = Batch(self._next_id, b"", index, -1, acks, next(records), transactional)
                 self._next_id += 1
                 self._open[batch.id] = response
                 try:
-                    if request.is_transactional:
-                        raise no_transactions()
                     self._check_sequence(name, batch)
                     batch.topic_id = self._writer.topic_id(name)
                 except LogdError as error:
@@ -212,11 +213,8 @@ def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Awaitable
     return session.state(_Producing).produce(session, frames, outbox)
 
 
-async def init_producer_id(call: Call, request: Fields) -> Fields:
-    """A producer that has an id gets a new one, as from Kafka without a transactional id."""
-    if request["transactional_id"]:
-        call.edge.warn("transactions", f"{call.caller.peer}: {no_transactions()}")
-        return {"error_code": Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "producer_epoch": -1}
+async def init_producer_id(call: Call) -> Fields:
+    """A producer that has an id gets a new one, as from Kafka."""
     try:
         producer_id, epoch = await call.edge.services.records.init_producer_id(call.caller)
     except AuthError:
@@ -229,7 +227,4 @@ async def init_producer_id(call: Call, request: Fields) -> Fields:
     return {"producer_id": producer_id, "producer_epoch": epoch}
 
 
-APIS: Final[dict[str, Api | FramesApi]] = {
-    "Produce": FramesApi(produce),
-    "InitProducerId": Api(init_producer_id),
-}
+APIS: Final = {"Produce": FramesApi(produce)}

@@ -16,6 +16,7 @@ from logd_wire.records import Buffer
 from logd.kafka.framing import decode_request
 from logd.kafka.primitives import INT16, INT32, encoded_length
 from logd.kafka.schema import SCHEMAS
+from logd.model.transactions import Transactional
 from logd.runtime.records.outcomes import ProduceOutcome
 
 PRODUCE: Final = SCHEMAS["Produce"]
@@ -29,6 +30,7 @@ _PREAMBLE_END_MAX: Final = 1_024
 _SIZE_AND_ID: Final = Struct(">ii")
 _FIRST_VERSION_WITH_LOG_START: Final = 5
 _FIRST_VERSION_WITH_MESSAGE: Final = 8
+_FIRST_VERSION_OF_V2: Final = 12
 #: Partition, error code 0, base offset, append time and log start offset.
 _ANSWER: Final = Struct(">i2xqqq")
 
@@ -42,7 +44,7 @@ class Request(NamedTuple):
     version: int
     correlation_id: int
     client_id: str
-    is_transactional: bool
+    transactional: Transactional | None
     acks: int
     timeout_ms: int
     topics: Topics
@@ -100,7 +102,9 @@ def _read_request(frame: Buffer) -> Request:
         for each in topic["partition_data"]:
             partitions.append(each["index"])
             batches.append(each["records"] or b"")
-    head = (bool(fields["transactional_id"]), fields["acks"], fields["timeout_ms"])
+    name = fields["transactional_id"]
+    transactional = Transactional(name, adds=version >= _FIRST_VERSION_OF_V2) if name else None
+    head = (transactional, fields["acks"], fields["timeout_ms"])
     return Request(version, correlation_id, client_id, *head, topics, batches)
 
 
@@ -112,6 +116,9 @@ def _preamble_end(request: Request, frame_bytes: int) -> int:
     """
     name, size = len(request.topics[0][0].encode()), len(request.batches[0])
     at = _PREAMBLE_END_MIN + len(request.client_id.encode()) + name + (name >= 0x7F)
+    if request.transactional:
+        name = len(request.transactional.transactional_id.encode())
+        at += name + (name >= 0x7F)
     end = at + INT32.size + 1 + (size >= 0x7F) + size + len(_NO_TAGS)
     return at if end == frame_bytes and at <= _PREAMBLE_END_MAX else 0
 

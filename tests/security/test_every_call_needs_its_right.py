@@ -13,16 +13,14 @@ import pytest
 from logd_wire.errors import AuthenticationError, AuthError
 
 from logd.kafka.apis import APIS
-from logd.kafka.codec import codec_of
-from logd.kafka.edge import Call, FramesApi, KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.errors import Code
-from logd.kafka.outbox import Outbox
 from logd.kafka.schema import SCHEMAS
 from logd.metadata import SetUser
 from logd.model.access import Permission
 from logd.node.logins.origin import Origin
 from logd.testing import run
-from tests.support.kafka import batch, fetching, frame, producing
+from tests.support.kafka import batch, call_in, fetching, producing
 from tests.support.rights import (
     ANN,
     NOBODY,
@@ -37,7 +35,7 @@ from tests.support.rights import (
 
 ID = bytes(range(16))
 LOGIN, SUPER = "", "a super user"
-EVERYTHING = ("ALL topic *", "ALL group *", "ALL cluster")
+EVERYTHING = ("ALL topic *", "ALL group *", "ALL transactional_id *", "ALL cluster")
 
 
 class Row(NamedTuple):
@@ -56,6 +54,10 @@ COMMIT = {**G, "member_epoch": -1, "offsets": [T]}
 JOIN = {**G, "member_id": "m", "rebalance_timeout_ms": 60_000}
 ATTACH = {"attach": {**T, "session": 1, "attempt": 1, "timeout_ms": 9_000}, "sequence": 1}
 CONSUMER = "READ group g, READ topic t"
+#: `prepare_transaction` leaves this id with the producer id 0 and an open transaction.
+X = {"transactional_id": "x"}
+WRITES_X, SEES_X = "WRITE transactional_id x", "DESCRIBE transactional_id x"
+OF_X = batch(b"v", producer_id=0, producer_epoch=0, base_sequence=0, transactional=True)
 #: What follows a space tells several rows of one call apart.
 GRPC = {
     "Log/Hello": needs(LOGIN),
@@ -109,6 +111,18 @@ GRPC = {
         "DELETE group g, READ topic t", **G, topics=[{**T, "partitions": [0]}]
     ),
     "Group/DeleteGroup": needs("DELETE group g", **G),
+    "Log/Produce transaction": needs(
+        f"{WRITES_X}, WRITE topic t",
+        **X,
+        batches=[{**T, "acks": -1, "leader_epoch": -1, "records": bytes(OF_X)}],
+    ),
+    "Group/CommitOffsets transaction": needs(f"{WRITES_X}, {CONSUMER}", **COMMIT, **X, producer={}),
+    "Transaction/FindTransactionCoordinator": needs(SEES_X, **X),
+    "Transaction/InitTransactions": needs(WRITES_X, **X, timeout_ms=9_000),
+    "Transaction/EndTransaction": needs(WRITES_X, **X, producer={}),
+    "Transaction/ListTransactions": needs(LOGIN),
+    "Transaction/DescribeTransaction": needs(SEES_X, **X),
+    "Transaction/AbortTransaction": needs(WRITES_X, **X),
     "Queue/Work": needs("READ topic t", **ATTACH),
     "Queue/WorkMany": needs("READ topic t", frames=[{"lane": 1, "frame": ATTACH}]),
     "Queue/Describe": needs("DESCRIBE topic t", queue="t"),
@@ -202,6 +216,20 @@ KAFKA = {
     "ListGroups": needs(LOGIN),
     "DescribeGroups": needs("DESCRIBE group g", groups=["g"]),
     "DeleteGroups": needs("DELETE group g", groups_names=["g"]),
+    "FindCoordinator transaction": needs(SEES_X, key_type=1, coordinator_keys=["x"]),
+    "InitProducerId transaction": needs(WRITES_X, **X, transaction_timeout_ms=9_000),
+    "Produce transaction": needs(f"{WRITES_X}, WRITE topic t", **X, **producing("t", OF_X)),
+    "AddPartitionsToTxn": needs(
+        f"{WRITES_X}, WRITE topic t",
+        v3and_below_transactional_id="x",
+        v3and_below_topics=[{"name": "t", "partitions": [0]}],
+    ),
+    "AddOffsetsToTxn": needs(f"{WRITES_X}, READ group g", **X, **G),
+    "TxnOffsetCommit": needs(f"{WRITES_X}, {CONSUMER}", **X, **G, topics=PARTITION),
+    "EndTxn": needs(WRITES_X, **X),
+    "ListTransactions": needs(LOGIN),
+    "DescribeTransactions": needs(SEES_X, transactional_ids=["x"]),
+    "DescribeProducers": needs("READ topic t", topics=[{"name": "t", "partition_indexes": [0]}]),
     "DescribeAcls": needs("DESCRIBE cluster", **FILTER),
     "CreateAcls": needs(
         "ALTER cluster",
@@ -232,32 +260,18 @@ def test_every_call_has_a_row():
     assert {name.split()[0] for name in KAFKA} == APIS.keys() - BEFORE_THE_LOGIN
 
 
-def over_the_wire(schema, part, fields, writing=codec_of, reading=codec_of):
-    version = schema.versions[-1]
-    return reading(schema, part, version).read(writing(schema, part, version).encode(fields), 0)
-
-
 async def kafka(cluster, caller, api, /, **fields):
     edge, schema = KafkaEdge(services_of(cluster), cluster.clock, {1: "k:1"}), SCHEMAS[api]
     session = Session(edge, Origin(caller.peer))
     session.caller = caller
-    if isinstance(APIS[api], FramesApi):
-        sent = []
-        outbox = Outbox(cluster.clock, sent.extend, sent.append)
-        await APIS[api].handler(session, [frame(api, schema.versions[-1], **fields)], outbox)
-        await outbox.drain()
-        outbox.close()
-        return codec_of(schema, "response", schema.versions[-1]).read(b"".join(sent), 9)
-    call = Call(edge, caller, session, schema.versions[-1], "test")
-    own = APIS[api].codec_of
-    response = await APIS[api].handler(call, over_the_wire(schema, "request", fields, reading=own))
-    response = await response if asyncio.isfuture(response) else response
-    return over_the_wire(schema, "response", response, writing=own)
+    session.draw_number()
+    return await call_in(session, api, schema.versions[-1], **fields)
 
 
 def codes_in(value):
     if isinstance(value, dict):
-        return {Code(value.get("error_code", 0)).name, *codes_in(list(value.values()))} - {"NONE"}
+        code = value.get("error_code") or value.get("partition_error_code", 0)
+        return {Code(code).name, *codes_in(list(value.values()))} - {"NONE"}
     return set().union(*map(codes_in, value)) if isinstance(value, list) else set()
 
 
@@ -273,6 +287,13 @@ async def prepare_group(cluster):
     await services_of(cluster).groups.find(ROOT, "g")
     await services_of(cluster).groups.wait_loaded("g")
     assert not errors_in(await rpc(cluster, ROOT, "Group/CommitOffsets", **COMMIT))
+
+
+async def prepare_transaction(cluster):
+    transactions = services_of(cluster).transactions
+    await transactions.find(ROOT, "x")
+    producer = (await transactions.initialize(ROOT, "x", 60_000, None)).producer
+    assert await transactions.add_partitions(ROOT, "x", producer, [("t", 0)]) == [None]
 
 
 @pytest.mark.parametrize("name", [*GRPC, *KAFKA])
@@ -299,6 +320,8 @@ def test_a_call_needs_its_rights_and_no_others(name):
         await prepare(cluster, {"queue": "true"} if name.startswith("Queue/") else None)
         if "group" in str(row.rights):
             await prepare_group(cluster)
+        if "transactional_id" in str(row.rights):
+            await prepare_transaction(cluster)
         code = await refusal(cluster, NOBODY)
         assert code == "UNAUTHENTICATED" or code.endswith("_AUTHORIZATION_FAILED")
         for right in row.rights:
@@ -334,12 +357,28 @@ def test_a_forbidden_topic_looks_like_a_missing_one():
     async def scenario(cluster):
         await prepare(cluster)
         await prepare_group(cluster)
+        await prepare_transaction(cluster)
         # The member keeps the group alive without the offsets.
         await rpc(cluster, ROOT, "Group/Heartbeat", **JOIN, subscription={"topics": ["t"]})
-        await secure(cluster, "ALL group g")
+        await secure(cluster, "ALL group g", "ALL transactional_id x")
         forbidden = await answers(cluster)
         await services_of(cluster).topics.delete(ROOT, "t")
         assert await answers(cluster) == forbidden
+
+    run(scenario)
+
+
+def test_lists_of_transactions_omit_what_the_caller_may_not_describe():
+    async def scenario(cluster):
+        await prepare(cluster)
+        await prepare_transaction(cluster)
+        for rights, count in ((["ALL cluster"], 0), ([SEES_X], 1)):
+            await secure(cluster, *rights)
+            assert (
+                len((await kafka(cluster, ANN, "ListTransactions"))["transaction_states"]) == count
+            )
+        told = await kafka(cluster, ANN, "DescribeTransactions", transactional_ids=["x"])
+        assert not told["transaction_states"][0]["topics"]
 
     run(scenario)
 

@@ -12,8 +12,10 @@ from dataclasses import dataclass, field
 from logd_wire import BatchBuilder, Compression
 
 from logd.app import running_node
+from logd.kafka.apis import APIS
 from logd.kafka.codec import codec_of
-from logd.kafka.edge import KafkaEdge
+from logd.kafka.edge import Call, FramesApi, KafkaEdge
+from logd.kafka.outbox import Outbox
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
 from logd.model.node_config import load_node_config
@@ -76,6 +78,27 @@ def fetching(topic, *offsets, epoch=-1, **fields):
     partitions = [{"partition": n, "fetch_offset": at, **common} for n, at in enumerate(offsets)]
     naming = "topic" if isinstance(topic, str) else "topic_id"
     return {"topics": [{naming: topic, "partitions": partitions}], "min_bytes": 1, **fields}
+
+
+def over_the_wire(schema, version, part, fields, *, writing=codec_of, reading=codec_of):
+    return reading(schema, part, version).read(writing(schema, part, version).encode(fields), 0)
+
+
+async def call_in(session, api, version, /, **fields):
+    """The response of a handler without a socket, for tests on the virtual loop."""
+    schema, served = SCHEMAS[api], APIS[api]
+    if isinstance(served, FramesApi):
+        sent = []
+        outbox = Outbox(session.edge.clock, sent.extend, sent.append)
+        await served.handler(session, [frame(api, version, **fields)], outbox)
+        await outbox.drain()
+        outbox.close()
+        return response_of(schema, version, b"".join(sent)[8:])
+    call = Call(session.edge, session.caller, session, version, "test")
+    request = over_the_wire(schema, version, "request", fields, reading=served.codec_of)
+    response = await served.handler(call, request)
+    response = await response if asyncio.isfuture(response) else response
+    return over_the_wire(schema, version, "response", response, writing=served.codec_of)
 
 
 class RawClient:

@@ -16,7 +16,7 @@ from logd_wire.errors import (
 
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
-from logd.kafka.errors import Code, code_of, message_of, no_transactions
+from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.rights import authorized_operations
 from logd.model.access import Resource
 from logd.node.incidents import presentable
@@ -29,20 +29,22 @@ _NOBODY: Final[Fields] = {"node_id": -1, "port": -1}
 _BLOCKED: Final = frozenset({ErrorCode.UNSUPPORTED_VERSION, ErrorCode.DATA_LOSS})
 
 
-def group_code(call: Call, error: LogdError) -> Code:
-    """The code for a refused request about a group.
+def group_code(
+    call: Call, error: LogdError, unauthenticated: Code = Code.GROUP_AUTHORIZATION_FAILED
+) -> Code:
+    """The code for a refused request about a group, or to another coordinator.
 
     Whatever may pass is NOT_COORDINATOR, the only code that all clients retry in all these APIs.
     Most responses have no field for a message, so the node logs those that a person must read.
     """
-    error = presentable(error, "a Kafka group request")
+    error = presentable(error, "a Kafka request to a coordinator")
     is_mistake = isinstance(error, InvalidRequestError | InstanceIdError)
     if error.code in _BLOCKED or (is_mistake and not isinstance(error, GroupNotEmptyError)):
         _warn(call, error)
     if error.retriable or error.code in _BLOCKED:
         return Code.NOT_COORDINATOR
     if error.code is ErrorCode.UNAUTHENTICATED:
-        return Code.GROUP_AUTHORIZATION_FAILED
+        return unauthenticated
     return code_of(error)
 
 
@@ -80,36 +82,41 @@ async def find_coordinator(call: Call, request: Fields) -> Fields:
 
 
 async def _find(call: Call, key_type: int, key: str) -> Fields:
-    if key_type == _TRANSACTION_KEY:
-        _warn(call, no_transactions())
-        # librdkafka retries any refusal but that of a right until its timeout.
-        return refusal(Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, no_transactions())
-    if key_type != _GROUP_KEY:
+    if key_type not in (_GROUP_KEY, _TRANSACTION_KEY):
         unknown = InvalidRequestError(
             f"key type {key_type} is not served", hint="use a consumer group"
         )
         return refusal(Code.INVALID_REQUEST, unknown)
-    services = call.edge.services
+    services, is_group = call.edge.services, key_type == _GROUP_KEY
     try:
-        state = await services.groups.find(call.caller, key)
-    except LogdError as error:
-        if isinstance(error, CoordinatorLoadingError):
-            # Nodes are missing, and clients retry without showing the message.
-            _warn(call, error)
-        code = group_code(call, error)
-        return refusal(
-            Code.COORDINATOR_NOT_AVAILABLE if code is Code.NOT_COORDINATOR else code, error
+        state = await (services.groups if is_group else services.transactions).find(
+            call.caller, key
         )
+    except LogdError as error:
+        return refusal(_not_found_code(call, error, is_group=is_group), error)
     node = services.cluster.node_of(state.leader_id)
     if node is None or (endpoint := call.edge.endpoint_of(node)) is None:
         unreachable = CoordinatorLoadingError(
-            f"node {state.leader_id} coordinates group {key!r} and has no Kafka listener",
+            f"node {state.leader_id} coordinates {key!r} and has no Kafka listener",
             hint="set listeners.kafka on every node",
         )
         _warn(call, unreachable)
         return refusal(Code.COORDINATOR_NOT_AVAILABLE, unreachable)
-    await services.groups.wait_loaded(key)
+    if is_group:
+        await services.groups.wait_loaded(key)
     return {name: endpoint[name] for name in ("node_id", "host", "port")}
+
+
+def _not_found_code(call: Call, error: LogdError, *, is_group: bool) -> Code:
+    if isinstance(error, CoordinatorLoadingError):
+        # Nodes are missing, and clients retry without showing the message.
+        _warn(call, error)
+    denied = Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    code = group_code(call, error) if is_group else group_code(call, error, denied)
+    if not is_group and error.code is ErrorCode.UNSUPPORTED_VERSION:
+        # librdkafka retries any refusal but that of a right until its timeout.
+        return denied
+    return Code.COORDINATOR_NOT_AVAILABLE if code is Code.NOT_COORDINATOR else code
 
 
 APIS: Final = {"FindCoordinator": Api(find_coordinator, waits=True)}

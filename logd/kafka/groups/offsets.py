@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from logd_wire.errors import (
@@ -15,6 +16,7 @@ from logd_wire.errors import (
 
 from logd.groups import (
     Commit,
+    InTransaction,
     OffsetCommitted,
     OffsetToCommit,
 )
@@ -55,7 +57,19 @@ def _outcomes(request: Fields, code_for: Callable[[str, int], Code]) -> Fields:
 # --- commit --------------------------------------------------------------------------------------
 
 
-async def commit(call: Call, request: Fields) -> Fields | Pending:
+async def commit(
+    call: Call,
+    request: Fields,
+    transaction: InTransaction | None = None,
+    recode: Callable[[Code, LogdError], Code] = lambda code, _: code,
+) -> Fields | Pending:
+    """OffsetCommit. TxnOffsetCommit adds its transaction, and has other codes for some errors."""
+
+    def refused(error: LogdError) -> Fields:
+        is_outsider = isinstance(error, GroupNotEmptyError)
+        code = recode(Code.UNKNOWN_MEMBER_ID if is_outsider else group_code(call, error), error)
+        return _outcomes(request, lambda _name, _index: code)
+
     ids = await _topic_ids(call, request)
     offsets = {
         (topic["name"], each["partition_index"]): OffsetToCommit(
@@ -75,55 +89,55 @@ async def commit(call: Call, request: Fields) -> Fields | Pending:
         request["generation_id_or_member_epoch"],
         tuple(offsets.values()),
         instance_id=request["group_instance_id"] or "",
+        transaction=transaction,
     )
     try:
         stored = await call.edge.services.groups.begin_commit(call.caller, asked)
     except LogdError as error:
-        return _refused_commit(call, request, error)
+        return refused(error)
 
     async def respond() -> Fields:
         try:
             outcomes = dict(zip(offsets, await stored, strict=True))
         except LogdError as error:
-            return _refused_commit(call, request, error)
+            return refused(error)
 
         def code_for(name: str, index: int) -> Code:
             outcome = outcomes.get((name, index), ids[name])
-            return code_of(outcome) if isinstance(outcome, LogdError) else Code.NONE
+            return (
+                recode(code_of(outcome), outcome) if isinstance(outcome, LogdError) else Code.NONE
+            )
 
         return _outcomes(request, code_for)
 
     return asyncio.ensure_future(respond())
 
 
-def _refused_commit(call: Call, request: Fields, error: LogdError) -> Fields:
-    is_outsider = isinstance(error, GroupNotEmptyError)
-    code = Code.UNKNOWN_MEMBER_ID if is_outsider else group_code(call, error)
-    return _outcomes(request, lambda _name, _index: code)
-
-
 # --- fetch ---------------------------------------------------------------------------------------
 
 
 async def fetch(call: Call, request: Fields) -> Fields:
+    fetch_one = partial(_fetch, call, is_stable=request["require_stable"])
     if call.version < _FIRST_FETCH_WITH_MANY_GROUPS:
-        return await _fetch(call, request)
+        return await fetch_one(request)
     asked = {each["group_id"]: each for each in request["groups"]}
-    return {"groups": [await _fetch(call, asked[each]) | {"group_id": each} for each in asked]}
+    return {"groups": [await fetch_one(asked[each]) | {"group_id": each} for each in asked]}
 
 
-async def _fetch(call: Call, asked: Fields) -> Fields:
-    groups, group_id = call.edge.services.groups, asked["group_id"]
-    is_member = asked.get("member_id") and asked["member_epoch"] >= 0
-    member = (asked["member_id"], asked["member_epoch"]) if is_member else ("", -1)
-    stored: dict[str, dict[int, OffsetCommitted]] = {}
+async def _fetch(call: Call, asked: Fields, *, is_stable: bool) -> Fields:
+    stored: dict[str, dict[int, OffsetCommitted | None]] = {}
+    unstable: dict[tuple[str, int], Code] = {}
     code = Code.NONE
-    await groups.wait_loaded(group_id)
     try:
-        for each in await groups.fetch_offsets(call.caller, group_id, None, *member, as_given=True):
-            stored.setdefault(each.topic, {})[each.partition] = each
+        committed, pending = await _read(call, asked, is_stable=is_stable)
     except LogdError as error:
         code = group_code(call, error)
+    else:
+        for each in committed:
+            stored.setdefault(each.topic, {})[each.partition] = each
+        for each in pending:
+            stored.setdefault(each.topic, {})[each.partition] = None
+            unstable[each.topic, each.partition] = Code.UNSTABLE_OFFSET_COMMIT
     wanted: dict[str, dict[int, OffsetCommitted | None]] = {}
     for topic in asked["topics"] or ():
         found = stored.get(topic["name"], {})
@@ -135,11 +149,32 @@ async def _fetch(call: Call, asked: Fields) -> Fields:
         "topics": [
             {
                 "name": name,
-                "partitions": [_offset(*each, codes.get(name, code)) for each in offsets.items()],
+                "partitions": [
+                    _offset(index, offset, codes.get(name) or unstable.get((name, index), code))
+                    for index, offset in offsets.items()
+                ],
             }
             for name, offsets in (stored if asked["topics"] is None else wanted).items()
         ],
     }
+
+
+async def _read(
+    call: Call, asked: Fields, *, is_stable: bool
+) -> tuple[Sequence[OffsetCommitted], Sequence[OffsetCommitted]]:
+    """The group's offsets, and with `is_stable` those that an open transaction would replace."""
+    groups, group_id = call.edge.services.groups, asked["group_id"]
+    is_member = asked.get("member_id") and asked["member_epoch"] >= 0
+    member = (asked["member_id"], asked["member_epoch"]) if is_member else ("", -1)
+    await groups.wait_loaded(group_id)
+    if not is_stable:
+        return await groups.fetch_offsets(call.caller, group_id, None, *member, as_given=True), ()
+    topics, named = asked["topics"], None
+    if topics is not None:
+        named = {(topic["name"], index) for topic in topics for index in topic["partition_indexes"]}
+    return await groups.fetch_stable_offsets(
+        call.caller, group_id, None, *member, as_given=True, named=named
+    )
 
 
 def _topic_code(call: Call, name: str) -> Code:

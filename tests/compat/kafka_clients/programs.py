@@ -57,11 +57,18 @@ def go(library):
     return [built("go", "go", "build", "-buildvcs=false", "-o", "client") / "client", library]
 
 
-def java(*arguments):
+def jars_of(source):
+    return built(source, "mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=.")
+
+
+def java(*arguments, pom=None):
+    """With Kafka's present jars, or with those that the folder `pom` names."""
     need("java")
-    install.ensure("kafka")
+    if pom is None:
+        install.ensure("kafka")
+    jars = jars_of(pom) if pom else install.kafka_libraries()
     options = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-    return ["java", *options, "-cp", f"{install.kafka_libraries()}/*", *arguments]
+    return ["java", *options, "-cp", f"{jars}/*", *arguments]
 
 
 #: The clients of `make test`, then those that `make proof` adds.
@@ -75,6 +82,7 @@ LIGHT = {
 HEAVY = {
     "java-classic": functools.partial(java, HERE / "java/Client.java", "classic"),
     "java-consumer": functools.partial(java, HERE / "java/Client.java", "consumer"),
+    "java-3.9": functools.partial(java, HERE / "java/Client.java", "classic", pom="java39"),
     "franz-go": functools.partial(go, "franz-go"),
     "sarama": functools.partial(go, "sarama"),
 }

@@ -15,7 +15,10 @@ and prints one line: the result, `ok`, or `error` with Kafka's code or the libra
     leave                                  closes the members, which commit as they read
     describe GROUP                         state and member count
     committed GROUP TOPIC                  listed GROUP              forget GROUP
-    transact ID                            starts a transactional producer
+    transact ID TIMEOUT_MS                 starts a transactional producer
+    write TOPIC GROUP OFFSET RECORD...     begins a transaction, and sends the records and the
+                                           group's offset in partitions 0 and 1; not in Go
+    end commit, end abort                  ends that transaction
 
 A record is `partition,timestamp,key,value,header`. One that was read has `@offset` appended.
 With CLIENT_CA, CLIENT_MECHANISM, CLIENT_USER and CLIENT_PASSWORD in the environment, the programs
@@ -144,3 +147,4 @@ def topics(client, topic):
 def run(client):
     for part in (topics, records, groups):
         part(client, f"{client.name}-{part.__name__}")
+    client.expect(f"transact {client.name} 60000", "ok")

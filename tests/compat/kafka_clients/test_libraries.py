@@ -16,9 +16,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
 def test_scenario_on_logd(on_logd, name):
     with running(name, on_logd) as client:
         scenario.run(client)
-        refusal = client.ask(f"transact {name}")
-    # TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which kafkajs swallows.
-    assert refusal == f"error {'Failed to find group coordinator' if name == 'kafkajs' else 53}"
 
 
 @pytest.mark.proof

@@ -15,8 +15,7 @@ from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import ME
 from tests.integration.runtime.test_clusters import broker, formed
-from tests.security.test_every_call_needs_its_right import over_the_wire
-from tests.support.kafka import fetching, frame
+from tests.support.kafka import fetching, frame, over_the_wire
 from tests.support.loops import until
 
 
@@ -33,7 +32,9 @@ def test_a_session_is_told_of_each_change_of_leadership():
         async def told(**fields):
             data = frame("Fetch", 17, **{"min_bytes": 1, "max_wait_ms": 60_000} | last | fields)
             response = await fetch(call, decode_request(data, fetch_codec.codec_of)[1])
-            response = over_the_wire(SCHEMAS["Fetch"], "response", response, fetch_codec.codec_of)
+            response = over_the_wire(
+                SCHEMAS["Fetch"], 17, "response", response, writing=fetch_codec.codec_of
+            )
             last.update(session_id=response["session_id"], session_epoch=last["session_epoch"] + 1)
             return [each for topic in response["responses"] for each in topic["partitions"]]
 

@@ -215,9 +215,8 @@ async def test_refusals_have_the_codes_that_clients_act_on(kafka):
     assert column(await client.call("OffsetFetch", 3, group_id="g", topics=topics)) == [
         Code.NOT_COORDINATOR
     ]
-    found = await client.call("FindCoordinator", 2, key="payments", key_type=1)
-    assert found["error_code"] == Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert "does not support transactions" in found["error_message"]
+    found = await client.call("FindCoordinator", 2, key="payments", key_type=2)
+    assert found["error_code"] == Code.INVALID_REQUEST
     await until_coordinating(client)
     for fields, code in (
         ({"group_id": ""}, Code.INVALID_GROUP_ID),

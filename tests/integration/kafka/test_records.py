@@ -61,14 +61,6 @@ async def test_unknown_acks_are_refused(kafka):
     assert produced(response) == [(Code.INVALID_REQUIRED_ACKS, -1)]
 
 
-async def test_transactions_are_refused_in_words(kafka):
-    client = await kafka.connect()
-    response = await client.call("Produce", 9, transactional_id="x", **producing("t", batch(b"a")))
-    assert "transactions" in response["responses"][0]["partition_responses"][0]["error_message"]
-    assert (await client.call("InitProducerId", 4, transactional_id="x"))["error_code"]
-    assert fetched(await client.call("Fetch", 12, **fetching("t", 0))) == [[]]
-
-
 async def test_a_repeated_batch_is_stored_once(kafka):
     client = await kafka.connect()
     own = (await client.call("InitProducerId", 4))["producer_id"]

@@ -31,7 +31,7 @@ def random_frame(rng, version):
         "Produce",
         version,
         rng.randrange(-5, 2**31),
-        transactional_id=rng.choice([None, "", "x"]),
+        transactional_id=rng.choice([None, "", "x", "é" * 100]),
         acks=rng.randrange(-1, 3),
         timeout_ms=rng.randrange(2**31),
         topic_data=[topic() for _ in range(rng.randrange(3))],
@@ -43,7 +43,7 @@ def by_tables(data):
     topics = fields["topic_data"]
     return (
         *header[1:],
-        bool(fields["transactional_id"]),
+        (name, header.version >= 12) if (name := fields["transactional_id"]) else None,
         fields["acks"],
         fields["timeout_ms"],
         [(topic["name"], [each["index"] for each in topic["partition_data"]]) for topic in topics],

@@ -11,6 +11,7 @@ import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.*;
 
 /** The commands of ../scenario.py with Kafka's Java client. Arguments: group protocol, address. */
+@SuppressWarnings({"deprecation", "removal"}) // It also runs with Kafka 3.9.
 public class Client {
     static final Duration POLL = Duration.ofMillis(100);
     static final ExecutorService pool = Executors.newCachedThreadPool();
@@ -20,6 +21,7 @@ public class Client {
     static volatile boolean leaving;
     static String protocol, address;
     static Admin admin;
+    static Producer<String, String> transactional;
 
     public static void main(String[] arguments) {
         protocol = arguments[0];
@@ -74,16 +76,30 @@ public class Client {
             }
             case "describe" -> {
                 var group = admin.describeConsumerGroups(names).all().get().get(name);
-                yield group.groupState() + " " + group.members().size();
+                yield group.state() + " " + group.members().size();
             }
             case "committed" -> {
                 var offsets = admin.listConsumerGroupOffsets(name).partitionsToOffsetAndMetadata().get();
                 yield words(Stream.of(0, 1).map(n -> offsets.get(new TopicPartition(w[2], n)).offset()));
             }
-            case "listed" -> admin.listGroups().all().get().stream().anyMatch(g -> g.groupId().equals(name));
+            case "listed" -> admin.listConsumerGroups().all().get().stream().anyMatch(g -> g.groupId().equals(name));
             case "forget" -> admin.deleteConsumerGroups(names).all().get();
             case "transact" -> {
-                producer(Map.of("transactional.id", name, "max.block.ms", 600_000)).initTransactions();
+                transactional = producer(Map.of("transactional.id", name, "transaction.timeout.ms", w[2], "linger.ms", 0));
+                transactional.initTransactions();
+                yield null;
+            }
+            case "write" -> {
+                transactional.beginTransaction();
+                for (var sent : Stream.of(w).skip(4).map(text -> transactional.send(parse(name, text))).toList()) sent.get();
+                var position = new OffsetAndMetadata(Long.parseLong(w[3]));
+                transactional.sendOffsetsToTransaction(
+                    Map.of(first, position, new TopicPartition(name, 1), position), new ConsumerGroupMetadata(w[2]));
+                yield null;
+            }
+            case "end" -> {
+                if (name.equals("commit")) transactional.commitTransaction();
+                else transactional.abortTransaction();
                 yield null;
             }
             default -> throw new IllegalArgumentException(w[0]);
@@ -116,15 +132,17 @@ public class Client {
         return new KafkaConsumer<>(all, new StringDeserializer(), new StringDeserializer());
     }
 
+    static ProducerRecord<String, String> parse(String topic, String text) {
+        var f = text.split(",");
+        var record = new ProducerRecord<>(topic, Integer.valueOf(f[0]), Long.valueOf(f[1]), f[2], f[3]);
+        record.headers().add("trace", f[4].getBytes());
+        return record;
+    }
+
     static String produce(String topic, String codec, String mode, String[] records) throws Exception {
         var sent = new ArrayList<Future<RecordMetadata>>();
         try (var producer = producer(Map.of("compression.type", codec, "enable.idempotence", mode.equals("idempotent")))) {
-            for (var text : records) {
-                var f = text.split(",");
-                var record = new ProducerRecord<>(topic, Integer.valueOf(f[0]), Long.valueOf(f[1]), f[2], f[3]);
-                record.headers().add("trace", f[4].getBytes());
-                sent.add(producer.send(record));
-            }
+            for (var text : records) sent.add(producer.send(parse(topic, text)));
         }
         var offsets = new ArrayList<Long>();
         for (var each : sent) offsets.add(each.get().offset());

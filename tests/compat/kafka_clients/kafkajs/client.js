@@ -8,7 +8,7 @@ const { CLIENT_CA, CLIENT_MECHANISM: mechanism, CLIENT_USER: username, CLIENT_PA
 const kafka = new Kafka({
   ...(CLIENT_CA && { ssl: { ca: readFileSync(CLIENT_CA) }, sasl: { mechanism, username, password } }),
   brokers: process.argv[2].split(','),
-  logCreator: () => ({ log }) => console.error(log.message, log.error ?? ''),
+  logCreator: () => ({ label, log }) => console.error(label, log.message, log.error ?? ''),
 });
 const admin = kafka.admin();
 const producing = { createPartitioner: Partitioners.DefaultPartitioner };
@@ -18,6 +18,12 @@ const show = (partition, m) =>
 const byPartition = (list) => list.sort((a, b) => a.partition - b.partition);
 let members = [];
 let seen = [];
+let transactional, transaction;
+
+function parse(text) {
+  const [partition, timestamp, key, value, trace] = text.split(',');
+  return { partition: +partition, timestamp: +timestamp, key, value, headers: { trace } };
+}
 
 async function subscribed(topic, groupId) {
   const readUncommitted = process.env.CLIENT_ISOLATION === 'read_uncommitted';
@@ -48,10 +54,7 @@ const commands = {
   },
   async produce(topic, codec, mode, ...records) {
     const producer = kafka.producer({ ...producing, idempotent: mode === 'idempotent' });
-    const messages = records.map((text) => {
-      const [partition, timestamp, key, value, trace] = text.split(',');
-      return { partition: +partition, timestamp: +timestamp, key, value, headers: { trace } };
-    });
+    const messages = records.map(parse);
     const compression = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP }[codec];
     await producer.connect();
     const sent = await producer.send({ topic, messages, compression });
@@ -114,11 +117,19 @@ const commands = {
   async forget(group) {
     await admin.deleteGroups([group]);
   },
-  async transact(transactionalId) {
-    const producer = kafka.producer({ ...producing, transactionalId, idempotent: true });
-    await producer.connect();
-    await producer.transaction();
+  async transact(transactionalId, timeout) {
+    transactional = kafka.producer({ ...producing, transactionalId, transactionTimeout: +timeout, idempotent: true });
+    await transactional.connect();
+    // The library takes the id over at its first transaction.
+    await (await transactional.transaction()).abort();
   },
+  async write(topic, consumerGroupId, offset, ...records) {
+    transaction = await transactional.transaction();
+    await transaction.send({ topic, messages: records.map(parse) });
+    const partitions = [0, 1].map((partition) => ({ partition, offset }));
+    await transaction.sendOffsets({ consumerGroupId, topics: [{ topic, partitions }] });
+  },
+  end: (outcome) => transaction[outcome](),
 };
 
 await admin.connect();

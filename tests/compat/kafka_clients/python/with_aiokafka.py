@@ -125,8 +125,19 @@ class Aiokafka(Program):
     async def listed(self, group):
         return group in [each[0] for each in await self.admin.list_consumer_groups()]
 
-    async def transact(self, name):
-        await AIOKafkaProducer(transactional_id=name, **self.common).start()
+    async def transact(self, name, timeout_ms):
+        own = {"transactional_id": name, "transaction_timeout_ms": int(timeout_ms)}
+        self.producer = AIOKafkaProducer(**own, **self.common)
+        await self.producer.start()
+
+    async def write(self, topic, group, offset, *records):
+        await self.producer.begin_transaction()
+        await asyncio.gather(*[await self.producer.send(topic, **parse(text)) for text in records])
+        offsets = {TopicPartition(topic, partition): int(offset) for partition in (0, 1)}
+        await self.producer.send_offsets_to_transaction(offsets, group)
+
+    async def end(self, outcome):
+        await getattr(self.producer, f"{outcome}_transaction")()
 
 
 if __name__ == "__main__":

@@ -48,6 +48,7 @@ class Confluent(Program):
             **({"heartbeat.interval.ms": 200} if protocol == "classic" else {}),
         }
         self.admin = admin.AdminClient(self.common)
+        self.groups = {}
 
     def code_of(self, error):
         return isinstance(error, ck.KafkaException) and max(error.args[0].code(), 0)
@@ -129,8 +130,25 @@ class Confluent(Program):
     def forget(self, group):
         only(self.admin.delete_consumer_groups([group]))
 
-    def transact(self, name):
-        ck.Producer(self.common | {"transactional.id": name}).init_transactions()
+    def transact(self, name, timeout_ms):
+        own = {"transactional.id": name, "transaction.timeout.ms": timeout_ms, "linger.ms": 0}
+        self.producer = ck.Producer(self.common | own)
+        self.producer.init_transactions()
+
+    def write(self, topic, group, offset, *records):
+        if group not in self.groups:
+            self.producer.list_topics(topic)
+            with closing(ck.Consumer(self.reading | {"group.id": group})) as consumer:
+                self.groups[group] = consumer.consumer_group_metadata()
+        self.producer.begin_transaction()
+        for text in records:
+            self.producer.produce(topic, **parse(text, "timestamp"))
+        self.producer.flush()
+        offsets = [ck.TopicPartition(topic, partition, int(offset)) for partition in (0, 1)]
+        self.producer.send_offsets_to_transaction(offsets, self.groups[group])
+
+    def end(self, outcome):
+        getattr(self.producer, f"{outcome}_transaction")()
 
 
 if __name__ == "__main__":

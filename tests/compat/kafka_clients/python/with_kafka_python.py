@@ -7,7 +7,7 @@ import sys
 from contextlib import closing
 from itertools import chain
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import ConfigResource
 
 from tests.compat.kafka_clients.python.commands import Program, parse, show
@@ -97,8 +97,21 @@ class KafkaPython(Program):
     def forget(self, group):
         self.admin.delete_groups([group])
 
-    def transact(self, name):
-        KafkaProducer(transactional_id=name, **self.common).init_transactions()
+    def transact(self, name, timeout_ms):
+        own = {"transactional_id": name, "transaction_timeout_ms": int(timeout_ms)}
+        self.producer = KafkaProducer(**own, **self.common)
+        self.producer.init_transactions()
+
+    def write(self, topic, group, offset, *records):
+        self.producer.begin_transaction()
+        for sent in [self.producer.send(topic, **parse(text)) for text in records]:
+            sent.get()
+        position = OffsetAndMetadata(int(offset), "", -1)
+        offsets = {TopicPartition(topic, partition): position for partition in (0, 1)}
+        self.producer.send_offsets_to_transaction(offsets, group)
+
+    def end(self, outcome):
+        getattr(self.producer, f"{outcome}_transaction")()
 
 
 if __name__ == "__main__":
