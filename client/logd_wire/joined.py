@@ -25,15 +25,16 @@ class Outgoing(Protocol):
 class JoinedMessage:
     """A message of one repeated field, `entries`; each entry has `payload`, a field of bytes.
 
-    Both are field numbers. It is read as any message of its type.
+    Both are field numbers. `others` are its other fields, serialized. It is read as any message of
+    its type.
     """
 
     __slots__ = ("_entry_tag", "_parts", "_payload_tag")
 
-    def __init__(self, entries: int, payload: int) -> None:
+    def __init__(self, entries: int, payload: int, others: bytes = b"") -> None:
         self._entry_tag = _varint(entries << 3 | _LENGTH_DELIMITED)
         self._payload_tag = _varint(payload << 3 | _LENGTH_DELIMITED)
-        self._parts: list[bytes] = []
+        self._parts: list[bytes] = [others] if others else []
 
     def __bool__(self) -> bool:
         return bool(self._parts)
@@ -68,8 +69,13 @@ class Template:
         return self._entry_tag + _varint(len(entry)) + entry
 
 
-def with_records(message: Outgoing, name: str, records: Sequence[bytes]) -> Outgoing:
-    """`message` with these batches as the `records` of the entries in `name`, its only field."""
+def with_records(
+    message: Outgoing, name: str, records: Sequence[bytes], others: bytes = b""
+) -> Outgoing:
+    """`message` with these batches as the `records` of the entries in `name`.
+
+    If it has other fields, `others` must repeat them, serialized.
+    """
     entries = getattr(message, name)
     if sum(map(len, records)) <= JOINED_BYTES_MIN * len(records):
         for entry, batches in zip(entries, records, strict=True):
@@ -77,7 +83,9 @@ def with_records(message: Outgoing, name: str, records: Sequence[bytes]) -> Outg
         return message
     described: Any = message
     field = described.DESCRIPTOR.fields_by_name[name]
-    joined = JoinedMessage(field.number, field.message_type.fields_by_name["records"].number)
+    joined = JoinedMessage(
+        field.number, field.message_type.fields_by_name["records"].number, others
+    )
     for entry, batches in zip(entries, records, strict=True):
         joined.add(entry, batches)
     return joined

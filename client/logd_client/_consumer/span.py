@@ -225,7 +225,9 @@ class SpanRun(Run):
             reader, offset = self._suspect
             self._failing_at[reader] = offset, error
         else:
-            logger.info("a transaction of %d records failed: %r", self._handled, error)
+            logger.warning(
+                "a transaction of %d records failed, trying fewer: %s", self._handled, error
+            )
             self._shrink()
         return True
 

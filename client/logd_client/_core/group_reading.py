@@ -384,4 +384,4 @@ class GroupReading:
 
 
 def _committed_until(reader: PartitionReader) -> int:
-    return reader.first_offset if reader.committed is None else reader.committed
+    return max(reader.first_offset, -1 if reader.committed is None else reader.committed)

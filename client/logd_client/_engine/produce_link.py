@@ -68,7 +68,8 @@ class ProduceLink:
         encode_ahead: EncodeAhead | None = None,
         transactional_id: str = "",
     ) -> None:
-        self._transactional_id = transactional_id
+        #: What each request says besides its batches.
+        self._others = log_pb2.ProduceRequest(transactional_id=transactional_id).SerializeToString()
         self._encode_ahead = encode_ahead
         self.connection = connection
         self.suspect_at_ms: float | None = None
@@ -201,8 +202,8 @@ class ProduceLink:
     def _next_request(self) -> Outgoing | None:
         """Take as many batches off the queue as go into one message; None: none was to be sent."""
         request = log_pb2.ProduceRequest()
-        if self._transactional_id:
-            request.transactional_id = self._transactional_id
+        if self._others:
+            request.MergeFromString(self._others)
         add = request.batches.add
         taken: list[bytes] = []
         size = 0
@@ -236,7 +237,7 @@ class ProduceLink:
             if size > BASE_BATCH_BYTES_MAX:
                 entry.size, self._rest = size, memoryview(records)
                 return request
-        return with_records(request, "batches", taken) if taken else None
+        return with_records(request, "batches", taken, self._others) if taken else None
 
     def _encode(self, batch: ProducerBatch) -> bytes | None:
         """The batch's bytes; None when it is not to be sent any more."""

@@ -135,7 +135,8 @@ class ProducerUnit(Unit):
     def fault(self, error: Exception) -> Fault:
         progress = self._transaction._progress
         if progress is None:
-            return Fault.PASSING if isinstance(error, TimeoutError) else Fault.FATAL
+            is_unanswered = isinstance(error, TimeoutError | OutcomeUnknownError)
+            return Fault.PASSING if is_unanswered else Fault.FATAL
         cause = progress.failure
         if isinstance(error, FencedError | ClosedError | ForkError) or isinstance(cause, AuthError):
             return Fault.FATAL
