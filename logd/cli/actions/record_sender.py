@@ -18,6 +18,7 @@ from logd_wire.errors import (
     InvalidRecordError,
     LogdError,
     RecordTooLargeError,
+    TransactionAbortedError,
 )
 
 from logd.cli.exits import TimeLimitPassed
@@ -90,6 +91,9 @@ class Sender:
         self.refused: list[int] = []
         #: Lines that failed otherwise: they may or may not be in the topic.
         self.unacknowledged: list[int] = []
+        #: Whether all records are sent in one transaction, and whether that may be committed.
+        self.is_transactional = producer._options["transactional_id"] is not None
+        self.may_be_committed = False
         self._failure: LogdError | None = None
         self._producer = producer
         self._rate = rate_per_second
@@ -102,6 +106,18 @@ class Sender:
 
     def run(self, chunks: Iterable[Chunk]) -> None:
         """Send everything up to a bad line and wait for the answers. Raises BadLine, LogdError."""
+        if not self.is_transactional:
+            self._send_all(chunks)
+            return
+        try:
+            with self._producer.transaction():
+                self._send_all(chunks)
+                self.may_be_committed = True
+        except TransactionAbortedError:
+            self.may_be_committed = False
+            raise
+
+    def _send_all(self, chunks: Iterable[Chunk]) -> None:
         try:
             for chunk in chunks:
                 for part in self._paced(chunk):

@@ -94,6 +94,15 @@ Skip = Annotated[
     ),
 ]
 
+TransactionalId = Annotated[
+    str | None,
+    typer.Option(
+        "--transactional-id",
+        metavar="ID",
+        help="Write all lines in one transaction, or none; -X transaction.timeout.ms bounds it.",
+    ),
+]
+
 JsonLines = Annotated[
     bool,
     typer.Option(
@@ -151,6 +160,7 @@ def produce(
     rate: Annotated[
         float, typer.Option("--rate", min=0, metavar="N", help="Records a second; 0: no limit.")
     ] = 0,
+    transactional_id: TransactionalId = None,
 ) -> None:
     """Append records read from standard input, one a line."""
     invocation = invocation_of(ctx)
@@ -161,6 +171,7 @@ def produce(
         "compression_type": codec.value if codec else None,
         "acks": None if acks is None else (0 if acks is Acks.NONE else _acks(acks)),
         "enable_idempotence": False if acks in (Acks.NONE, Acks.LEADER) else None,
+        "transactional_id": transactional_id,
     }
     with _input(file, invocation) as stream:
         _send(invocation, topic, parser, stream, options, rate)
@@ -291,7 +302,7 @@ def _send(
             failure = error
         sender.finish(0 if isinstance(failure, TimeLimitPassed) else _LAST_WAIT_SECONDS)
         progress.clear()
-        if sender.accepted or failure is None:
+        if failure is None or (sender.accepted and not sender.is_transactional):
             parser.warn_of_missing_keys()
             summarize(invocation, sender, time.monotonic() - started)
         if failure is None:
