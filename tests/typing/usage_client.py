@@ -15,6 +15,7 @@ from logd_client import (
     Consumer,
     ConsumerStatus,
     Delivery,
+    EndedTransaction,
     LogdError,
     NotLeaderError,
     Offset,
@@ -30,6 +31,7 @@ from logd_client import (
     ReplicaProgress,
     TopicInfo,
     TopicPartition,
+    TransactionId,
     aio,
     json_deserializer,
     json_serializer,
@@ -262,6 +264,15 @@ def admin() -> None:
         assert_type(client.add_node(4), list[int])
         client.remove_node(4, directory_id=client.describe_cluster().members[0].directory_id)
         client.delete_topic("t")
+
+
+def transactions(consumer: Consumer[bytes, Order]) -> None:
+    with Producer(transactional_id="t", transaction_timeout_ms=5_000) as producer:
+        with producer.transaction() as transaction:
+            assert_type(transaction.id, TransactionId)
+            producer.send_offsets(consumer)
+        assert_type(producer.last_transaction(), EndedTransaction | None)
+        consumer.run(lambda record: assert_type(record, Record[bytes, Order]), producer=producer)
 
 
 async def asynchronous() -> None:

@@ -6,6 +6,8 @@ import tracemalloc
 from typing import Any
 
 import pytest
+from logd_wire import Compression, decode_batch
+from logd_wire.batch import read_header
 
 from tests.unit.wire.codecs import both, needs_both, same
 
@@ -25,6 +27,23 @@ def test_building_again_leaves_earlier_batches_unchanged(size: int) -> None:
         return [(batch, hash(batch)) for batch in made]
 
     assert same(batches)[0] == "returned"
+
+
+@pytest.mark.parametrize("compression", [Compression.NONE, Compression.GZIP])
+@pytest.mark.parametrize("size", [1, 5_000])
+def test_both_builders_set_the_transactional_bit(compression: Compression, size: int) -> None:
+    made = []
+    for codec in both():
+        builder = codec.BatchBuilder(compression)
+        builder.append(1, None, b"a" * size)
+        builder.close()
+        made.append(
+            builder.build(producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
+        )
+        assert not read_header(builder.build()).is_transactional
+    assert made[0] == made[1]
+    assert read_header(made[0]).is_transactional
+    assert decode_batch(made[0])[0].value == b"a" * size
 
 
 def test_a_full_batch_needs_no_more_memory_than_its_size() -> None:
