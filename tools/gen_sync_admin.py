@@ -31,7 +31,7 @@ FORMS = {
     r"\[(\w+) async for \1 in (.+)\]$": r"list(\2)",
     r"await _result\((.+)\)$": r"\1",
     r"await until_done\((.+)\)$": r"wait_for(\1, None)",
-    r"await (self\.|life\.|driver\.|run\(|asend\(|wait_for_news\()": r"\1",
+    r"await (self\.|life\.|driver\.|run\(|asend\(|astage\(|wait_for_news\()": r"\1",
     r"AsyncGenerator\[(.+)\]": r"Generator[\1, None]",
     r"\.app import BaseApp$": ".blocking import BlockingAdded, BlockingApp",
 }
@@ -46,6 +46,7 @@ SPELLINGS = {
     ".until_closed(": ".wait_closed(",
     "_connection.arun": "_connection.run",
     "asend": "send",
+    "astage": "stage",
     "_runtime import until_done": "_io_thread import wait_for",
     "(TakesTurns, ": "(",
     "(BaseAdded,": "(BlockingAdded,",

@@ -20,6 +20,7 @@ from logd_client._jobs.options import JobOptions
 from logd_client._jobs.queue import BaseQueue, BaseTask, NewJob
 from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions
 from logd_client._jobs.sending import send
+from logd_client._jobs.staged import BaseStaged, peeked, stage
 from logd_client.jobs import Message
 from logd_client.queue_admin import QueueAdmin
 
@@ -42,6 +43,12 @@ class Added(BlockingAdded, Generic[R]):
     def cancel(self) -> bool:
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         return self._app._connection.run(self._cancelling())
+
+
+class _Staged(BaseStaged, Added[R]):
+    """A job that is sent with `tx=`."""
+
+    __slots__ = ()
 
 
 class Task(BaseTask["Queue", P], Generic[P, R]):
@@ -135,10 +142,17 @@ class Queue(BaseQueue, QueueAdmin):
         return self._life.use().admin
 
     def _add(self, job: NewJob) -> Added[Any]:
+        if job.envelope.tx is not None:
+            (envelope,) = stage(self._app, [job])
+            return _Staged(self._app, envelope)
         receipt = send(self._app._connection, self._declaration, job)
         return Added(self._app, receipt, job.envelope)
 
     def _add_all(self, jobs: Iterable[Outgoing]) -> list[Added[Any]]:
+        has_tx, jobs = peeked(jobs)
+        if has_tx:
+            staged = stage(self._app, jobs)
+            return [_Staged(self._app, envelope) for envelope in staged]
         run = self._app._connection.run
         bulk = Bulk()
         envelopes: list[Envelope] = []

@@ -28,6 +28,7 @@ _PLACES: Final = {
     "queue": "logd.cli.commands.queue:app",
     "exchange": "logd.cli.commands.exchange:app",
     "worker": "logd.cli.commands.worker:app",
+    "outbox": "logd.cli.commands.outbox:app",
     "cluster": "logd.cli.commands.cluster:app",
     "backup": "logd.cli.commands.backup:app",
     "config": "logd.cli.commands.cluster:config_app",

@@ -166,7 +166,13 @@ def unit_of(
         if not hasattr(database, "_unit_of_run"):
             raise ConfigError(f"database is a {type(database).__name__}", hint="Database(url)")
         group = engine.config.group
-        return database._unit_of_run(None if group is None else group.group_id)
+        unit: object = database._unit_of_run(None if group is None else group.group_id)
+        if not isinstance(unit, Unit):
+            raise ConfigError(
+                f"the database is of {type(database).__module__}, which waits in another way",
+                hint=f"use the Database of {__name__.partition('._')[0]}.sql",
+            )
+        return unit
     if not isinstance(producer, BaseProducer):
         raise ConfigError(
             f"producer is a {type(producer).__name__}", hint="Producer(transactional_id=...)"

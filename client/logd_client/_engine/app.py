@@ -338,14 +338,17 @@ class AppEngine:
             if batch.error is None:
                 await self._declare_anew_if_deleted(queue)
 
+    def results_of(self, queue: str, topic_id: bytes, partition: int) -> JobResults:
+        key = (topic_id, partition)
+        if key not in self._results:
+            self._results[key] = JobResults(self.producer.cluster, queue, *key)
+        return self._results[key]
+
     async def ended(
         self, batch: ProducerBatch, offset: int, job_id: str, timeout_s: float | None
     ) -> queue_pb2.JobDescription:
         """Wait for the end of the job at `offset` of the partition that `batch` went to."""
-        key = (batch.topic_id, batch.partition)
-        if key not in self._results:
-            self._results[key] = JobResults(self.producer.cluster, batch.topic, *key)
-        results = self._results[key]
+        results = self.results_of(batch.topic, batch.topic_id, batch.partition)
         if timeout_s == 0:
             for job in await results.look([offset]):
                 return job

@@ -23,6 +23,8 @@ class Envelope(NamedTuple):
     #: Counts only while the job is a child.
     on_failure: str | None = None
     children: tuple[tuple[Envelope, bytes], ...] = ()
+    #: The SQL transaction in which it goes to the outbox.
+    tx: object = None
 
 
 Outgoing = tuple[Envelope, bytes]

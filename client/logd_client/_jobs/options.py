@@ -82,6 +82,8 @@ class JobOptions(RunOptions, total=False):
     #: If the job is a child and fails, its parent fails too (the default), starts when all its
     #: children have ended, starts at once, or waits until a retry of the job succeeds.
     on_failure: OnFailure | None
+    #: An open SQL transaction. The job is stored with it, and a relay adds it after the commit.
+    tx: object
 
 
 def given(options: Mapping[str, Any], kind: type, what: str) -> dict[str, Any]:
@@ -194,7 +196,10 @@ def envelope_of(
 ) -> Envelope:
     """Raises ConfigError."""
     chosen = given(options, JobOptions, "job")
-    key = chosen.pop("key", None)
+    key, tx = chosen.pop("key", None), chosen.pop("tx", None)
+    if tx is None and "tx" in options:
+        # `with transaction.atomic() as tx` gives None, and the job would be added at once.
+        raise ConfigError("tx is None", hint="leave it out; with Django pass django.db.connection")
     if not isinstance(key, str | bytes | None):
         raise ConfigError(f"key is {key!r}", hint="str or bytes")
     if (on_failure := chosen.pop("on_failure", None)) is not None:
@@ -213,4 +218,6 @@ def envelope_of(
         result,
         queue,
         on_failure,
+        (),
+        tx,
     )

@@ -309,7 +309,9 @@ class BaseAdded:
         return self._receipt.job_offset()
 
     def _await_end(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
-        checked_timeout(timeout)
+        return self._waiting(checked_timeout(timeout))
+
+    def _waiting(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
         return lambda engine: engine.ended(self._receipt.batch, self.offset, self.id, timeout)
 
     def _cancelling(self) -> Work[bool]:
@@ -317,7 +319,7 @@ class BaseAdded:
         return lambda it: it.calls(batch.topic).cancel(batch.partition, offset, batch.topic_id)
 
     def _result_of(self, job: queue_pb2.JobDescription) -> Any:
-        queue = self._receipt.batch.topic
+        queue = self._envelope.queue
         if job.state != "done":
             raise failure_of(queue, self.id, job)
         value = json_deserializer(job.result) if job.result else None
@@ -342,12 +344,20 @@ def _jobs(children: tuple[NewJob, ...]) -> tuple[NewJob, ...]:
                 f"a child cannot be of type {type(child).__name__}",
                 hint="make it with task.job(…) or queue.job(…), and unpack a list with *",
             )
+        if child.envelope.tx is not None:
+            raise ConfigError("a child has the option tx", hint="give it to the flow's root alone")
     return children
+
+
+def mixed_jobs() -> ConfigError:
+    return ConfigError("only some of the jobs have the option tx", hint="add them in two calls")
 
 
 def _chunk(jobs: Iterator[Outgoing]) -> list[Outgoing]:
     chunk, size = [], 0
     for job in islice(jobs, _CHUNK_JOBS):
+        if job[0].tx is not None:
+            raise mixed_jobs()
         chunk.append(job)
         size += len(job[1])
         if size >= _CHUNK_BYTES or job[0].children:

@@ -95,6 +95,8 @@ def schedule_of(name: str, job: Outgoing, timing: Mapping[str, Any]) -> Outgoing
 
 
 def _check_job(envelope: Envelope) -> None:
+    if envelope.tx is not None:
+        raise ConfigError("a schedule cannot be part of an SQL transaction", hint="leave out tx")
     if envelope.children:
         raise ConfigError(
             "a schedule cannot add flows", hint="schedule a task whose handler sends the flow"

@@ -20,6 +20,7 @@ from logd_client._jobs.process_pool import ProcessOptions
 from logd_client._jobs.queue import BaseAdded, BaseQueue, BaseTask, NewJob
 from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions
 from logd_client._jobs.sending import asend
+from logd_client._jobs.staged import BaseStaged, astage, peeked
 from logd_client.aio.queue_admin import QueueAdmin
 from logd_client.jobs import Message
 
@@ -44,6 +45,12 @@ class Added(BaseAdded, Generic[R]):
     async def cancel(self) -> bool:
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         return await self._app._connection.arun(self._cancelling())
+
+
+class _Staged(BaseStaged, Added[R]):
+    """A job that is sent with `tx=`."""
+
+    __slots__ = ()
 
 
 class Task(BaseTask["Queue", P], Generic[P, R]):
@@ -139,10 +146,17 @@ class Queue(BaseQueue, QueueAdmin):
         return self._life.use().admin
 
     async def _add(self, job: NewJob) -> Added[Any]:
+        if job.envelope.tx is not None:
+            (envelope,) = await astage(self._app, [job])
+            return _Staged(self._app, envelope)
         receipt = await asend(self._app._connection, self._declaration, job)
         return Added(self._app, receipt, job.envelope)
 
     async def _add_all(self, jobs: Iterable[Outgoing]) -> list[Added[Any]]:
+        has_tx, jobs = peeked(jobs)
+        if has_tx:
+            staged = await astage(self._app, jobs)
+            return [_Staged(self._app, envelope) for envelope in staged]
         run = self._app._connection.arun
         bulk = Bulk()
         envelopes: list[Envelope] = []

@@ -7,6 +7,7 @@ import inspect
 from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from functools import partial, wraps
+from importlib import import_module
 from typing import Any, Self
 
 from logd_wire import Headers
@@ -43,6 +44,7 @@ def install(spans: Spans) -> None:
             (package.Producer, "send_and_wait", _send),
             (package.Producer, "send_many", _send_many),
             (package.Queue, "_add", _add),
+            (import_module(f"{package.__name__}.sql").Outbox, "add", _add_to_outbox),
             (package.Queue, "_add_all", _add_all),
         ):
             _replace(kind, name, partial(_surrounded, partial(around, spans)))
@@ -138,7 +140,17 @@ def _add(spans: Spans, queue: Any, job: NewJob) -> Around:
     with spans.sending(queue.name) as (span, carried):
         span.set_attribute(TASK, (dict(job.envelope.headers)[NAME] or b"").decode())
         added = yield (queue, _job_with(job, carried)), {}
-        _note_added(span, added)
+        span.set_attribute(MESSAGE_ID, added.id)
+        if job.envelope.tx is None:
+            span.set_attributes({PARTITION: str(added.partition), OFFSET: added.offset})
+
+
+def _add_to_outbox(
+    spans: Spans, outbox: object, /, tx: object, topic: str, *value: Any, **named: Any
+) -> Around:
+    with spans.sending(topic) as (span, carried):
+        named["headers"] = _with(named.get("headers"), carried)
+        span.set_attribute(MESSAGE_ID, (yield (outbox, tx, topic, *value), named))
 
 
 def _add_all(spans: Spans, queue: Any, jobs: Iterable[Any]) -> Around:
@@ -150,12 +162,6 @@ def _add_all(spans: Spans, queue: Any, jobs: Iterable[Any]) -> Around:
 def _job_with(job: Any, carried: Headers) -> Any:
     envelope = job[0]._replace(headers=(*job[0].headers, *carried))
     return job._replace(envelope=envelope) if isinstance(job, NewJob) else (envelope, job[1])
-
-
-def _note_added(span: Span, added: Any) -> None:
-    span.set_attributes(
-        {MESSAGE_ID: added.id, PARTITION: str(added.partition), OFFSET: added.offset}
-    )
 
 
 # ---- reading -----------------------------------------------------------------------------------
@@ -186,17 +192,18 @@ def _run(spans: Spans, method: Method) -> Method:
 
 
 def _called_in(
-    span: Callable[[Any], AbstractContextManager[Span]], handler: Method, it: Any
+    span: Callable[[Any], AbstractContextManager[Span]], handler: Method, *arguments: Any
 ) -> Any:
-    with span(it):
-        return handler(it)
+    """With a database, the transaction precedes the record or batch."""
+    with span(arguments[-1]):
+        return handler(*arguments)
 
 
 async def _awaited_in(
-    span: Callable[[Any], AbstractContextManager[Span]], handler: Method, it: Any
+    span: Callable[[Any], AbstractContextManager[Span]], handler: Method, *arguments: Any
 ) -> None:
-    with span(it):
-        if inspect.isawaitable(answer := handler(it)):
+    with span(arguments[-1]):
+        if inspect.isawaitable(answer := handler(*arguments)):
             await answer
 
 

@@ -103,3 +103,29 @@ def deferred(wake: Callable[[], None] = lambda: None) -> Iterator[Callable[[], b
             signal.signal(number, before)
         if pending:
             signal.raise_signal(pending[0])
+
+
+@contextlib.contextmanager
+def stop_requests(grace_seconds: float) -> Iterator[Callable[[], bool]]:
+    """The block gets a function that says whether Ctrl-C or SIGTERM has asked it to end.
+
+    A second signal, or the end of the grace time, ends the process with exit code 1.
+    """
+    asked = False
+
+    def ask(_number: int, _frame: FrameType | None) -> None:
+        nonlocal asked
+        if asked:
+            os.write(2, b"logd: stopped before the work in hand was finished\n")
+            os._exit(1)
+        asked = True
+        signal.setitimer(signal.ITIMER_REAL, grace_seconds)
+
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)
+    handlers = {number: signal.signal(number, ask) for number in numbers}
+    try:
+        yield lambda: asked
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        for number, before in handlers.items():
+            signal.signal(number, before)

@@ -1,0 +1,56 @@
+"""What the Databases of both clients share."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import AsyncIterator, Callable
+from typing import Any, Generic, TypeVar
+
+from logd_wire.errors import ConfigError
+
+from logd_client._config import integer, number
+from logd_client._sql.cursor import BaseCursor
+from logd_client._sql.pool import Pool
+from logd_client._sql.sources import source_of
+
+C = TypeVar("C", bound=BaseCursor)
+
+
+class BaseDatabase(Generic[C]):
+    """The base of both Databases: their options and their pool."""
+
+    _cursor_type: type[C]
+
+    def __init__(
+        self, url: str | Callable[[], Any], *, max_connections: int = 10, timeout: float = 30.0
+    ) -> None:
+        """`url` is `postgresql://…`, `sqlite:///path`, `sqlite://` for memory, or a function that
+        returns a new connection.
+
+        A transaction waits up to `timeout` seconds for a connection, and as long for SQLite's lock.
+        """
+        mode = self._cursor_type._mode
+        size = integer("max_connections", max_connections, 1, 10_000)
+        seconds = min(number("timeout", timeout, 0.001), 86_400)
+        self._pool = Pool(source_of(url, seconds, is_async=mode.is_async), mode, size, seconds)
+
+    @contextlib.asynccontextmanager
+    async def _transaction(self) -> AsyncIterator[C]:
+        async with self._pool.transaction() as connection:
+            cursor = self._cursor_type(connection)
+            try:
+                yield cursor
+            finally:
+                cursor._end()
+
+    def __repr__(self) -> str:
+        return f"<Database {self._pool.source.where}>"
+
+
+def checked_database(value: object, kind: type[BaseDatabase[C]]) -> BaseDatabase[C]:
+    if not isinstance(value, kind):
+        raise ConfigError(
+            f"the database is a {type(value).__module__}.{type(value).__name__}",
+            hint=f"pass a {kind.__module__}.Database",
+        )
+    return value

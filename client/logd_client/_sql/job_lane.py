@@ -1,0 +1,78 @@
+"""Relays the jobs of one queue.
+
+A transaction cannot write to a queue, and a queue forgets ids. So a round first notes in the
+database which rows form which batch, with its producer id and sequence. Whoever finds such a note
+sends the same batches, and the leader stores each once. Any number of relays may do that.
+"""
+
+from __future__ import annotations
+
+from logd_wire.errors import ConfigError, LogdError, OutOfOrderSequenceError
+
+from logd_client._engine.envelope import Outgoing
+from logd_client._engine.planned_jobs import JobSender, Planned
+from logd_client._runtime import Lifecycle
+from logd_client._sql.lane import Lane, is_about_row
+from logd_client._sql.store import Overtaken, State, Store
+
+
+class JobLane(Lane):
+    """The outbox of a queue."""
+
+    def __init__(self, store: Store, outbox: str, life: Lifecycle[JobSender]) -> None:
+        super().__init__(store, outbox)
+        self._life, self._run = life, store.pool.mode.run
+
+    async def step(self) -> bool:
+        store, outbox = self._store, self._outbox
+        state = await store.state(outbox)
+        if state is None:
+            await store.take(outbox, "", "")
+        elif state.pending is not None:
+            plan = [Planned(**each) for each in state.pending]
+            rows = await store.rows(outbox, [each for batch in plan for each in batch.rows])
+            await self._send(state, plan, {row.id: row.outgoing() for row in rows})
+        elif rows := await store.oldest(outbox, self._count):
+            await self._plan(state, {row.id: row.outgoing() for row in rows})
+        else:
+            return False
+        return True
+
+    async def _plan(self, state: State, jobs: dict[int, Outgoing]) -> None:
+        sender = self._life.use()
+        try:
+            plan = await self._run(self._life, sender.plan(jobs))
+        except LogdError as error:
+            if not (is_about_row(error) or isinstance(error, ConfigError)):
+                raise
+            self._count = 1
+            await self._store.change(state, None, refused={next(iter(jobs)): error})
+            return
+        try:
+            state = await self._store.change(state, [batch._asdict() for batch in plan])
+        except Overtaken:
+            await self._run(self._life, sender.take_back(plan))
+            raise
+        await self._send(state, plan, jobs)
+
+    async def _send(self, state: State, plan: list[Planned], jobs: dict[int, Outgoing]) -> None:
+        errors = await self._run(self._life, self._life.use().send(plan, jobs))
+        sent: list[int] = []
+        refused: dict[int, LogdError] = {}
+        for batch, error in zip(plan, errors, strict=True):
+            if error is None:
+                sent += batch.rows
+            elif isinstance(error, OutOfOrderSequenceError):
+                # It is not stored under this number. The next round gives its rows another.
+                continue
+            elif not is_about_row(error):
+                raise error
+            elif len(batch.rows) > 1:
+                self._count = len(batch.rows) // 2
+            else:
+                refused[batch.rows[0]] = error
+        await self._store.change(state, None, sent=sent, refused=refused)
+        if any(errors):
+            self.sent += len(sent)
+        else:
+            self._note_sent(len(sent))

@@ -1,0 +1,169 @@
+"""Joins a transaction that the application has open, without importing its framework."""
+
+from __future__ import annotations
+
+import inspect
+import itertools
+import re
+import sys
+from collections.abc import Callable
+from typing import Any, Final
+
+from logd_wire.errors import ConfigError, TransactionStateError
+
+from logd_client._sql import tables
+from logd_client._sql.connection import IN_ERROR, IN_TRANSACTION
+from logd_client._sql.cursor import BaseCursor
+from logd_client._sql.link import Link, Parameters, Result, driver_of
+from logd_client._sql.modes import BLOCKING, Call, Mode
+from logd_client._sql.pool import Pool
+
+_HOW_TO_BEGIN: Final = {
+    "sqlite3": 'write your own rows first, or execute "BEGIN"',
+    "psycopg": "do it inside `with connection.transaction()`",
+    "SQLAlchemy": "do it inside `with session.begin()` or `engine.begin()`, without AUTOCOMMIT",
+    "Django": "do it inside `with transaction.atomic()`",
+}
+
+
+async def join(tx: object, mode: Mode, pool: Pool | None = None) -> Link:
+    """The link of the open transaction `tx`, with the tables of logd. `pool` is of its database.
+
+    Raises ConfigError, or TransactionStateError if no transaction is open.
+    """
+    link = await _link_of(tx, mode)
+    if link.has_tables or await tables.exist(link):
+        return link
+    if pool is not None and not link.is_sqlite:
+        # Created in `tx`, the tables would make other transactions wait until it ends.
+        async with pool.connection():
+            pass
+    if not await tables.exist(link):
+        await tables.create(link)
+    return link
+
+
+async def _link_of(tx: Any, mode: Mode) -> Link:
+    if isinstance(tx, BaseCursor):
+        _check_mode(tx, mode, is_async=tx._mode.is_async)
+        return tx._link()
+    match driver_of(tx):
+        case "sqlite3" | "aiosqlite" | "psycopg" as driver:
+            return _of_driver(tx, mode, is_sqlite=driver != "psycopg")
+        case "sqlalchemy":
+            return await _of_sqlalchemy(tx, mode)
+        case "django":
+            return _of_django(tx)
+        case _:
+            raise _unknown(tx)
+
+
+def _unknown(tx: object) -> ConfigError:
+    return ConfigError(
+        f"tx is a {type(tx).__name__}, and not an SQL transaction",
+        hint="pass the cursor of db.transaction(), a connection of sqlite3 or psycopg, a Session "
+        "or Connection of SQLAlchemy, or django.db.connection",
+    )
+
+
+def _check_mode(tx: object, mode: Mode, *, is_async: bool) -> None:
+    if is_async and not mode.is_async:
+        raise ConfigError(
+            f"tx is a {type(tx).__name__} for asyncio", hint="use the names of logd_client.aio"
+        )
+
+
+def _none_open(name: str) -> TransactionStateError:
+    return TransactionStateError(
+        f"no transaction is open on this connection of {name}", hint=_HOW_TO_BEGIN[name]
+    )
+
+
+def _of_driver(tx: Any, mode: Mode, *, is_sqlite: bool) -> Link:
+    # Cursors, and psycopg's transactions, name their connection.
+    native = tx if hasattr(tx, "commit") else getattr(tx, "connection", None)
+    if not hasattr(native, "in_transaction" if is_sqlite else "pgconn"):
+        raise _unknown(tx)
+    assert native is not None
+    _check_mode(tx, mode, is_async=inspect.iscoroutinefunction(native.commit))
+    if is_sqlite and not native.in_transaction:
+        raise _none_open("sqlite3")
+    if not is_sqlite and native.pgconn.transaction_status not in (IN_TRANSACTION, IN_ERROR):
+        if native.closed or native.pgconn.pipeline_status == 0:
+            raise _none_open("psycopg")
+        raise ConfigError("the connection is in pipeline mode", hint="leave the pipeline first")
+    return Link(native, mode.call, is_sqlite=is_sqlite)
+
+
+def _is_sqlite(vendor: str) -> bool:
+    if vendor not in ("sqlite", "postgresql"):
+        raise ConfigError(f"the database is {vendor}", hint="logd supports PostgreSQL and SQLite")
+    return vendor == "sqlite"
+
+
+class _Django(Link):
+    """A connection of Django."""
+
+    async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
+        with self.native.cursor() as cursor:
+            cursor.execute(statement, parameters)
+            return Result(cursor.fetchall() if cursor.description else (), cursor.rowcount)
+
+
+def _of_django(tx: Any) -> Link:
+    # A cursor names its connection.
+    connection = getattr(tx, "db", tx)
+    if not hasattr(connection, "in_atomic_block"):
+        raise _unknown(tx)
+    if not connection.in_atomic_block and connection.get_autocommit():
+        raise _none_open("Django")
+    return _Django(connection, BLOCKING.call, is_sqlite=_is_sqlite(connection.vendor))
+
+
+class _SqlAlchemy(Link):
+    """A synchronous Connection of SQLAlchemy, with any driver."""
+
+    async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
+        numbers = itertools.count()
+        text = sys.modules["sqlalchemy"].text(
+            re.sub("%s", lambda _: f":p{next(numbers)}", statement)
+        )
+        named = {f"p{number}": value for number, value in enumerate(parameters or ())}
+        result = await self.call(self.native.execute, text, named)
+        return Result(result.all()) if result.returns_rows else Result(rowcount=result.rowcount)
+
+
+async def _of_sqlalchemy(tx: Any, mode: Mode) -> Link:
+    if hasattr(tx, "session_factory"):
+        tx = tx()
+    elif not hasattr(tx, "in_transaction"):
+        # What `begin()` returns.
+        tx = getattr(tx, "session", None) or getattr(tx, "connection", tx)
+    if not hasattr(tx, "in_transaction"):
+        raise _unknown(tx)
+    call: Call = BLOCKING.call
+    if hasattr(tx, "run_sync"):
+        _check_mode(tx, mode, is_async=True)
+        call = _in_greenlet_of(tx)
+        tx = getattr(tx, "sync_session", None) or tx.sync_connection
+    if not tx.in_transaction():
+        raise _none_open("SQLAlchemy")
+    connection = tx if hasattr(tx, "dialect") else await call(tx.connection)
+    link = _SqlAlchemy(connection, call, is_sqlite=_is_sqlite(connection.dialect.name))
+    proxy = connection.connection
+    if not link.is_sqlite:
+        if proxy.dbapi_connection.autocommit:
+            raise _none_open("SQLAlchemy")
+    elif not proxy.driver_connection.in_transaction:
+        if proxy.dbapi_connection.isolation_level is None:
+            raise _none_open("SQLAlchemy")
+        # sqlite3 would begin it only at the first change of a row.
+        await link.run("BEGIN IMMEDIATE")
+    return link
+
+
+def _in_greenlet_of(owner: Any) -> Call:
+    async def call(function: Callable[..., Any], /, *arguments: Any) -> Any:
+        return await owner.run_sync(lambda _: function(*arguments))
+
+    return call

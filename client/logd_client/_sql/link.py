@@ -1,0 +1,79 @@
+"""One connection to SQLite or PostgreSQL, whichever driver it has."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+from logd_client._sql.modes import Call
+
+Parameters = Sequence[Any] | Mapping[str, Any]
+
+_TOKENS: Final = re.compile(
+    r"""('[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/)|%%|%(?:\((\w+)\))?s""", re.DOTALL
+)
+
+
+class Result(NamedTuple):
+    """All that a statement has returned."""
+
+    rows: Sequence[Any] = ()
+    rowcount: int = -1
+    description: Any = None
+    lastrowid: int | None = None
+
+
+class Link:
+    """A connection of sqlite3, aiosqlite or psycopg, with `%s` as the placeholder of each."""
+
+    def __init__(self, native: Any, call: Call, *, is_sqlite: bool) -> None:
+        self.native = native
+        self.call = call
+        self.is_sqlite = is_sqlite
+        #: Whether the tables of logd are known to exist.
+        self.has_tables = False
+
+    async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
+        if parameters is None:
+            cursor = await self.call(self.native.execute, statement)
+        else:
+            cursor = await self.call(self.native.execute, self._spelled(statement), parameters)
+        description = cursor.description
+        rows = await self.call(cursor.fetchall) if description else ()
+        return Result(rows, cursor.rowcount, description, getattr(cursor, "lastrowid", None))
+
+    async def execute_many(self, statement: Any, rows: Iterable[Parameters]) -> Result:
+        cursor = await self.call(self.native.cursor)
+        await self.call(cursor.executemany, self._spelled(statement), rows)
+        return Result(rowcount=cursor.rowcount)
+
+    async def run(self, statement: str, *parameters: Any) -> Result:
+        """Execute a statement of logd's own. Its rows are tuples, whatever the row factory."""
+        result = await self.execute(statement, parameters or None)
+        if result.rows and isinstance(result.rows[0], Mapping):
+            return result._replace(rows=[tuple(row.values()) for row in result.rows])
+        return result
+
+    def _spelled(self, statement: Any) -> Any:
+        return _for_sqlite(statement) if self.is_sqlite else statement
+
+
+def driver_of(value: object) -> str:
+    """The package of a known driver or framework that `value` is from; empty: of none."""
+    for kind in type(value).__mro__:
+        package = kind.__module__.partition(".")[0]
+        if package in ("sqlite3", "aiosqlite", "psycopg", "sqlalchemy", "django"):
+            return package
+    return ""
+
+
+@lru_cache(maxsize=512)
+def _for_sqlite(statement: str) -> str:
+    def spelled(token: re.Match[str]) -> str:
+        if token[1] or token[0] == "%%":
+            return token[0].replace("%%", "%")
+        return f":{token[2]}" if token[2] else "?"
+
+    return _TOKENS.sub(spelled, statement)

@@ -1,0 +1,55 @@
+"""What the Outboxes of both clients share."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar
+
+from logd_wire.errors import ConfigError
+
+from logd_client._config import integer
+from logd_client._producing import BaseProducer
+from logd_client._sql import rows
+from logd_client._sql.database import BaseDatabase, checked_database
+from logd_client._sql.joining import join
+from logd_client._sql.relay import Relay
+from logd_client._sql.store import FailedRow, Store
+
+
+class BaseOutbox:
+    """The base of both Outboxes: their name and database."""
+
+    _database_type: ClassVar[type[BaseDatabase[Any]]]
+    _producer_type: ClassVar[type[BaseProducer]]
+
+    def __init__(self, database: BaseDatabase[Any], name: str = "default") -> None:
+        self._pool = checked_database(database, self._database_type)._pool
+        self._store = Store(self._pool)
+        self.name = rows.checked_outbox(name)
+        self._closed = False
+
+    def close(self) -> None:
+        """Make `relay` return after the rows in hand. It does not wait, so any thread, task or
+        signal handler may call it."""
+        self._closed = True
+
+    async def _add(self, tx: object, record: tuple[str, rows.Row]) -> str:
+        record_id, row = record
+        await rows.insert(await join(tx, self._pool.mode, self._pool), self.name, row)
+        return record_id
+
+    async def _relay(self, producer: object) -> None:
+        if not isinstance(producer, self._producer_type):
+            raise ConfigError(
+                f"the producer is a {type(producer).__module__}.{type(producer).__name__}",
+                hint=f"pass a {self._pool.mode.package}.Producer",
+            )
+        await Relay(self._pool, [self.name], producer, lambda: self._closed).run()
+
+    async def _pending(self) -> int:
+        return sum(each.waiting for each in await self._store.backlog(self.name))
+
+    async def _failed(self, limit: int) -> list[FailedRow]:
+        return await self._store.failed(self.name, integer("limit", limit, 1, 2**31 - 1))
+
+    def __repr__(self) -> str:
+        return f"<Outbox {self.name!r} in {self._pool.source.where}>"

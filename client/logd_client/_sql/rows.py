@@ -1,0 +1,191 @@
+"""The rows of the outbox: how records and jobs are written into it, and read back."""
+
+from __future__ import annotations
+
+import json
+import time
+import uuid
+from typing import Any, Final, NamedTuple
+
+from logd_wire import Headers
+from logd_wire.errors import ConfigError, InvalidRecordError, RecordTooLargeError
+from logd_wire.limits import (
+    HEADER_BYTES_MAX,
+    HEADERS_MAX,
+    KEY_BYTES_MAX,
+    PARTITIONS_PER_TOPIC_MAX,
+    RECORD_BYTES_MAX,
+)
+
+from logd_client._config import integer
+from logd_client._core import job_format
+from logd_client._engine.envelope import Envelope, Outgoing
+from logd_client._engine.queue_setup import Declaration
+from logd_client._sql.link import Link
+from logd_client._sql.tables import checked_name
+from logd_client.serializers import json_serializer, serialized, wire_headers
+from logd_client.values import HeadersLike
+
+#: The jobs of a queue are in the outbox that is named by this and the queue.
+JOBS: Final = "queue:"
+CHANNEL: Final = "logd_outbox"
+COLUMNS: Final = "topic, partition, key, value, headers, job, created_ms"
+_INSERT: Final = (
+    f"INSERT INTO logd_outbox (outbox, size, {COLUMNS}) VALUES ({', '.join(['%s'] * 9)})"
+)
+_INSERT_AND_NOTIFY: Final = f"WITH added AS ({_INSERT}) SELECT 1 FROM pg_notify('{CHANNEL}', '')"
+
+
+class Row(NamedTuple):
+    """A record or a job in the outbox. `headers` and `job` are JSON."""
+
+    id: int
+    topic: str
+    partition: int | None
+    key: bytes | None
+    value: bytes | None
+    headers: str
+    #: The declaration of a job's queue, and its children.
+    job: str | None
+    created_ms: int
+
+    def wire_headers(self) -> Headers:
+        return _headers_from(json.loads(self.headers))
+
+    def outgoing(self) -> Outgoing:
+        """The job, with what is left of its delay."""
+        waited_ms = max(0, _now_ms() - self.created_ms)
+        headers = tuple(
+            (name, b"%d" % max(0, int(text or 0) - waited_ms) if name == job_format.DELAY else text)
+            for name, text in self.wire_headers()
+        )
+        return _envelope_from(headers, self.key, json.loads(self.job or "")), self.value or b""
+
+
+def record_row(
+    topic: str, value: object, key: object, headers: HeadersLike | None, partition: int | None
+) -> tuple[str, Row]:
+    """A record's id and row. Raises LogdError for what no topic would take."""
+    checked_name("the topic", topic)
+    if partition is not None:
+        integer("partition", partition, 0, PARTITIONS_PER_TOPIC_MAX - 1)
+    own = wire_headers(headers or ())
+    if not (record_id := dict(own).get(job_format.ID)):
+        record_id = uuid.uuid4().hex.encode()
+        own = (*own, (job_format.ID, record_id))
+    if isinstance(key, uuid.UUID):
+        key = str(key)
+    row = _row(topic, _bytes_of("key", key), _bytes_of("value", value), own)
+    return record_id.decode(errors="replace"), row._replace(partition=partition)
+
+
+def with_id(job: Outgoing) -> Outgoing:
+    """A job's id fixes its partition, and finds it once it is added."""
+    envelope, value = job
+    if envelope.id is not None:
+        return job
+    job_id = uuid.uuid4().hex
+    headers = (*envelope.headers, (job_format.ID, job_id.encode()))
+    return envelope._replace(id=job_id, headers=headers), value
+
+
+def job_row(job: Outgoing) -> Row:
+    envelope, value = job
+    row = _row(checked_name("the queue", envelope.queue), envelope.key, value, envelope.headers)
+    return row._replace(job=json.dumps(_plain_job(envelope)))
+
+
+async def insert(link: Link, outbox: str, row: Row) -> None:
+    size = len(row.key or b"") + len(row.value or b"") + len(row.headers) + len(row.job or "")
+    await link.run(_INSERT if link.is_sqlite else _INSERT_AND_NOTIFY, outbox, size, *row[1:])
+
+
+def checked_outbox(name: object) -> str:
+    checked = checked_name("the name of an outbox", name)
+    if checked.startswith(JOBS):
+        raise ConfigError(f"names that begin with {JOBS!r} are for jobs", hint="choose another")
+    return checked
+
+
+def _row(topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> Row:
+    try:
+        header_bytes = sum(len(name.encode()) + len(text or b"") for name, text in headers)
+    except UnicodeEncodeError as error:
+        raise InvalidRecordError(f"the name of a header is not text: {error}") from None
+    for what, size, most in (
+        ("headers", len(headers), HEADERS_MAX),
+        ("bytes of headers", header_bytes, HEADER_BYTES_MAX),
+        ("bytes of key", len(key or b""), KEY_BYTES_MAX),
+        ("bytes", len(key or b"") + len(value or b"") + header_bytes, RECORD_BYTES_MAX),
+    ):
+        if size > most:
+            raise RecordTooLargeError(
+                f"the record has {size} {what}, more than {most}", hint="it was not added"
+            )
+    return Row(-1, topic, None, key, value, json.dumps(_plain_headers(headers)), None, _now_ms())
+
+
+def _bytes_of(what: str, value: object) -> bytes | None:
+    if value is None or isinstance(value, bytes):
+        return value
+    if isinstance(value, bytearray | memoryview):
+        return bytes(value)
+    return serialized(what, str.encode if isinstance(value, str) else json_serializer, value)
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+# ---- JSON, in which each byte is one character ---------------------------------------------------
+
+
+def _text(data: bytes | None) -> str | None:
+    return None if data is None else data.decode("latin-1")
+
+
+def _data(text: str | None) -> bytes | None:
+    return None if text is None else text.encode("latin-1")
+
+
+def _plain_headers(headers: Headers) -> list[tuple[str, str | None]]:
+    return [(name, _text(value)) for name, value in headers]
+
+
+def _headers_from(plain: list[list[Any]]) -> Headers:
+    return tuple([(name, _data(text)) for name, text in plain])
+
+
+def _plain_job(envelope: Envelope) -> dict[str, Any]:
+    queue = envelope.declaration or Declaration(envelope.queue, {})
+    children = [
+        {
+            "headers": _plain_headers(child.headers),
+            "key": _text(child.key),
+            "value": _text(value),
+            "on_failure": child.on_failure,
+            **_plain_job(child),
+        }
+        for child, value in envelope.children
+    ]
+    return {"queue": [queue.name, dict(queue.settings), queue.partitions], "children": children}
+
+
+def _envelope_from(headers: Headers, key: bytes | None, plain: dict[str, Any]) -> Envelope:
+    queue, job_id = Declaration(*plain["queue"]), dict(headers).get(job_format.ID)
+    children = tuple(
+        (
+            _envelope_from(_headers_from(child["headers"]), _data(child["key"]), child),
+            child["value"].encode("latin-1"),
+        )
+        for child in plain["children"]
+    )
+    return Envelope(
+        queue.name,
+        headers,
+        key,
+        job_id.decode() if job_id else None,
+        declaration=queue,
+        on_failure=plain.get("on_failure"),
+        children=children,
+    )

@@ -1,0 +1,96 @@
+"""Where a database is: a URL, or a function that connects. No message shows a password."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import sqlite3
+from collections.abc import Callable
+from functools import partial
+from importlib import import_module
+from typing import Any, Final, NamedTuple
+
+from logd_wire.errors import ConfigError
+
+_URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+\w+)?://(.*)", re.DOTALL)
+_FORMS: Final = "write postgresql://user:password@host:5432/name, or sqlite:///path/to/file.db"
+#: With these a server that is cut off is noticed within about 30 s.
+_POSTGRES_DEFAULTS: Final = {
+    "connect_timeout": 10,
+    "keepalives_idle": 15,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    "tcp_user_timeout": 30_000,
+    "fallback_application_name": "logd",
+}
+
+
+class Source(NamedTuple):
+    """How to connect to a database, and what messages call it."""
+
+    connect: Callable[[], Any]
+    where: str
+    #: Of a URL of SQLite.
+    path: str | None = None
+    is_function: bool = False
+
+
+def source_of(target: object, timeout_s: float, *, is_async: bool) -> Source:
+    """Raises ConfigError."""
+    if callable(target):
+        name = getattr(target, "__name__", type(target).__name__)
+        return Source(target, f"of {name}()", is_function=True)
+    if not isinstance(target, str):
+        raise ConfigError(
+            f"a {type(target).__name__} does not name a database",
+            hint="pass a URL, or a function that returns a new connection",
+        )
+    if (url := _URL.fullmatch(target)) is None or "\0" in target:
+        raise ConfigError("the database's URL is not one of PostgreSQL or SQLite", hint=_FORMS)
+    return _sqlite(url[2], timeout_s) if url[1] == "sqlite" else _postgres(url[2], is_async)
+
+
+def _sqlite(rest: str, timeout_s: float) -> Source:
+    if rest in ("", "/", ":memory:", "/:memory:"):
+        path = ":memory:"
+    elif rest.startswith("/") and "?" not in rest:
+        path = os.path.abspath(rest[1:])
+    else:
+        raise ConfigError(
+            "a URL of SQLite has a path, and neither a host nor options",
+            hint="write sqlite:///relative.db or sqlite:////absolute.db, or pass a function",
+        )
+    connect = partial(
+        sqlite3.connect, path, timeout=timeout_s, isolation_level=None, check_same_thread=False
+    )
+    return Source(connect, f"sqlite:///{path}", path)
+
+
+def _postgres(rest: str, is_async: bool) -> Source:
+    try:
+        psycopg = import_module("psycopg")
+    except ImportError as error:
+        raise ConfigError(
+            f"PostgreSQL needs psycopg: {error}",
+            hint="pip install 'logd[postgres]', or 'logd-client[postgres]'",
+        ) from None
+    options = None
+    # libpq would take the rest of such a password for the host or the name, and print it.
+    if not re.search("[/@?]", rest.rpartition("@")[0]):
+        # Its errors quote the URL.
+        with contextlib.suppress(psycopg.Error, ValueError):
+            options = psycopg.conninfo.conninfo_to_dict(f"postgresql://{rest}")
+    if options is None or not re.fullmatch(r"[\d,]*", options.get("port", "")):
+        raise ConfigError(
+            "the URL of PostgreSQL is malformed, or has an unknown option",
+            hint=f"{_FORMS}; within a part write @ / ? % as %40 %2F %3F %25",
+        )
+    port = f":{options['port']}" if "port" in options else ""
+    where = f"postgresql://{options.get('host', '')}{port}/{options.get('dbname', '')}"
+    kind = psycopg.AsyncConnection if is_async else psycopg.Connection
+
+    def connect() -> Any:
+        return kind.connect(autocommit=True, **_POSTGRES_DEFAULTS | options)
+
+    return Source(connect, where)

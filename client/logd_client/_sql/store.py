@@ -1,0 +1,229 @@
+"""The statements with which relays and operators read and change the outbox."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Collection, Mapping, Sequence
+from itertools import accumulate
+from typing import Any, Final, NamedTuple
+
+from logd_wire.errors import LogdError
+
+from logd_client._sql.pool import Pool
+from logd_client._sql.rows import CHANNEL, COLUMNS, Row
+
+logger = logging.getLogger("logd.client.outbox")
+
+#: A relay reads so much at a time, and at least one row.
+ROUND_BYTES: Final = 4 * 2**20
+#: The statistics of a table that is emptied all the time mislead the planner into sorting it.
+_RELAY_SETUP: Final = (
+    "SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off",
+    f"LISTEN {CHANNEL}",
+)
+#: One step in the index for each name.
+_WAITING: Final = """
+    WITH RECURSIVE names(name) AS (
+        SELECT min(outbox) FROM logd_outbox
+        UNION ALL
+        SELECT (SELECT min(outbox) FROM logd_outbox WHERE outbox > name) FROM names
+        WHERE name IS NOT NULL)
+    SELECT name FROM names
+    WHERE (SELECT min(id) FROM logd_outbox WHERE outbox = name AND failed = 0) IS NOT NULL"""
+_OF_OUTBOX: Final = "outbox = %s AND failed = 0"
+
+
+class State(NamedTuple):
+    """The row of one outbox in `logd_relays`. Every change raises its version."""
+
+    outbox: str
+    version: int
+    #: The relay that has taken the outbox last.
+    relay: str
+    transactional_id: str
+    #: Which rows are being sent, and under which identity; None: none are.
+    pending: Any
+
+
+class Backlog(NamedTuple):
+    """What one outbox holds for one topic or queue."""
+
+    outbox: str
+    topic: str
+    waiting: int
+    failed: int
+    #: When its oldest row was added, in milliseconds since the Unix epoch.
+    oldest_ms: int
+
+
+class FailedRow(NamedTuple):
+    """A row that a relay has set aside, because the cluster refuses it."""
+
+    id: int
+    outbox: str
+    topic: str
+    error: str
+
+
+class Overtaken(Exception):
+    """Another relay has changed the state since it was read."""
+
+
+class Store:
+    """The outbox tables of one database."""
+
+    def __init__(self, pool: Pool) -> None:
+        self.pool = pool
+
+    async def for_relay(self) -> Store:
+        """With PostgreSQL, a store with a connection of its own that listens."""
+        pool = self.pool
+        async with pool.transaction() as connection:
+            if connection.is_sqlite:
+                return self
+        return Store(Pool(pool.source, pool.mode, 1, pool.timeout_s, _RELAY_SETUP))
+
+    async def _read(self, statement: str, *parameters: Any) -> Sequence[Any]:
+        async with self.pool.connection() as connection:
+            return (await connection.run(statement, *parameters)).rows
+
+    # ---- for relays --------------------------------------------------------------------------
+
+    async def heard(self, seconds: float) -> bool:
+        """Whether PostgreSQL tells of a new row within `seconds`."""
+        async with self.pool.connection() as connection:
+            news = connection.native.notifies(timeout=seconds, stop_after=1)
+            try:
+                if hasattr(news, "__aiter__"):
+                    return bool([each async for each in news])
+                return bool(await connection.call(list, news))
+            except Exception as error:
+                connection.raise_if_outage(error)
+                raise
+
+    async def waiting(self) -> list[str]:
+        """The outboxes that have rows to send."""
+        return [name for (name,) in await self._read(_WAITING)]
+
+    async def known(self) -> list[str]:
+        """The outboxes that have had a relay."""
+        return [name for (name,) in await self._read("SELECT outbox FROM logd_relays")]
+
+    async def take(self, outbox: str, relay: str, transactional_id: str) -> None:
+        """Make `relay` the outbox's relay. `transactional_id` counts only for a new outbox."""
+        async with self.pool.transaction() as connection:
+            await connection.run(
+                "INSERT INTO logd_relays (outbox, version, relay, transactional_id) "
+                "VALUES (%s, 0, %s, %s) ON CONFLICT (outbox) "
+                "DO UPDATE SET relay = excluded.relay, version = logd_relays.version + 1",
+                outbox,
+                relay,
+                transactional_id,
+            )
+
+    async def state(self, outbox: str) -> State | None:
+        for version, relay, transactional_id, pending in await self._read(
+            "SELECT version, relay, transactional_id, pending FROM logd_relays WHERE outbox = %s",
+            outbox,
+        ):
+            return State(outbox, version, relay, transactional_id, json.loads(pending or "null"))
+        return None
+
+    async def oldest(self, outbox: str, count: int, without: Collection[str] = ()) -> list[Row]:
+        """Up to `count` rows, in order, except those for the topics `without`."""
+        others = f" AND topic NOT IN ({', '.join(['%s'] * len(without))})" if without else ""
+        rest = f"FROM logd_outbox WHERE {_OF_OUTBOX}{others}"
+        order = f"ORDER BY id LIMIT {count:d}"
+        sizes = await self._read(f"SELECT id, size {rest} {order}", outbox, *without)
+        if not sizes:
+            return []
+        fitting = sum(total <= ROUND_BYTES for total in accumulate(size for _, size in sizes))
+        last = sizes[max(fitting, 1) - 1][0]
+        found = await self._read(
+            f"SELECT id, {COLUMNS} {rest} AND id <= %s {order}", outbox, *without, last
+        )
+        return list(map(Row._make, found))
+
+    async def rows(self, outbox: str, ids: Sequence[int]) -> list[Row]:
+        statement = f"SELECT id, {COLUMNS} FROM logd_outbox WHERE {_OF_OUTBOX} AND {_among(ids)}"
+        return list(map(Row._make, await self._read(f"{statement} ORDER BY id", outbox)))
+
+    async def change(
+        self,
+        state: State,
+        pending: object,
+        *,
+        sent: Sequence[int] = (),
+        refused: Mapping[int, LogdError] | None = None,
+    ) -> State:
+        """Replace `state`, delete the rows that are sent, and set those aside that are refused.
+
+        All of it happens or nothing. Raises Overtaken.
+        """
+        outbox = state.outbox
+        async with self.pool.transaction() as connection:
+            changed = await connection.run(
+                "UPDATE logd_relays SET version = version + 1, transactional_id = %s, pending = %s "
+                "WHERE outbox = %s AND version = %s",
+                state.transactional_id,
+                None if pending is None else json.dumps(pending, separators=(",", ":")),
+                outbox,
+                state.version,
+            )
+            if not changed.rowcount:
+                raise Overtaken
+            if sent:
+                statement = f"DELETE FROM logd_outbox WHERE {_OF_OUTBOX} AND {_among(sent)}"
+                await connection.run(statement, outbox)
+            for row_id, error in (refused or {}).items():
+                await connection.run(
+                    f"UPDATE logd_outbox SET failed = 1, error = %s WHERE {_OF_OUTBOX} AND id = %s",
+                    str(error),
+                    outbox,
+                    row_id,
+                )
+        for row_id, error in (refused or {}).items():
+            logger.error(
+                "row %d of outbox %r is set aside until `logd outbox retry`: %s",
+                row_id,
+                outbox,
+                error,
+            )
+        return state._replace(version=state.version + 1, pending=pending)
+
+    # ---- for operators; None stands for all outboxes -------------------------------------------
+
+    async def backlog(self, outbox: str | None) -> list[Backlog]:
+        found = await self._read(
+            "SELECT outbox, topic, count(*) - sum(failed) AS waiting, sum(failed), min(created_ms) "
+            "FROM logd_outbox WHERE outbox = coalesce(%s, outbox) GROUP BY 1, 2 ORDER BY 1, 2",
+            outbox,
+        )
+        return list(map(Backlog._make, found))
+
+    async def failed(self, outbox: str | None, count: int) -> list[FailedRow]:
+        found = await self._read(
+            "SELECT id, outbox, topic, error FROM logd_outbox "
+            f"WHERE outbox = coalesce(%s, outbox) AND failed = 1 ORDER BY id LIMIT {count:d}",
+            outbox,
+        )
+        return list(map(FailedRow._make, found))
+
+    async def retry(self, outbox: str | None) -> int:
+        async with self.pool.transaction() as connection:
+            changed = await connection.run(
+                "UPDATE logd_outbox SET failed = 0, error = NULL "
+                "WHERE outbox = coalesce(%s, outbox) AND failed = 1",
+                outbox,
+            )
+        return changed.rowcount
+
+
+def _among(ids: Sequence[int]) -> str:
+    """Not the range alone: PostgreSQL commits ids out of order."""
+    first, last = min(ids), max(ids)
+    between = f"id BETWEEN {first:d} AND {last:d}"
+    if last - first + 1 == len(ids):
+        return between
+    return f"{between} AND id IN ({','.join(f'{each:d}' for each in ids)})"

@@ -1,0 +1,157 @@
+"""`logd_client.sql` for asyncio: the same names, with coroutines where something is awaited."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from contextlib import AbstractAsyncContextManager
+from typing import Any, Self
+
+from logd_client._core.job_policy import Duration
+from logd_client._sql.cursor import BaseCursor
+from logd_client._sql.database import BaseDatabase, checked_database
+from logd_client._sql.errors import CommitUnknownError, DatabaseError, DatabaseUnavailableError
+from logd_client._sql.keys import KEEP_S, Key, Once
+from logd_client._sql.link import Parameters
+from logd_client._sql.modes import AWAITING
+from logd_client._sql.offsets import Offsets
+from logd_client._sql.outbox import BaseOutbox
+from logd_client._sql.rows import record_row
+from logd_client._sql.store import FailedRow
+from logd_client.aio._consumer.units import Unit
+from logd_client.aio.producer import Producer
+from logd_client.values import HeadersLike
+
+__all__ = [
+    "CommitUnknownError",
+    "Cursor",
+    "Database",
+    "DatabaseError",
+    "DatabaseUnavailableError",
+    "FailedRow",
+    "Outbox",
+    "idempotent",
+]
+
+
+class Cursor(BaseCursor):
+    """The cursor of one SQL transaction. Placeholders are `%s` or `%(name)s` with each database."""
+
+    _mode = AWAITING
+
+    async def execute(self, statement: Any, parameters: Parameters | None = None) -> Self:
+        """Raises the driver's error, or DatabaseUnavailableError."""
+        await self._execute(statement, parameters)
+        return self
+
+    async def executemany(self, statement: Any, rows: Iterable[Parameters]) -> Self:
+        await self._execute_many(statement, rows)
+        return self
+
+    async def fetchone(self) -> Any:
+        """The next row of the last statement; None after the last."""
+        return next(self._rows, None)
+
+    async def fetchmany(self, size: int = 1) -> list[Any]:
+        return self._fetch(size)
+
+    async def fetchall(self) -> list[Any]:
+        return self._fetch(None)
+
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        for row in self._rows:
+            yield row
+
+
+class _Unit(Offsets, Unit):
+    """`Offsets` for the `run` of asyncio."""
+
+
+class Database(BaseDatabase[Cursor]):
+    """A database of the application, for any number of tasks.
+
+    It connects at its first use, and creates the tables of logd if they are missing.
+    """
+
+    _cursor_type = Cursor
+
+    def transaction(self) -> AbstractAsyncContextManager[Cursor]:
+        """A transaction that commits at the end of the block. An exception rolls it back.
+
+        Raises DatabaseUnavailableError, which is a CommitUnknownError if it may have committed.
+        """
+        return self._transaction()
+
+    def _unit_of_run(self, group_id: str | None) -> Unit:
+        return _Unit(self, group_id)
+
+    async def close(self) -> None:
+        """Close the connections, each when its transaction has ended. Idempotent."""
+        self._pool.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.close()
+
+
+def idempotent(
+    database: Database,
+    key: Callable[..., Key] | None = None,
+    *,
+    name: str | None = None,
+    keep: Duration | None = KEEP_S,
+) -> Callable[[Callable[..., Any]], Callable[..., Coroutine[Any, Any, Any]]]:
+    """Decorator: `function(tx, record)` becomes a coroutine `function(record)` that takes effect
+    once for each key. A repeated call returns None. With `tx=` a call joins that transaction.
+
+    `key` gets the same arguments; by default it is the record's place in its topic. Keys count
+    within `name`, by default the function's module and name. They are kept for `keep` (30 days;
+    None: for ever).
+    """
+    checked_database(database, Database)
+    return lambda function: Once(database, function, key, name, keep).wrapper()
+
+
+class Outbox(BaseOutbox):
+    """Records that are stored with the application's rows, and that a relay sends in order."""
+
+    _database_type = Database
+    _producer_type = Producer
+
+    async def add(
+        self,
+        tx: object,
+        topic: str,
+        value: object = None,
+        *,
+        key: object = None,
+        headers: HeadersLike | None = None,
+        partition: int | None = None,
+    ) -> str:
+        """Store a record in the open transaction `tx`, and return its header `logd-id`.
+
+        `tx` is a Cursor, or belongs to sqlite3, psycopg, SQLAlchemy or Django. A key or value that
+        is neither bytes nor str becomes JSON. Raises TransactionStateError if `tx` is not open.
+        """
+        return await self._add(tx, record_row(topic, value, key, headers, partition))
+
+    async def relay(self, producer: Producer[Any, Any]) -> None:
+        """Send each record once, and the database's jobs, until `producer`, the outbox or the
+        database is closed. It connects with the options of `producer`.
+
+        Raises FencedError when a second relay takes over. Once started, it waits out outages.
+        """
+        await self._relay(producer)
+
+    async def pending(self) -> int:
+        """How many records wait for the relay."""
+        return await self._pending()
+
+    async def failed(self, limit: int = 100) -> list[FailedRow]:
+        """The oldest records that the cluster has refused."""
+        return await self._failed(limit)
+
+    async def retry(self) -> int:
+        """Let the relay try the refused records again; return their number."""
+        return await self._store.retry(self.name)

@@ -1,0 +1,169 @@
+"""`logd outbox …`: the outbox in an application's database."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from logd.cli.exits import NotFound, UsageProblem
+from logd.cli.options import Command, group, invocation_of
+
+if TYPE_CHECKING:
+    from logd_client.sql import Database
+
+app = group("Relay records and jobs from an application's database.", name="outbox")
+
+Url = Annotated[
+    str,
+    typer.Argument(
+        metavar="DATABASE_URL",
+        envvar="DATABASE_URL",
+        help="postgresql://user@host/name, or sqlite:///file.db.",
+    ),
+]
+OneOutbox = Annotated[
+    str | None,
+    typer.Option("--outbox", metavar="NAME", help="Only this outbox; for jobs, queue:QUEUE."),
+]
+
+_FAILED_SHOWN = 100
+
+RELAY_HELP = """Send the rows of a database's outbox to their topics and queues, each once.
+
+It runs until Ctrl-C or SIGTERM, and then finishes the rows in hand. A second signal, or a wait of
+20 s, ends it at once with exit code 1. That loses nothing either.
+
+A second relay takes over from the first, which exits with 1. A database or cluster that is down
+ends a relay only at its start, with exit code 3. Later the relay waits for it.
+
+Other users of the machine can see a password in the arguments. Set DATABASE_URL or PGPASSWORD.
+
+\b
+Examples:
+  logd outbox relay postgresql://shop@localhost/shop
+  logd outbox relay sqlite:///shop.db --outbox orders
+"""
+
+
+@app.command("relay", cls=Command, help=RELAY_HELP)
+def relay(
+    ctx: typer.Context,
+    url: Url,
+    outboxes: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--outbox", metavar="NAME", help="Only this outbox, and all jobs; may be repeated."
+        ),
+    ] = None,
+) -> None:
+    import logging
+
+    from logd_client._sql.modes import finish
+    from logd_client._sql.relay import Relay
+    from logd_client._sql.rows import checked_outbox
+    from logd_client.sql import Database
+
+    from logd.cli.connection.connect import open_producer
+    from logd.cli.process.signals import stop_requests
+
+    invocation = invocation_of(ctx)
+    if invocation.timeout_seconds is not None:
+        raise UsageProblem("a relay runs until a signal stops it; leave out --timeout")
+    names = list(dict.fromkeys(map(checked_outbox, outboxes))) if outboxes else None
+    with (
+        stop_requests(20) as is_stopped,
+        Database(url) as db,
+        open_producer(invocation) as producer,
+    ):
+        if producer._options["transactional_id"] is not None and len(names or ()) != 1:
+            raise UsageProblem("a transactional id serves one outbox; name that with --outbox")
+        level = logging.WARNING if invocation.quiet else logging.INFO
+        logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")
+        logger = logging.getLogger("logd.client.outbox")
+        logger.setLevel(level)
+        if _is_missing(db):
+            logger.warning("database %s does not exist, and is created", db._pool.source.where)
+        running = Relay(db._pool, names, producer, is_stopped)
+        finish(running.run())
+        logger.info("stopped; rows sent: %d", running.sent)
+
+
+STATUS_HELP = """Show how many rows wait, and the first 100 that the cluster has refused.
+
+The jobs of the queue emails are in the outbox queue:emails. The command needs no cluster.
+
+\b
+Examples:
+  logd outbox status postgresql://shop@localhost/shop
+  logd outbox status sqlite:///shop.db -F json
+"""
+
+
+@app.command("status", cls=Command, help=STATUS_HELP)
+def status(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
+    import time
+
+    from logd_client._sql.modes import finish
+    from logd_client._sql.store import Store
+
+    from logd.cli.terminal.output import emit
+
+    with _existing(ctx, url) as db:
+        backlog = finish(Store(db._pool).backlog(outbox))
+        failed = finish(Store(db._pool).failed(outbox, _FAILED_SHOWN))
+    rows = [(*each[:4], f"{max(0, time.time() - each.oldest_ms / 1000):.0f}s") for each in backlog]
+    refused = [("Failed", ("ROW", "OUTBOX", "TOPIC", "ERROR"), failed)] if failed else []
+    emit(
+        invocation_of(ctx),
+        document={
+            "backlog": [each._asdict() for each in backlog],
+            "failed": [each._asdict() for each in failed],
+        },
+        tables=[("", ("OUTBOX", "TOPIC", "WAITING", "FAILED", "OLDEST"), rows), *refused],
+        names=list(dict.fromkeys(each.outbox for each in backlog)),
+    )
+
+
+RETRY_HELP = """Let the relay try again the rows that the cluster has refused.
+
+\b
+Examples:
+  logd outbox retry postgresql://shop@localhost/shop
+  logd outbox retry sqlite:///shop.db --outbox queue:emails
+"""
+
+
+@app.command("retry", cls=Command, help=RETRY_HELP)
+def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
+    from logd_client._sql.modes import finish
+    from logd_client._sql.store import Store
+
+    from logd.cli.terminal.output import emit
+
+    with _existing(ctx, url) as db:
+        count = finish(Store(db._pool).retry(outbox))
+    emit(
+        invocation_of(ctx),
+        document={"retried": count},
+        tables=[("", ("RETRIED",), [(count,)])],
+        names=[str(count)],
+    )
+
+
+def _is_missing(db: Database) -> bool:
+    import os
+
+    path = db._pool.source.path
+    return path is not None and not os.path.exists(path)
+
+
+def _existing(ctx: typer.Context, url: str) -> Database:
+    from logd_client.sql import Database
+
+    from logd.cli.connection.connect import start_time_limit
+
+    start_time_limit(invocation_of(ctx))
+    if _is_missing(db := Database(url)):
+        raise NotFound(f"database {db._pool.source.where} does not exist")
+    return db

@@ -1,0 +1,1 @@
+"""logd_client.sql against SQLite, PostgreSQL and a real node."""
