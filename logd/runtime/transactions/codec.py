@@ -35,6 +35,8 @@ _STATES: Final = (
 )
 _NOBODY: Final = ProducerEpoch(-1, -1)
 _NONE_ENDED: Final = Ended(_NOBODY, committed=False, raised_epoch=False)
+#: Makes a named tuple without a call in Python, which nearly halves the time of a load.
+_new: Final = tuple.__new__
 
 
 def encode_record(record: Record) -> tuple[bytes, bytes | None]:
@@ -81,7 +83,7 @@ def decode_record(key: bytes | None, value: bytes | None) -> Record:
     try:
         if not key:
             raise ValueError("it has no key")
-        return Record(key.decode(), None if value is None else _decode_entry(value))
+        return _new(Record, (key.decode(), None if value is None else _decode_entry(value)))
     except (struct.error, ValueError, IndexError) as error:
         raise DataLossError(
             f"the record of transactional id {(key or b'')[:64]!r} is malformed: {error}",
@@ -93,26 +95,26 @@ def _decode_entry(value: bytes) -> Entry:
     fields = _FIXED.unpack_from(value)
     _, state, producer_id, epoch, said_id, said_epoch, last_id, last_epoch = fields[:8]
     committed, raised, timeout_ms, changed_ms, started_ms, ongoing, owed = fields[8:]
-    partitions, end = _decode_topics(value, _FIXED.size, ongoing)
-    unmarked, end = _decode_topics(value, end, owed)
+    partitions: tuple[TopicPartitionId, ...] = ()
+    unmarked, end = partitions, _FIXED.size
+    if ongoing or owed:
+        partitions, end = _decode_topics(value, end, ongoing)
+        unmarked, end = _decode_topics(value, end, owed)
     if end != len(value):
         raise ValueError(f"{len(value) - end} bytes are left over")
-    return Entry(
-        _STATES[state],
-        ProducerEpoch(producer_id, epoch),
-        timeout_ms,
-        changed_ms,
-        None if said_id < 0 else ProducerEpoch(said_id, said_epoch),
-        None if last_id < 0 else Ended(ProducerEpoch(last_id, last_epoch), committed, raised),
-        started_ms,
-        partitions,
-        unmarked,
+    producer = _new(ProducerEpoch, (producer_id, epoch))
+    said = None if said_id < 0 else _new(ProducerEpoch, (said_id, said_epoch))
+    last = None
+    if last_id >= 0:
+        last = _new(Ended, (_new(ProducerEpoch, (last_id, last_epoch)), committed, raised))
+    state = _STATES[state]
+    return _new(
+        Entry,
+        (state, producer, timeout_ms, changed_ms, said, last, started_ms, partitions, unmarked),
     )
 
 
 def _decode_topics(value: bytes, at: int, topics: int) -> tuple[tuple[TopicPartitionId, ...], int]:
-    if not topics:
-        return (), at
     partitions: list[TopicPartitionId] = []
     for _ in range(topics):
         topic_id, count = _TOPIC.unpack_from(value, at)
