@@ -80,7 +80,7 @@ MUTANTS = (
     Mutant(
         "a-leave-is-no-news",
         "groups/parked_heartbeats",
-        "        case Forgotten() if not isinstance(record.key, OffsetKey):\n"
+        "        case Forgotten() if not isinstance(record.key, OffsetKey | PendingKey):\n"
         "            return record.key.group_id\n",
         "        case Forgotten():\n            return ''\n",
         f"{_UNIT}::test_everything_that_moves_partitions_is_news",
