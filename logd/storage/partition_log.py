@@ -39,7 +39,14 @@ from logd.storage.segment_list import SegmentList
 from logd.storage.snapshots import SnapshotFiles
 from logd.storage.sync import SyncPoint, SyncState
 from logd.storage.truncation import active_base, cut_segments, rebuild_producers
-from logd.storage.writing import Appended, AppendedWithTime, BatchWriter, is_full, roll_is_due
+from logd.storage.writing import (
+    Appended,
+    AppendedMarker,
+    AppendedWithTime,
+    BatchWriter,
+    is_full,
+    roll_is_due,
+)
 
 
 class PartitionLog:
@@ -220,7 +227,10 @@ class PartitionLog:
                 next_offset = known.base_offset + header.last_offset_delta + 1
                 return kind(known.base_offset, next_offset, known.append_time_ms, True)
         elif header.attributes & TRANSACTIONAL_BIT:
-            batch, header = self.transactions.place(batch, header, self.written_end)
+            placed, header = self.transactions.place(batch, header, self.written_end)
+            marker = AppendedMarker(*self._store(placed, header, leader_epoch, now_ms, kind))
+            marker.placed = placed
+            return marker
         return self._store(batch, header, leader_epoch, now_ms, kind)
 
     def append_stored(self, batch: Buffer, header: BatchHeader, *, append_ms: int) -> None:

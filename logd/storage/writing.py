@@ -48,6 +48,16 @@ class AppendedWithTime(Appended):
     __slots__ = ()
 
 
+class AppendedMarker(Appended):
+    """Where a marker lies, which the log has completed."""
+
+    #: The marker with its first offset and stable end.
+    placed: bytes
+
+    def as_stored(self, batch: Buffer, leader_epoch: int) -> bytes:
+        return super().as_stored(self.placed, leader_epoch)
+
+
 class BatchWriter:
     """Holds the open file of the active segment, pinned, between one batch and the next."""
 
