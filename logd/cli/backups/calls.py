@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from logd_client._administering import transactions_of
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
@@ -19,6 +20,7 @@ from logd.runtime.quorum.image_codec import decode_image
 if TYPE_CHECKING:
     from google.protobuf.message import Message
     from logd_client._engine.admin import AdminEngine
+    from logd_client.transaction_info import TransactionInfo
 
 T = TypeVar("T")
 
@@ -61,10 +63,11 @@ class Calls:
     """Repeats a call through changes of leader, for up to `request_timeout_ms`."""
 
     def __init__(self, engine: AdminEngine) -> None:
+        self._engine = engine
         self._cluster = engine.cluster
         self.clock = engine.clock
         self.new_id = engine.calls.new_id
-        self._timeout_ms = engine.cluster.config.request_timeout_ms
+        self.timeout_ms = engine.cluster.config.request_timeout_ms
         #: The newest that was read.
         self.image = ClusterImage()
 
@@ -78,9 +81,12 @@ class Calls:
         self.image = decode_image(answer.image)
         return self.image
 
+    async def open_transactions(self) -> list[TransactionInfo]:
+        return await transactions_of(self._engine).listing(only_open=True)
+
     async def anywhere(self, method: str, request: Message) -> Any:
         return await self._patiently(
-            lambda _: self._cluster.ask(method, request, timeout_ms=self._timeout_ms)
+            lambda _: self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
         )
 
     async def at_leader(
@@ -96,7 +102,7 @@ class Calls:
             if topic is None:
                 raise TopicGoneError("the topic has been deleted", retriable=False)
             if len(self.image.nodes) == 1:
-                return await self._cluster.ask(method, request, timeout_ms=self._timeout_ms)
+                return await self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
             leader_id = topic.partition(request.partition).leader_id
             if self._cluster.address_of(leader_id) is None:
                 raise NotLeaderError(
@@ -104,13 +110,13 @@ class Calls:
                     hint="see `logd cluster health`, then run this command again to continue",
                 )
             return await self._cluster.ask_node(
-                leader_id, method, request, timeout_ms=self._timeout_ms / 2
+                leader_id, method, request, timeout_ms=self.timeout_ms / 2
             )
 
         return await self._patiently(call)
 
     async def _patiently(self, call: Callable[[bool], Awaitable[Any]]) -> Any:
-        deadline_ms, pause_ms = self.clock.monotonic_ms() + self._timeout_ms, 0
+        deadline_ms, pause_ms = self.clock.monotonic_ms() + self.timeout_ms, 0
         while True:
             try:
                 return await call(pause_ms > 0)

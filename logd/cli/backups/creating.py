@@ -1,7 +1,8 @@
 """Takes a backup: the metadata, then the groups, then the ends of all logs, then their batches.
 
 This order keeps effects with their causes. No saved group offset lies beyond its saved log, and
-whatever a job wrote before it was saved as done is saved too.
+whatever a job wrote before it was saved as done is saved too. `transactions` says what a cluster
+with transactions adds.
 """
 
 from __future__ import annotations
@@ -12,14 +13,17 @@ from typing import Final, NamedTuple
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire import BatchHeader, empty_batch, read_header, verify_batch
+from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import MIB
 
 from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_lanes
 from logd.cli.backups.folder import Backup, ChunkWriter, Folder, SavedLog, log_name
+from logd.cli.backups.transactions import CopiedMarkers, wait_for_commits
 from logd.metadata import TopicImage, replay
 from logd.metadata.records import TopicDeleted
 from logd.metadata.restore import is_restoring
+from logd.model.names import TRANSACTION_TOPIC_ID
 from logd.model.queue_config import is_queue
 
 READ_BYTES: Final = MIB
@@ -39,7 +43,15 @@ class Created(NamedTuple):
 class _LogCopy:
     """Brings the copy of one partition up to a cut."""
 
-    def __init__(self, calls: Calls, folder: Folder, topic: TopicImage, partition: int) -> None:
+    def __init__(
+        self,
+        calls: Calls,
+        folder: Folder,
+        markers: CopiedMarkers,
+        topic: TopicImage,
+        partition: int,
+    ) -> None:
+        self._markers = markers
         self._calls = calls
         self._folder = folder
         self.topic = topic
@@ -48,6 +60,8 @@ class _LogCopy:
         self.saved = SavedLog(0, 0)
         #: Stays false if the topic is deleted meanwhile.
         self.is_complete = False
+        #: Whether its end had to follow the cleaner.
+        self._is_later = False
         self._writer: ChunkWriter | None = None
         self._end_offset = 0
         #: The log at the first cut.
@@ -64,7 +78,7 @@ class _LogCopy:
         return answer
 
     async def cut(self) -> None:
-        """Note where the log ends. Of two cuts, the first is the end of a queue's decisions."""
+        """Note where the log ends. Of two cuts, the first ends a queue's decisions, and commits."""
         try:
             found = await self._read(0, 0)
             self._first, self._end_offset = self._first or found, found.end_offset
@@ -115,10 +129,17 @@ class _LogCopy:
             # What the cleaner removed for the sake of later records needs these records.
             if is_passed or (self._take(part) and part.cleaned_end > decided_end):
                 decided_end = self._end_offset = part.end_offset
+                self._is_later |= not is_passed
         self._finish_chunk()
         if self.saved.chunks != before.chunks:
             self._folder.note(self.name, self.saved)
         self.saved = self.saved._replace(decided_end=decided_end)
+
+    def result(self) -> SavedLog:
+        """What the manifest says, once all logs are copied."""
+        # The cleaner may have removed a record for the sake of any committed one.
+        late = () if self._is_later else self._markers.late(self.name)
+        return self.saved._replace(late_markers=late)
 
     async def _can_continue(self, found: pb.ReadLogResponse) -> bool:
         saved = self.saved
@@ -153,6 +174,8 @@ class _LogCopy:
                     f"{header.base_offset}, and the one before it ends at {end}"
                 )
             is_cleaned |= header.records_count <= header.last_offset_delta
+            if header.is_transactional:
+                self._take_transactional(header)
             position, end = position + header.size, header.next_offset
         self._writer = self._writer or self._folder.new_chunk(self.name, base_offset)
         self._writer.write(batches)
@@ -163,6 +186,13 @@ class _LogCopy:
             self._finish_chunk()
             self._folder.note(self.name, self.saved)
         return is_cleaned
+
+    def _take_transactional(self, header: BatchHeader) -> None:
+        assert self._first is not None, "a log is copied after its cut"
+        if not self.saved.has_transactions:
+            self.saved = self.saved._replace(has_transactions=True)
+        if is_marker(header):
+            self._markers.add(self.name, header, self._first.end_offset)
 
     def _finish_chunk(self) -> None:
         if self._writer is not None:
@@ -187,8 +217,12 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
         raise LogdError("this cluster is being restored", hint="finish `logd backup restore` first")
     assert image.cluster_id is not None, "a cluster that answers is formed"
     folder.begin(image.cluster_id.hex())
+    markers, has_transactions = CopiedMarkers(), TRANSACTION_TOPIC_ID in image.topics
+    if has_transactions:
+        image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])
+        await wait_for_commits(calls)
     copies = [
-        _LogCopy(calls, folder, topic, state.partition)
+        _LogCopy(calls, folder, markers, topic, state.partition)
         for topic in image.topics_by_name()
         for state in topic.partitions
     ]
@@ -200,14 +234,17 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
     await in_lanes(lambda each: each.copy(of_groups), groups)
     queues = [each for each in others if is_queue(each.topic.config)]
     await in_lanes(_LogCopy.cut, queues, _ENDS_AT_ONCE)
-    await in_lanes(_LogCopy.cut, others, _ENDS_AT_ONCE)
+    for _ in range(2 if has_transactions else 1):
+        if has_transactions:
+            await wait_for_commits(calls)
+        await in_lanes(_LogCopy.cut, others, _ENDS_AT_ONCE)
     _load_earlier(folder, others, progress)
     progress.begin("copying", sum(each.missing_bytes for each in others))
     await in_lanes(lambda each: each.copy(progress), others)
     for topic_id in {each.topic.topic_id for each in copies if not each.is_complete}:
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
-    logs = {each.name: each.saved for each in copies if each.topic.topic_id in image.topics}
+    logs = {each.name: each.result() for each in copies if each.topic.topic_id in image.topics}
     backup = Backup(max(folder.numbers(), default=0) + 1, calls.new_id(), began_ms, image, logs)
     folder.commit(backup)
     return Created(backup, of_groups.done + progress.done)

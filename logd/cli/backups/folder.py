@@ -52,17 +52,27 @@ class SavedLog(NamedTuple):
     #: Leader epoch and checksum of the last batch, by which the next backup knows the same log.
     last_batch: str = ""
     chunks: tuple[Chunk, ...] = ()
+    #: Whether a chunk may hold a transactional batch or a marker.
+    has_transactions: bool = False
+    #: The offsets of markers whose transactions are not restored, because they may not be whole.
+    late_markers: tuple[int, ...] = ()
 
     @property
     def size(self) -> int:
         return sum(chunk.size for chunk in self.chunks)
 
     def to_json(self) -> dict[str, Any]:
-        return {**self._asdict(), "chunks": [chunk._asdict() for chunk in self.chunks]}
+        fields = {**self._asdict(), "chunks": [chunk._asdict() for chunk in self.chunks]}
+        if not self.has_transactions:
+            # A release without transactions reads the rest.
+            del fields["has_transactions"], fields["late_markers"]
+        return fields
 
     @classmethod
     def from_json(cls, fields: dict[str, Any]) -> SavedLog:
-        return cls(**fields)._replace(chunks=tuple(Chunk(**each) for each in fields["chunks"]))
+        chunks = tuple(Chunk(**each) for each in fields["chunks"])
+        late_markers = tuple(fields.get("late_markers", ()))
+        return cls(**fields)._replace(chunks=chunks, late_markers=late_markers)
 
 
 class Backup(NamedTuple):

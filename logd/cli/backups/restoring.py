@@ -22,6 +22,7 @@ from logd_wire.words import counted
 
 from logd.cli.backups.calls import Calls, Progress, in_lanes
 from logd.cli.backups.folder import Backup, Folder, log_name
+from logd.cli.backups.transactions import Outcomes
 from logd.cli.exits import UsageProblem
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
 from logd.metadata import ClusterImage, TopicImage, image_records, replay
@@ -221,6 +222,11 @@ class Restoration:
         log = self._backup.logs[name]
         needed_from = max(end, log.start_offset)
         self._progress.add(sum(each.size for each in log.chunks if each.end_offset <= needed_from))
+        # Of the whole log, because a transaction's marker may be any distance ahead.
+        outcomes = Outcomes(
+            self._folder.batches(name, log.chunks if log.has_transactions else ()),
+            frozenset(log.late_markers),
+        )
         chunks = (chunk for chunk in log.chunks if chunk.end_offset > needed_from)
         for header, batch in self._folder.batches(name, chunks):
             self._progress.add(len(batch))
@@ -228,6 +234,9 @@ class Restoration:
                 continue
             yield from _empty_batches(end, header.base_offset)
             end = header.next_offset
+            if header.is_transactional:
+                yield outcomes.restored(header, batch), end
+                continue
             is_late = header.is_control and header.base_offset >= log.decided_end
             yield as_control(empty_batch(header.base_offset, end, 0)) if is_late else batch, end
         yield from _empty_batches(end, log.end_offset)

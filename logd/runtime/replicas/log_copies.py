@@ -9,7 +9,13 @@ from typing import Final, NamedTuple
 from logd_wire import read_header, verify_batch
 from logd_wire.batch import CRC, CRC_FIELD_POSITION, CRC_POSITION, HEADER
 from logd_wire.checksum import crc32c
-from logd_wire.errors import CorruptBatchError, LogdError, NotLeaderError, OffsetOutOfRangeError
+from logd_wire.errors import (
+    CorruptBatchError,
+    InvalidRecordError,
+    LogdError,
+    NotLeaderError,
+    OffsetOutOfRangeError,
+)
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
@@ -126,6 +132,11 @@ def _adopted(batches: bytes, leader_epoch: int) -> bytes:
         header = verify_batch(batches, position)
         if header.base_offset != expected:
             raise CorruptBatchError(f"a batch begins at {header.base_offset}, not at {expected}")
+        if header.is_transactional:
+            raise InvalidRecordError(
+                f"the batch at offset {expected} belongs to a transaction of another cluster",
+                hint="restore with a `logd backup` that knows transactions",
+            )
         own = header._replace(
             leader_epoch=leader_epoch, producer_id=-1, producer_epoch=-1, base_sequence=-1
         )
