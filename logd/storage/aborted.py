@@ -19,9 +19,7 @@ from logd.storage.sidecar import decode_sidecar
 ABORTED_SUFFIX: Final = ".aborted"
 ABORTED_MAGIC: Final = b"logd-ab\0"
 _ENTRY: Final = struct.Struct(">qqqq")
-#: A search skips blocks of so many entries.
-_SMALL_BLOCK: Final = 32
-_LARGE_BLOCK: Final = 2048
+_NONE: Final = (1 << 32) - 1
 
 
 class AbortedTransaction(NamedTuple):
@@ -35,10 +33,10 @@ class AbortedTransaction(NamedTuple):
 class AbortedIndex:
     """The entries of one segment as parallel arrays, ascending by marker.
 
-    Readers may search while the writer appends: it appends to `_markers` last, and never removes.
+    Readers may search while the writer appends: it appends to `_markers` last. Entries stay.
     """
 
-    __slots__ = ("_firsts", "_large", "_markers", "_producers", "_small", "_stable_ends")
+    __slots__ = ("_firsts", "_lower", "_markers", "_producers", "_stable_ends", "_waiting")
 
     def __init__(self, payload: bytes = b"") -> None:
         """`payload`: what `encode` returned."""
@@ -46,9 +44,9 @@ class AbortedIndex:
         self._firsts = array("q")
         self._stable_ends = array("q")
         self._markers = array("q")
-        # The least first offset in each full block.
-        self._small = array("q")
-        self._large = array("q")
+        # For each entry, the next one with a lower first offset; and those that have none yet.
+        self._lower = array("I")
+        self._waiting = array("I")
         for entry in _ENTRY.iter_unpack(payload):
             self.add(*entry)
 
@@ -60,44 +58,33 @@ class AbortedIndex:
 
     def add(self, producer_id: int, first_offset: int, marker_offset: int, stable_end: int) -> None:
         """Add the entry of a marker behind all others."""
+        at, waiting = len(self._markers), self._waiting
+        while waiting and self._firsts[waiting[-1]] > first_offset:
+            self._lower[waiting.pop()] = at
+        waiting.append(at)
+        self._lower.append(_NONE)
         self._producers.append(producer_id)
         self._firsts.append(first_offset)
         self._stable_ends.append(stable_end)
-        count = len(self._firsts)
-        if not count % _SMALL_BLOCK:
-            self._small.append(min(self._firsts[-_SMALL_BLOCK:]))
-            if not count % _LARGE_BLOCK:
-                self._large.append(min(self._small[-_LARGE_BLOCK // _SMALL_BLOCK :]))
         self._markers.append(marker_offset)
 
     def collect(self, start: int, end: int, found: list[AbortedTransaction]) -> bool:
         """Add those that overlap `[start, end)` to `found`; return whether no later segment can.
 
         The search ends at a stable end that has reached `end`. One long transaction puts that far
-        away, so blocks in which nothing begins below `end` are skipped.
+        away, so an entry that begins too late leads straight to the next that begins earlier.
         """
         firsts, markers, stable_ends = self._firsts, self._markers, self._stable_ends
         count = len(markers)
         at = bisect_left(markers, start, 0, count)
         while at < count:
-            if firsts[at] < end:
-                found.append(AbortedTransaction(self._producers[at], firsts[at], markers[at]))
+            first_offset = firsts[at]
+            if first_offset < end:
+                found.append(AbortedTransaction(self._producers[at], first_offset, markers[at]))
             if stable_ends[at] >= end:
                 return True
-            at += 1
-            if not at % _SMALL_BLOCK:
-                at = self._skip(at, count, end)
+            at = at + 1 if first_offset < end else self._lower[at]
         return count > 0 and stable_ends[count - 1] >= end
-
-    def _skip(self, at: int, count: int, end: int) -> int:
-        """Return the first block from `at` on that is not full, or has a first offset below."""
-        small, large = self._small, self._large
-        while at + _SMALL_BLOCK <= count and small[at // _SMALL_BLOCK] >= end:
-            at += _SMALL_BLOCK
-            if not at % _LARGE_BLOCK:
-                while at + _LARGE_BLOCK <= count and large[at // _LARGE_BLOCK] >= end:
-                    at += _LARGE_BLOCK
-        return at
 
     def encode(self) -> bytes:
         """Return the payload of the file."""
