@@ -7,10 +7,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from logd_wire import BatchHeader, read_header
+from logd_wire.control import MarkerRecord, is_marker, read_marker
 from logd_wire.errors import ConfigError, CorruptBatchError
 from logd_wire.limits import BATCH_HEADER_BYTES
 from logd_wire.words import counted
 
+from logd.storage.aborted import ABORTED_SUFFIX, decode_aborted
 from logd.storage.cleaner.state import FILE_NAME as STATE_FILE
 from logd.storage.cleaner.state import decode_state
 from logd.storage.damage import Damage
@@ -37,7 +39,7 @@ from logd.storage.walk import Walker
 class DumpEntry(NamedTuple):
     """One thing in a file: its kind, the byte it lies at, and its fields by name.
 
-    Kinds: batch, damage, index, time, digest, producer, epoch, ledger, floor, entry.
+    Kinds: batch, damage, index, time, digest, aborted, producer, epoch, ledger, floor, entry.
     """
 
     kind: str
@@ -69,7 +71,7 @@ def dump_file(path: str | Path, *, verify: bool = False) -> Iterator[DumpEntry]:
     return _sidecar(target, name)
 
 
-def _batch_entry(position: int, header: BatchHeader) -> DumpEntry:
+def _batch_entry(position: int, header: BatchHeader, marker: MarkerRecord | None) -> DumpEntry:
     fields: dict[str, int | str | bool] = {
         "base_offset": header.base_offset,
         "last_offset": header.last_offset,
@@ -86,6 +88,13 @@ def _batch_entry(position: int, header: BatchHeader) -> DumpEntry:
     }
     if header.is_control:
         fields["control"] = True
+    if header.is_transactional:
+        fields["transactional"] = True
+    if marker is not None:
+        fields["marker"] = "commit" if marker.commit else "abort"
+        fields["coordinator_epoch"] = marker.coordinator_epoch
+        fields["first_offset"] = marker.first_offset
+        fields["stable_end"] = marker.stable_end
     return DumpEntry("batch", position, fields)
 
 
@@ -102,7 +111,8 @@ def _headers(path: Path) -> Iterator[DumpEntry]:
             except CorruptBatchError as error:
                 yield DumpEntry("damage", position, {"reason": error.message})
                 return
-            yield _batch_entry(position, header)
+            batch = file.pread(header.size, position) if is_marker(header) else b""
+            yield _batch_entry(position, header, read_marker(batch, 0, header))
             position += header.size
     finally:
         file.close()
@@ -124,7 +134,8 @@ def _verified(path: Path, base: int) -> Iterator[DumpEntry]:
             if isinstance(item, Damage):
                 yield _damage_entry(item)
             else:
-                yield _batch_entry(item.position, item.header)
+                marker = read_marker(item.buffer, item.at, item.header)
+                yield _batch_entry(item.position, item.header, marker)
         if walker.position < size:
             reason = f"{size - walker.position} bytes at the end are not batches"
             yield DumpEntry("damage", walker.position, {"reason": reason})
@@ -213,11 +224,13 @@ _DECODERS = {
     INDEX_SUFFIX: decode_index,
     TIME_INDEX_SUFFIX: decode_time_index,
     DIGEST_SUFFIX: decode_digest,
+    ABORTED_SUFFIX: decode_aborted,
     SNAPSHOT_SUFFIX: decode_snapshot,
 }
 _KINDS = {
     INDEX_SUFFIX: "index",
     TIME_INDEX_SUFFIX: "time",
     DIGEST_SUFFIX: "digest",
+    ABORTED_SUFFIX: "aborted",
     SNAPSHOT_SUFFIX: "producer",
 }

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from logd_wire.errors import ConfigError
 
+from logd.storage.aborted import ABORTED_SUFFIX
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.damage import Damage
 from logd.storage.data_dir import LEDGER, PARTITIONS, QUARANTINE, RAFT, parse_partition_name
@@ -227,13 +228,26 @@ def _verify_segment(
     report.end_offset = fresh.next_offset if not damaged else max(fresh.next_offset, expected)
     segment.sealed = following is not None
     segment.next_offset = fresh.next_offset
-    known = segment.load_digest(files, _identity(directory))
-    if known and not damaged and segment.header_crc != fresh.header_crc:
+    _verify_digest(files, segment, None if damaged else fresh, report)
+
+
+def _verify_digest(
+    files: RealFiles, segment: Segment, fresh: Segment | None, report: PartitionReport
+) -> None:
+    """Compare what lies beside a segment with what its walk counted; None: that met damage."""
+    if not segment.load_digest(files, _identity(segment.directory)):
+        if segment.sealed:
+            lacks = "digest or no .aborted file" if fresh and fresh.aborted else "digest"
+            report.notes.append(f"{segment.path} has no {lacks}; it is made when the node needs it")
+    elif fresh is not None and segment.header_crc != fresh.header_crc:
         report.problems.append(
             f"{segment.path} holds other batches than were sealed there (digest)"
         )
-    if not known and following is not None:
-        report.notes.append(f"{segment.path} has no digest; it is made when the node needs it")
+    elif fresh is not None and list(segment.aborted or ()) != list(fresh.aborted or ()):
+        report.problems.append(
+            f"{segment.sidecar(ABORTED_SUFFIX)} does not name the transactions that the segment "
+            "aborts; delete it, and the next start makes it anew"
+        )
 
 
 def _verify_tail(

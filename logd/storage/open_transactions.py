@@ -183,7 +183,7 @@ class OpenTransactions:
     def decode(self, payload: bytes) -> int:
         """Take, being new, what `encode` put at the start of `payload`; return its size."""
         self.last_marker, count = _HEAD.unpack_from(payload)
-        size = _HEAD.size + count * _OPEN.size
+        size: int = _HEAD.size + count * _OPEN.size
         held = []
         for *fields, held_from, end_offset in _OPEN.iter_unpack(payload[_HEAD.size : size]):
             found = OpenTransaction(*fields)

@@ -9,6 +9,7 @@ import sys
 
 from tests.support.copying_mutants import COPYING_MUTANTS
 from tests.support.planting import Mutant, Table
+from tests.support.transaction_log_mutants import TRANSACTION_LOG_MUTANTS
 
 MUTANTS = (
     Mutant(
@@ -426,6 +427,7 @@ MUTANTS = (
         "tests/unit/storage/test_queue_cleaning.py",
     ),
     *COPYING_MUTANTS,
+    *TRANSACTION_LOG_MUTANTS,
 )
 
 TABLE = Table("logd/storage", MUTANTS, "tests/unit/storage", ("tests",))
