@@ -140,14 +140,7 @@ class Broker:
             find=self.find,
         )
         self.messages = Messages(
-            LocalQueues(
-                self.writable,
-                metadata.wait_applied,
-                queues,
-                self._fetch_budget,
-                spawn,
-                lambda: metadata.applied_index,
-            ),
+            self._local_queues(spawn),
             config=config,
             metadata=metadata,
             new_producer=self.init_producer_id,
@@ -159,6 +152,16 @@ class Broker:
             logs, transactions, self, config=config, clock=ports.clock, spawn=spawn
         )
         transactions.write_markers = self.transaction_gate.write_markers
+
+    def _local_queues(self, spawn: Spawn) -> LocalQueues:
+        return LocalQueues(
+            self.writable,
+            self._metadata.wait_applied,
+            self.queues,
+            self._fetch_budget,
+            spawn,
+            lambda: self._metadata.applied_index,
+        )
 
     @property
     def image(self) -> ClusterImage:
