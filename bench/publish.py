@@ -22,6 +22,7 @@ from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
 from bench.single import tables as single_tables
 from bench.steady import tables as steady_tables
+from bench.transactions import tables as transactions_tables
 
 _PARTS = {
     "jobs": jobs_tables,
@@ -30,6 +31,7 @@ _PARTS = {
     "amqp": amqp_tables,
     "steady": steady_tables,
     "single": single_tables,
+    "transactions": transactions_tables,
 }
 
 

@@ -1,4 +1,4 @@
-"""This project's blocking client: `send_and_wait`, or a job's `send`."""
+"""This project's blocking client: `send_and_wait`, a transaction, or a job's `send`."""
 
 from __future__ import annotations
 
@@ -17,6 +17,20 @@ def send_records(task: Task, measure: Measure) -> None:
         call_in_turn(measure, partial(producer.send_and_wait, task.topic, value_of(task)))
 
 
+def send_transactions(task: Task, measure: Measure) -> None:
+    value = value_of(task)
+    producer: Producer[bytes, bytes] = Producer(
+        task.address, **measure.configured({"transactional_id": task.topic})
+    )
+
+    def call() -> None:
+        with producer.transaction():
+            producer.send(task.topic, value)
+
+    with producer:
+        call_in_turn(measure, call)
+
+
 def send_jobs(task: Task, measure: Measure) -> None:
     with App(task.address, **measure.configured({})) as app:
 
@@ -29,7 +43,8 @@ def send_jobs(task: Task, measure: Measure) -> None:
 
 def main() -> None:
     task = task_of_arguments()
-    (send_jobs if task.api == "job" else send_records)(task, Measure(task))
+    senders = {"job": send_jobs, "transaction": send_transactions}
+    senders.get(task.api, send_records)(task, Measure(task))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""Transactions and the outbox: `python -m bench.transactions`."""
