@@ -12,9 +12,9 @@ from logd_wire.errors import ClosedError
 
 from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.calls import ConsumerCalls
-from logd_client._consumer.membership import Committable, OnCommit, tell_committed
+from logd_client._consumer.membership import OnCommit, tell_committed
 from logd_client._consumer.state import only_of
-from logd_client.values import Deserializer, Record, TopicPartition
+from logd_client.values import Committable, Deserializer, Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import enum
 import operator
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from datetime import UTC, datetime
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from logd_wire import Headers, RecordFields
 from logd_wire.deferred import dataclass
@@ -417,6 +417,10 @@ class ConsumerStatus:
     heartbeat_age_ms: float | None = None
     #: How long what is assigned may still be read without another answer.
     session_left_ms: float | None = None
+
+
+#: What `commit` takes: where to go on, a finished record or several; None: all that was returned.
+Committable = Mapping[TopicPartition, int] | Record[Any, Any] | Iterable[Record[Any, Any]] | None
 
 
 def time_to_ms(when: Time) -> int:

@@ -381,9 +381,10 @@ static PyObject *finish_given(speed_state *state, batch_fields *fields, PyObject
                                 ? become_batch(area)
                                 : copied_batch(area->bytes, area->size));
     }
-    PyObject *attributes = fields->attributes == 0
-                               ? Py_NewRef(compression)
-                               : PyObject_CallMethod(compression, "__or__", "i", fields->attributes);
+    PyObject *attributes =
+        fields->attributes == 0
+            ? Py_NewRef(compression)
+            : PyObject_CallMethod(compression, "__or__", "i", fields->attributes);
     if (attributes == NULL)
         return NULL;
     PyObject *batch =

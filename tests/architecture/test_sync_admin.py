@@ -29,6 +29,7 @@ PAIRS = {
     "QueueAdmin": set(),
     "StoredJob": set(),
     "Task": set(),
+    "Transaction": set(),
 }
 TYPES = {
     "AsyncBulkDelivery": "BulkDelivery",

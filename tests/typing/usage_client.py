@@ -272,7 +272,7 @@ def transactions(consumer: Consumer[bytes, Order]) -> None:
             assert_type(transaction.id, TransactionId)
             producer.send_offsets(consumer)
         assert_type(producer.last_transaction(), EndedTransaction | None)
-        consumer.run(lambda record: assert_type(record, Record[bytes, Order]), producer=producer)
+        consumer.run(lambda record: producer.send("t", record.key), producer=producer)
 
 
 async def asynchronous() -> None:

@@ -11,7 +11,6 @@ from logd_wire import deferred
 from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
-from logd_client._consumer.membership import Committable
 from logd_client._consumer.run import BatchView, Run, Work, check_handlers
 from logd_client._consumer.state import (
     checked,
@@ -27,7 +26,15 @@ from logd_client._core.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import wait_for
 from logd_client.on_error import DeadLetter, OnError, Stop, stop
-from logd_client.values import Offset, OffsetAndTimestamp, Record, Time, TopicPartition, time_to_ms
+from logd_client.values import (
+    Committable,
+    Offset,
+    OffsetAndTimestamp,
+    Record,
+    Time,
+    TopicPartition,
+    time_to_ms,
+)
 
 if TYPE_CHECKING:
     from logd_client._consumer import units

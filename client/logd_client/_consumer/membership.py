@@ -6,7 +6,6 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
-from typing import Any
 
 from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, ConfigError, LogdError
@@ -16,10 +15,8 @@ from logd_client._core.group_member import Subscription
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._engine.group import GroupSession
 from logd_client.rebalance import Callbacks
-from logd_client.values import Record, TopicPartition
+from logd_client.values import Committable, Record, TopicPartition
 
-#: What `commit` takes: where to go on, a finished record or several; None: all that was returned.
-Committable = Mapping[TopicPartition, int] | Record[Any, Any] | Iterable[Record[Any, Any]] | None
 #: Called once with (error, offsets), the error None where they were stored.
 OnCommit = Callable[[LogdError | None, Mapping[TopicPartition, int]], object]
 

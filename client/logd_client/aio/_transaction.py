@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Protocol, Self
 
 from logd_wire.errors import (
     ClosedError,
@@ -15,11 +15,18 @@ from logd_wire.errors import (
 
 from logd_client._producing import Appender, BaseProducer
 from logd_client.transaction_values import EndedTransaction, TransactionId
+from logd_client.values import Committable
 
 if TYPE_CHECKING:
-    from logd_client._consumer.base import BaseConsumer
-    from logd_client._consumer.membership import Committable
     from logd_client._core.transaction import Progress
+    from logd_client._engine.consumer import ConsumerEngine
+    from logd_client._runtime import Lifecycle
+
+
+class AnyConsumer(Protocol):
+    """A `Consumer` of either client."""
+
+    _life: Lifecycle[ConsumerEngine]
 
 
 class Transaction:
@@ -99,7 +106,7 @@ class TransactionCalls(BaseProducer):
         self._appender.need_transactional_id()
         return Transaction(self._appender)
 
-    async def send_offsets(self, consumer: BaseConsumer, offsets: Committable = None) -> None:
+    async def send_offsets(self, consumer: AnyConsumer, offsets: Committable = None) -> None:
         """Commit offsets of the consumer's group with the open transaction. `offsets` as in
         `Consumer.commit`; None: behind everything that was returned so far.
 

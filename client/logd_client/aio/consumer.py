@@ -11,10 +11,10 @@ from logd_wire import shortcut
 from logd_wire.errors import ClosedError
 
 from logd_client._config import ConsumerOptions, options_from
-from logd_client._consumer.membership import Committable, OnCommit, tell_committed
+from logd_client._consumer.membership import OnCommit, tell_committed
 from logd_client._consumer.state import only_of
 from logd_client.aio._consumer.calls import ConsumerCalls
-from logd_client.values import Deserializer, Record, TopicPartition
+from logd_client.values import Committable, Deserializer, Record, TopicPartition
 
 K_co = TypeVar("K_co", covariant=True)
 V_co = TypeVar("V_co", covariant=True)

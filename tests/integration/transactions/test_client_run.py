@@ -62,6 +62,20 @@ async def test_batches_at_hand_share_a_transaction(cluster, max_records, transac
 
 @pytest.mark.parametrize("way", ["each_record", "each_batch"])
 @in_memory
+async def test_nothing_is_committed_before_its_transaction(cluster, way):
+    await fill(cluster, 4)
+    seen = []
+
+    async def look(_number):
+        await asyncio.sleep(0.05)
+        seen.append(await committed(cluster) or 0)
+
+    await Copier(cluster, look).run(way)
+    assert (seen, await committed(cluster)) == ([0, 0, 0, 0], 4)
+
+
+@pytest.mark.parametrize("way", ["each_record", "each_batch"])
+@in_memory
 async def test_stop_commits_what_is_before_the_failure(cluster, way):
     await fill(cluster, 8)
     copier = Copier(cluster, fail_at_3_and_6)

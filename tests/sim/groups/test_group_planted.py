@@ -167,7 +167,7 @@ BUGS = (
     Bug(
         "what was handed out is committed",
         READING,
-        "                reader.tp: reader.finished\n                for reader in self._readers(",
+        "                reader.tp: offset\n                for reader in self._readers(",
         "                reader.tp: reader.position or 0\n"
         "                for reader in self._readers(",
         "leave",

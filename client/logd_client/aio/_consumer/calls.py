@@ -11,7 +11,6 @@ from logd_wire import deferred
 from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
-from logd_client._consumer.membership import Committable
 from logd_client._consumer.run import BatchView, Run, Work, check_handlers
 from logd_client._consumer.state import (
     checked,
@@ -28,7 +27,15 @@ from logd_client._runtime import until_done
 from logd_client.aio._consumer.waiting import _result, wait_for_news
 from logd_client.aio._turns import TakesTurns
 from logd_client.on_error import DeadLetter, OnError, Stop, stop
-from logd_client.values import Offset, OffsetAndTimestamp, Record, Time, TopicPartition, time_to_ms
+from logd_client.values import (
+    Committable,
+    Offset,
+    OffsetAndTimestamp,
+    Record,
+    Time,
+    TopicPartition,
+    time_to_ms,
+)
 
 if TYPE_CHECKING:
     from logd_client._producing import BaseProducer
