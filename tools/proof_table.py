@@ -279,6 +279,7 @@ PROOFS: tuple[Proof, ...] = (
             "tests/integration/jobs",
             "tests/integration/runtime/test_cluster_faults.py",
             "tests/integration/runtime/test_replication.py",
+            "tests/integration/sql",
             "tests/security/test_login_passwords.py",
         ),
     ),

@@ -48,6 +48,9 @@ class JobLane(Lane):
             self._count = 1
             await self._store.change(state, None, refused={next(iter(jobs)): error})
             return
+        if (planned := sum(len(batch.rows) for batch in plan)) < len(jobs):
+            # Reading far more than a round takes would cost most of the time.
+            self._count = planned
         try:
             state = await self._store.change(state, [batch._asdict() for batch in plan])
         except Overtaken:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import itertools
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any, Final
 
 from logd_wire.errors import ConfigError, TransactionStateError
@@ -32,14 +33,23 @@ async def join(tx: object, mode: Mode, pool: Pool | None = None) -> Link:
     Raises ConfigError, or TransactionStateError if no transaction is open.
     """
     link = await _link_of(tx, mode)
-    if link.has_tables or await tables.exist(link):
+    if link.has_tables:
         return link
-    if pool is not None and not link.is_sqlite:
-        # Created in `tx`, the tables would make other transactions wait until it ends.
-        async with pool.connection():
-            pass
-    if not await tables.exist(link):
-        await tables.create(link)
+    if link.is_sqlite:
+        try:
+            # A transaction that reads first does not wait for a relay's lock: it fails.
+            await link.run("DELETE FROM logd_outbox WHERE 0")
+        except Exception as error:
+            if "no such table" not in str(error):
+                raise
+            await tables.create(link)
+    elif not await tables.exist(link):
+        if pool is not None:
+            # Created in `tx`, the tables would make other transactions wait until it ends.
+            async with pool.connection():
+                pass
+        if not await tables.exist(link):
+            await tables.create(link)
     return link
 
 
@@ -109,6 +119,11 @@ class _Django(Link):
             cursor.execute(statement, parameters)
             return Result(cursor.fetchall() if cursor.description else (), cursor.rowcount)
 
+    @contextlib.asynccontextmanager
+    async def savepoint(self) -> AsyncIterator[None]:
+        with sys.modules["django.db.transaction"].atomic(self.native.alias):
+            yield
+
 
 def _of_django(tx: Any) -> Link:
     # A cursor names its connection.
@@ -123,6 +138,9 @@ def _of_django(tx: Any) -> Link:
 class _SqlAlchemy(Link):
     """A synchronous Connection of SQLAlchemy, with any driver."""
 
+    #: The Session or Connection of the application.
+    owner: Any
+
     async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
         numbers = itertools.count()
         text = sys.modules["sqlalchemy"].text(
@@ -131,6 +149,20 @@ class _SqlAlchemy(Link):
         named = {f"p{number}": value for number, value in enumerate(parameters or ())}
         result = await self.call(self.native.execute, text, named)
         return Result(result.all()) if result.returns_rows else Result(rowcount=result.rowcount)
+
+    @contextlib.asynccontextmanager
+    async def savepoint(self) -> AsyncIterator[None]:
+        # A Session has to flush before it, and to forget the objects of a block that fails.
+        nested = await self.call(self.owner.begin_nested)
+        try:
+            if self.owner is not self.native:
+                # A Session sets the savepoint only when it uses its connection.
+                await self.call(self.owner.connection)
+            yield
+        except BaseException:
+            await self.call(nested.rollback)
+            raise
+        await self.call(nested.commit)
 
 
 async def _of_sqlalchemy(tx: Any, mode: Mode) -> Link:
@@ -150,7 +182,7 @@ async def _of_sqlalchemy(tx: Any, mode: Mode) -> Link:
         raise _none_open("SQLAlchemy")
     connection = tx if hasattr(tx, "dialect") else await call(tx.connection)
     link = _SqlAlchemy(connection, call, is_sqlite=_is_sqlite(connection.dialect.name))
-    proxy = connection.connection
+    link.owner, proxy = tx, connection.connection
     if not link.is_sqlite:
         if proxy.dbapi_connection.autocommit:
             raise _none_open("SQLAlchemy")

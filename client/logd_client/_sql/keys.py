@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import hashlib
 import inspect
@@ -15,6 +14,7 @@ from typing import Any, Final
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration, positive_ms
+from logd_client._sql.connection import Connection
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase
 from logd_client._sql.joining import join
@@ -95,17 +95,10 @@ class Once:
                 return await once(cursor._link(), cursor)
         link = await join(tx, self._mode, self._database._pool)
         # The caller may catch an error and commit. The key must not stay without its effect then.
-        await link.run("SAVEPOINT logd_once")
-        try:
+        async with link.savepoint():
             result = await once(link, tx)
-        except BaseException:
-            with contextlib.suppress(Exception):
-                await link.run("ROLLBACK TO SAVEPOINT logd_once")
-                await link.run("RELEASE SAVEPOINT logd_once")
-            raise
-        if isinstance(tx, BaseCursor):
-            tx._link().check_transaction()
-        await link.run("RELEASE SAVEPOINT logd_once")
+            if isinstance(link, Connection):
+                link.check_transaction()
         return result
 
     async def _claim(self, link: Link, key: bytes) -> bool:
@@ -126,7 +119,7 @@ class Once:
 def _name_of(function: Any) -> str:
     if not hasattr(function, "__qualname__"):
         raise ConfigError(f"{type(function).__name__} has no name", hint='pass name="…"')
-    module = function.__module__.replace("__mp_main__", "__main__")
+    module = str(function.__module__).replace("__mp_main__", "__main__")
     return f"{module}.{function.__qualname__}"[-NAME_BYTES_MAX:]
 
 

@@ -70,7 +70,7 @@ class Lane:
         self._count = min(ROUND_ROWS, 2 * self._count)
 
 
-def is_about_row(error: BaseException) -> bool:
+def is_about_row(error: BaseException | None) -> bool:
     """Whether the cluster will always refuse a row as it is."""
     if isinstance(error, TransactionStateError) or not isinstance(error, LogdError):
         return False

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
@@ -55,6 +56,19 @@ class Link:
         if result.rows and isinstance(result.rows[0], Mapping):
             return result._replace(rows=[tuple(row.values()) for row in result.rows])
         return result
+
+    @contextlib.asynccontextmanager
+    async def savepoint(self) -> AsyncIterator[None]:
+        """An exception undoes the block, and leaves the transaction usable."""
+        await self.run("SAVEPOINT logd")
+        try:
+            yield
+        except BaseException:
+            with contextlib.suppress(Exception):
+                await self.run("ROLLBACK TO SAVEPOINT logd")
+                await self.run("RELEASE SAVEPOINT logd")
+            raise
+        await self.run("RELEASE SAVEPOINT logd")
 
     def _spelled(self, statement: Any) -> Any:
         return _for_sqlite(statement) if self.is_sqlite else statement

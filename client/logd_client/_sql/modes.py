@@ -32,6 +32,23 @@ def finish(work: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a coroutine of the synchronous client has suspended")
 
 
+class _FairSemaphore:
+    """A semaphore that a thread cannot release and take again while another one waits."""
+
+    def __init__(self, count: int) -> None:
+        self._turn, self._free = threading.Lock(), threading.Semaphore(count)
+        self.release = self._free.release
+
+    def acquire(self, timeout: float) -> bool:
+        deadline = time.monotonic() + timeout
+        if not self._turn.acquire(timeout=timeout):
+            return False
+        try:
+            return self._free.acquire(timeout=max(0.0, deadline - time.monotonic()))
+        finally:
+            self._turn.release()
+
+
 class Blocking:
     """How a thread waits."""
 
@@ -57,7 +74,7 @@ class Blocking:
         life.wait_closed()
 
     def semaphore(self, count: int) -> Any:
-        return threading.Semaphore(count)
+        return _FairSemaphore(count)
 
     async def acquire(self, semaphore: Any, seconds: float) -> bool:
         return bool(semaphore.acquire(timeout=seconds))

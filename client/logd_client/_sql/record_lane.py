@@ -160,9 +160,12 @@ class RecordLane(Lane):
         self, state: State, suspects: list[Row], cause: BaseException | None, error: LogdError
     ) -> None:
         """Raises `error` unless one of `suspects` is to blame for it."""
-        if not (suspects and isinstance(cause, LogdError)):
+        if isinstance(error, FencedError):
             raise error
-        if not (is_about_row(cause) or isinstance(cause, UnknownTopicError | AuthError)):
+        is_known = isinstance(cause, UnknownTopicError | AuthError) or is_about_row(cause)
+        if not (suspects and is_known and isinstance(cause, LogdError)):
+            # A producer waits for a topic that it has seen before, even if that is deleted.
+            await self.close()
             raise error
         row = suspects[0]
         if not is_about_row(cause) and all(each.topic == row.topic for each in suspects):
@@ -174,9 +177,12 @@ class RecordLane(Lane):
             # Otherwise each of many such rows would abort a full round.
             self._count = 1
             await self._store.change(state, None, refused={row.id: cause})
+            if isinstance(cause, UnknownTopicError):
+                # A retry must see the partitions that are added meanwhile.
+                await self.close()
 
     async def close(self) -> None:
         producer, self._producer = self._producer, None
         if producer is not None:
-            with contextlib.suppress(LogdError):
+            with contextlib.suppress(LogdError, TimeoutError):
                 await self._mode.call(producer.close, 0)

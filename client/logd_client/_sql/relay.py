@@ -27,6 +27,8 @@ _POLL_S: Final = 0.01
 _STOP_S: Final = 0.1
 #: An idle relay looks so often whether another has taken over.
 _CHECK_S: Final = 1.0
+#: The timeout of a round's transaction. A relay that dies holds readers back for so long.
+_ROUND_MS: Final = 15_000
 
 
 class Relay:
@@ -167,6 +169,7 @@ class Relay:
         made._environment = model._environment
         own = {
             "transactional_id": transactional_id,
+            "transaction_timeout_ms": min(model._options["transaction_timeout_ms"], _ROUND_MS),
             "acks": "all",
             "enable_idempotence": True,
             "key_serializer": None,

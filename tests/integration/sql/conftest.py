@@ -2,6 +2,7 @@ import pytest
 from logd_client import Admin, Producer
 from logd_client.sql import Database
 
+from logd.testing import serve
 from tests.support.databases import database_url, postgres  # noqa: F401
 
 
@@ -13,9 +14,10 @@ def db(database_url):  # noqa: F811
         yield database
 
 
-@pytest.fixture
-def address(logd_node):
-    return logd_node.grpc
+@pytest.fixture(scope="session")
+def address():
+    with serve({"auto.create.topics.enable": False}) as node:
+        yield node.grpc
 
 
 @pytest.fixture

@@ -165,7 +165,7 @@ def test_expired_keys_are_deleted(db):
     brief("a")
     keys = map(str, range(10**6))
     old = "SELECT name FROM logd_keys WHERE key = %s"
-    until(lambda: brief(next(keys)) or query(db, old, (b"a",)) == [("kept",)])
+    until(lambda: [brief(next(keys)) for _ in range(100)] and len(query(db, old, (b"a",))) < 2)
     assert query(db, old, (b"a",)) == [("kept",)]
 
 

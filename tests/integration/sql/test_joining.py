@@ -11,12 +11,13 @@ import pytest
 import sqlalchemy
 from logd_client import App, ConfigError
 from logd_client.aio import sql as aio
-from logd_client.sql import Database, Outbox
+from logd_client.sql import Database, Outbox, idempotent
 from logd_wire.errors import TransactionStateError
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
 
-from tests.integration.sql.scenes import query
+from tests.integration.sql.scenes import effects, query
+from tests.support.samples import in_proof
 
 
 def stored(url):
@@ -64,6 +65,31 @@ def test_s65_in_a_transaction_of_sqlalchemy(database_url):
     assert stored(database_url) == [b"session", b"connection"]
 
 
+def test_s11_a_failed_call_takes_only_its_own_objects_from_a_session(db, database_url):
+    class Base(DeclarativeBase):
+        pass
+
+    class Effect(Base):
+        __tablename__ = "effects"
+        what = mapped_column(sqlalchemy.Text, primary_key=True)
+
+    @idempotent(db, key=lambda what: "one key")
+    def apply(session, what):
+        session.flush()
+        session.add(Effect(what=what))
+        if what == "fails":
+            raise KeyError
+
+    engine = sqlalchemy.create_engine(database_url.replace("postgresql:", "postgresql+psycopg:"))
+    with Session(engine) as session, session.begin():
+        session.add(Effect(what="before"))
+        for what in ("fails", "once", "again"):
+            with contextlib.suppress(KeyError):
+                apply(what, tx=session)
+    engine.dispose()
+    assert effects(db) == ["before", "once"]
+
+
 async def test_s65_in_transactions_of_asyncio(database_url):
     path = path_of(database_url)
     url = database_url.replace("postgresql:", "postgresql+psycopg:")
@@ -94,11 +120,12 @@ import django
 from django.conf import settings
 from django.db import connection, transaction
 from logd_client import App, ConfigError, LogdError
-from logd_client.sql import Database, Outbox
+from logd_client.sql import Database, Outbox, idempotent
 
 settings.configure(DATABASES={{"default": {database!r}}})
 django.setup()
-outbox, queue = Outbox(Database({url!r})), App().queue("q")
+db = Database({url!r})
+outbox, queue = Outbox(db), App().queue("q")
 try:
     outbox.add(connection, "t", "alone")
 except LogdError as error:
@@ -107,13 +134,15 @@ with contextlib.suppress(KeyError), transaction.atomic():
     queue.add("work", "lost", tx=connection)
     raise KeyError
 with transaction.atomic() as nothing:
-    outbox.add(connection, "t", "kept")
+    once = idempotent(db, str)(lambda tx, value: outbox.add(tx, "t", value))
+    once("kept", tx=connection), once("kept", tx=connection)
     with contextlib.suppress(ConfigError):
         queue.add("work", tx=nothing)
 """
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("database_url", ["postgres", in_proof("sqlite")], indirect=True)
 def test_s65_in_a_transaction_of_django(database_url):
     if path := path_of(database_url):
         database = {"ENGINE": "django.db.backends.sqlite3", "NAME": path}

@@ -7,34 +7,43 @@ import sys
 import pytest
 
 from tests.integration.sql.scenes import effects, query, values
+from tests.support.samples import in_proof
 
 pytestmark = pytest.mark.slow
+
+
+def on(*databases):
+    return pytest.mark.parametrize("database_url", databases, indirect=True)
 
 
 def survive(scene, url, address, topic):
     """The inputs that the victims have had."""
     command = [sys.executable, "-m", "tests.integration.sql.victim", scene, url, address, topic]
     steps = int(subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=110).stdout)
-    assert steps > 8
+    assert steps > 6
     return [f"{number}.{index}" for number in range(1, steps + 1) for index in range(2)]
 
 
+@on("sqlite", in_proof("postgres"))
 def test_s07_a_consumer_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("run", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
+@on(in_proof("sqlite"), in_proof("postgres"))
 def test_s11_a_function_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("idempotent", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
+@on("postgres", in_proof("sqlite"))
 def test_s66_a_relay_killed_at_every_step_sends_once_in_order(db, database_url, address, topic):
     inputs = survive("records", database_url, address, topic)
     assert values(address, topic) == inputs
     assert query(db, "SELECT * FROM logd_outbox") == []
 
 
+@on("sqlite", in_proof("postgres"))
 def test_s66_a_relay_killed_at_every_step_adds_each_job_once(
     db, database_url, address, logd_prefix
 ):

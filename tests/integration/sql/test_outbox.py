@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from logd_client import (
-    Admin,
     App,
     ConfigError,
     FencedError,
@@ -125,22 +124,35 @@ def test_a_refused_row_is_set_aside_aloud_and_can_be_retried(db, address, admin,
     assert values(address, topic) == ["a", "b", large]
 
 
+def test_the_rows_of_a_missing_topic_wait_in_order_while_others_go(
+    db, address, admin, topic, caplog
+):
+    outbox, missing = Outbox(db), f"{topic}-missing"
+    add(db, outbox, missing, "a", "b")
+    add(db, outbox, topic, "c")
+    with relaying(outbox, address):
+        until(lambda: outbox.pending() == 2)
+        assert f"topic '{missing}' of outbox 'default' waits" in caplog.text
+        add(db, outbox, missing, "d")
+        admin.create_topic(missing, partitions=1)
+        until(lambda: is_drained(db))
+    assert values(address, missing) == ["a", "b", "d"]
+
+
 @pytest.mark.slow
-@pytest.mark.logd({"topics.auto_create": False})
-def test_the_rows_of_a_missing_topic_wait_in_order_while_others_go(logd_own_node, caplog):
-    address = logd_own_node.grpc
-    with Database("sqlite://") as db, Admin(address) as admin:
-        outbox = Outbox(db)
-        admin.create_topic("there", partitions=1)
-        add(db, outbox, "missing", "a", "b")
-        add(db, outbox, "there", "c")
-        with relaying(outbox, address):
-            until(lambda: outbox.pending() == 2)
-            assert "topic 'missing' of outbox 'default' waits" in caplog.text
-            add(db, outbox, "missing", "d")
-            admin.create_topic("missing", partitions=1)
-            until(lambda: is_drained(db))
-    assert values(address, "missing") == ["a", "b", "d"]
+def test_a_topic_that_is_deleted_under_the_relay_holds_only_its_own_rows(address, admin, topic):
+    hasty = {"transaction_timeout_ms": 1_000}
+    with Database("sqlite://") as db, relaying(outbox := Outbox(db), address, **hasty):
+        admin.create_topic(gone := f"{topic}-gone", partitions=1)
+        add(db, outbox, gone, "a")
+        until(lambda: is_drained(db))
+        admin.delete_topic(gone)
+        add(db, outbox, gone, "b")
+        add(db, outbox, topic, "c")
+        until(lambda: outbox.pending() == 1)
+        admin.create_topic(gone, partitions=1)
+        until(lambda: is_drained(db))
+    assert values(address, gone) + values(address, topic) == ["b", "c"]
 
 
 @pytest.mark.slow

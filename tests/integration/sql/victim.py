@@ -1,7 +1,7 @@
 """`python -m tests.integration.sql.victim SCENE URL ADDRESS TOPIC` kills a program at every step.
 
 For each step there is new input, a child that is killed before that step, and a child that does
-the rest. A step is an SQL statement or a write to the node. It prints the number of inputs.
+the rest. A step is a write to the database or to the node. It prints the number of inputs.
 """
 
 import itertools
@@ -17,7 +17,7 @@ from logd_client._sql.link import Link
 from logd_client._sql.store import Store
 from logd_client.sql import Database, Outbox, idempotent
 
-from tests.integration.sql.scenes import effect
+from tests.integration.sql.scenes import effect, query
 
 SCENE, URL, ADDRESS, TOPIC = sys.argv[1:]
 
@@ -31,7 +31,8 @@ def die_at(step):
         async def wrapper(self, *arguments):
             if flushes:
                 await self.flush()
-            if next(steps) == step:
+            only_reads = name == "execute" and arguments[0].split()[0] in ("SELECT", "WITH", "SET")
+            if not only_reads and next(steps) == step:
                 os.kill(os.getpid(), signal.SIGKILL)
             return await method(self, *arguments)
 
@@ -66,6 +67,7 @@ def relay(db):
 
     Store.waiting = until_empty
     outbox.relay(Producer(ADDRESS))
+    Store.waiting = waiting
 
 
 def consume(db, number):
@@ -83,28 +85,30 @@ def consume(db, number):
         if record.offset == 2 * number - 1:
             consumer.wakeup()
 
-    if SCENE == "run":
-        with db.transaction() as tx:
-            if tx.execute("SELECT 1 FROM logd_offsets WHERE next = %s", (2 * number,)).fetchone():
-                return
-        consumer.run(apply, database=db)
-    else:
-        once = idempotent(db)(apply)
-        consumer.seek(partition, 2 * number - 2)
-        for _ in range(2):
-            once(consumer.getone(timeout=60))
+    with consumer:
+        if SCENE == "idempotent":
+            once = idempotent(db)(apply)
+            consumer.seek(partition, 2 * number - 2)
+            for _ in range(2):
+                once(consumer.getone(timeout=60))
+        elif not query(db, "SELECT 1 FROM logd_offsets WHERE next = %s", (2 * number,)):
+            consumer.run(apply, database=db)
 
 
-def child(number, *, adds=False, step=None):
+def program(number, *, adds=False, step=None):
+    with Database(URL) as db:
+        if adds:
+            add(db, number)
+        if step:
+            die_at(step)
+        relay(db) if SCENE in ("records", "jobs") else consume(db, number)
+
+
+def child(number, **options):
     """Whether it has ended by itself."""
     if (pid := os.fork()) == 0:
         try:
-            db = Database(URL)
-            if adds:
-                add(db, number)
-            if step:
-                die_at(step)
-            relay(db) if SCENE in ("records", "jobs") else consume(db, number)
+            program(number, **options)
             os._exit(0)
         finally:
             traceback.print_exc()
@@ -114,10 +118,10 @@ def child(number, *, adds=False, step=None):
     return code == 0
 
 
-if "postgres" in URL:
-    __import__("psycopg")
-for number in itertools.count(1):
-    if child(number, adds=True, step=number):
+# The children inherit what this imports.
+program(1, adds=True)
+for number in itertools.count(2):
+    if child(number, adds=True, step=number - 1):
         break
     assert child(number)
 print(number)
