@@ -80,7 +80,8 @@ class AbortedIndex:
         while at < count:
             first_offset = firsts[at]
             if first_offset < end:
-                found.append(AbortedTransaction(self._producers[at], first_offset, markers[at]))
+                fields = (self._producers[at], first_offset, markers[at])
+                found.append(tuple.__new__(AbortedTransaction, fields))
             if stable_ends[at] >= end:
                 return True
             at = at + 1 if first_offset < end else self._lower[at]

@@ -9,9 +9,10 @@ from logd_wire import read_header
 from logd_wire.control import MarkerRecord, encode_marker, read_marker
 from logd_wire.errors import FencedError, OutOfOrderSequenceError, TransactionStateError
 
-from logd.storage import MemoryFiles, Moment, RealFiles, Verdict, clean, open_transactions
+from logd.storage import MemoryFiles, Moment, RealFiles, Verdict, clean
 from logd.storage.aborted import ABORTED_MAGIC, AbortedIndex
 from logd.storage.inspect import dump_file, verify_directory
+from logd.storage.open_transactions import NOTES_KEPT, OpenTransactions
 from logd.storage.sidecar import encode_sidecar, identity_of, version_of
 from tests.unit.storage.compaction_kit import (
     COMPACT,
@@ -131,13 +132,15 @@ def test_an_id_with_an_open_transaction_is_not_forgotten():
     assert log.producer_ids == 1
 
 
-def test_a_high_watermark_far_behind_has_no_stable_end_rather_than_a_wrong_one(monkeypatch):
-    monkeypatch.setattr(open_transactions, "NOTES_KEPT", 2)
-    log = create()
-    for epoch in range(5):
-        send(log, 1, epoch=epoch)
-        end(log, 1, commit=True, epoch=epoch + 1)
-    assert [log.stable_end(mark) for mark in range(11)] == [None] * 4 + [4, 4, 6, 6, 8, 8, 10]
+def test_a_high_watermark_far_behind_has_no_stable_end_rather_than_a_wrong_one():
+    transactions, header = OpenTransactions(), read_header(make_batch(producer=(1, 0, 0)))
+    offsets = range(4 * NOTES_KEPT + 2)
+    for offset in offsets[::2]:
+        transactions.add_batch(header, offset, NOW_MS)
+        transactions.add_marker(1, offset + 1)
+    assert [transactions.stable_end(mark) for mark in offsets] == [
+        None if mark < 2 * NOTES_KEPT else mark - mark % 2 for mark in offsets
+    ]
 
 
 def test_after_a_start_the_stable_end_waits_for_the_last_marker_only():
