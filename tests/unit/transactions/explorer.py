@@ -6,6 +6,7 @@ transactions time out and the client starts again, `faults` times in all. The la
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from functools import cache
 from typing import NamedTuple
@@ -116,9 +117,10 @@ class Explorer:
         self.parents = {World(faults): None}
         self.entries = set()
 
-    def run(self):
+    def run(self, states_max=math.inf):
+        """Check all states, or the nearest so many; returns how many."""
         queue = deque(self.parents)
-        while queue:
+        while queue and len(self.parents) - len(queue) < states_max:
             world = queue.popleft()
             self.entries.add(world.coordinator.entry)
             try:
@@ -132,7 +134,7 @@ class Explorer:
                     error.add_note(str(world))
                     world = self.parents[world]
                 raise
-        return len(self.parents)
+        return len(self.parents) - len(queue)
 
     def _decide(self, world, request, connection=None):
         state, reply = decide(self.kind, world.coordinator, request, connection)

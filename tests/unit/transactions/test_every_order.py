@@ -24,7 +24,7 @@ def test_a_million_states(record_figure):
     states = 0
     for protocol, transactions, faults in ((1, 3, 3), (2, 5, 3)):
         explorer = Explorer(protocol, transactions=transactions, faults=faults)
-        states += explorer.run()
+        states += explorer.run(states_max=550_000)
         assert any(entry and entry.producer.producer_id for entry in explorer.entries)
     record_figure("states", states)
     assert states >= 1_000_000
