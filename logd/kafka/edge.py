@@ -90,6 +90,8 @@ class Session:
     number: int = 0
     #: The transactional id that was initialized last, and the number that counts for it since.
     initialized: tuple[str, int] = ("", 0)
+    #: The connection is closed when it has been idle this long; 0: the listener's limit applies.
+    idle_ms_max: int = 0
     #: Called once the current response is sent or the connection is gone.
     after_response: Callable[[], None] | None = None
     #: Called when the connection is gone.

@@ -118,6 +118,8 @@ class KafkaServer:
             if waited_ms > timeouts_ms.get(each.phase, waited_ms):
                 why = f"it {each.phase.value} within {waited_ms // 1000} s"
                 each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))
+            elif each.phase is Phase.IDLE and 0 < each.session.idle_ms_max < waited_ms:
+                each.abort()
             elif each.session.login is not None and not each.session.login.holds():
                 each.stop()
             elif _is_late_with_login(each, now_ms):

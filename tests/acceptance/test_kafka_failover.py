@@ -133,3 +133,17 @@ def test_a_member_of_each_library_reads_on(cluster, name):
             scenario.produce(writer, name, [0, 1], range(3, 5))
         client.eventually("consumed", *scenario.stored([0, 1], range(5)))
         client.eventually(f"committed {name} {name}", 5, 5)
+
+
+@pytest.mark.proof
+def test_librdkafka_commits_offsets_in_a_transaction_after_the_group_has_moved(cluster):
+    cluster.ask(lambda admin: admin.create_topic("t", partitions=2))
+    with running("confluent-classic", bootstrap(cluster)) as client:
+        client.expect("transact x 60000", "ok")
+        client.expect("write t g 1", "ok")
+        client.expect("end commit", "ok")
+        leading_coordinator(cluster, "g", "t").kill()
+        # The record makes the client read metadata that lack the node.
+        client.expect(f"write t g 2 {scenario.record(0, 0)}", "ok")
+        client.expect("end commit", "ok")
+        client.eventually("committed g t", 2, 2)

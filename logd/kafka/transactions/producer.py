@@ -23,6 +23,11 @@ from logd.model.transactions import ProducerEpoch, Transactional
 
 #: Of EndTxn and of TxnOffsetCommit.
 _FIRST_VERSION_OF_V2: Final = 5
+#: When the group's coordinator has failed and left the metadata, librdkafka hangs behind
+#: AddOffsetsToTxn until one of its connections closes or opens (its issue 5511). The connection
+#: to the transaction's coordinator carries nothing else, so it is closed after this silence.
+OFFSETS_SILENCE_MS: Final = 5_000
+_LIBRDKAFKA: Final = ("librdkafka", "confluent-kafka")
 
 
 def _producer(request: Fields, prefix: str = "") -> ProducerEpoch:
@@ -34,6 +39,8 @@ def _next(producer: ProducerEpoch) -> Fields:
 
 
 def _connection(call: Call, transactional_id: str) -> int:
+    """The number that a request of V1 carries. The request ends the silence behind offsets."""
+    call.session.idle_ms_max = 0
     initialized, number = call.session.initialized
     return max(call.session.number, number if initialized == transactional_id else 0)
 
@@ -97,6 +104,8 @@ async def add_offsets(call: Call, request: Fields) -> Fields:
         )
     except LogdError as error:
         return {"error_code": coordinator_code(call, "AddOffsetsToTxn", error)}
+    if call.session.software.startswith(_LIBRDKAFKA):
+        call.session.idle_ms_max = OFFSETS_SILENCE_MS
     return {}
 
 

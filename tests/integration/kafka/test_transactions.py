@@ -9,6 +9,7 @@ import pytest
 
 from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.errors import Code
+from logd.kafka.transactions.producer import OFFSETS_SILENCE_MS
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import MODERN, column
@@ -224,3 +225,19 @@ async def test_a_late_commit_of_v1_does_not_end_the_next_transaction(kafka):
     await other.call("ApiVersions", 3)
     again.call = partial(patiently, other)
     assert not await again.end(3, committed=False)
+
+
+async def test_a_silence_of_librdkafka_behind_its_offsets_closes_the_connection(kafka):
+    clients = {name: await kafka.connect() for name in ("librdkafka", "confluent-kafka-go", "java")}
+    for key_type, key in enumerate("gx"):
+        await patiently(clients["java"], "FindCoordinator", 2, key=key, key_type=key_type)
+    for name, client in clients.items():
+        await client.call("ApiVersions", 3, client_software_name=name)
+        producer = Producer(partial(patiently, client))
+        assert (await producer.initialize(), await producer.add_offsets()) == (0, 0)
+        if name == "confluent-kafka-go":
+            assert not await producer.end(3)
+    kafka.server.sweep(kafka.node.ports.clock.monotonic_ms() + OFFSETS_SILENCE_MS + 1)
+    assert await clients.pop("librdkafka").is_closed()
+    for client in clients.values():
+        assert (await client.call("ApiVersions", 3))["api_keys"]
