@@ -1,4 +1,4 @@
-"""Produce, and InitProducerId without a transactional id."""
+"""Produce."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from collections.abc import Awaitable
 from struct import Struct
 from typing import Final, cast
 
-from logd_wire.errors import AuthError, ChecksumError, ErrorCode, LogdError, NotLeaderError
+from logd_wire.errors import ChecksumError, LogdError, NotLeaderError
 from logd_wire.records import Buffer
 
 from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Call, FramesApi, KafkaEdge, Session
+from logd.kafka.edge import FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
 from logd.kafka.outbox import Outbox, Owed
@@ -211,20 +211,6 @@ def _is_passing(result: Result) -> bool:
 
 def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Awaitable[None]:
     return session.state(_Producing).produce(session, frames, outbox)
-
-
-async def init_producer_id(call: Call) -> Fields:
-    """A producer that has an id gets a new one, as from Kafka."""
-    try:
-        producer_id, epoch = await call.edge.services.records.init_producer_id(call.caller)
-    except AuthError:
-        return {"error_code": Code.CLUSTER_AUTHORIZATION_FAILED, "producer_epoch": -1}
-    except LogdError as error:
-        # Any other error means that the controller is away. Every client retries that code.
-        is_final = error.code is ErrorCode.PRODUCER_ID_LIMIT
-        code = code_of(error) if is_final else Code.COORDINATOR_LOAD_IN_PROGRESS
-        return {"error_code": code, "producer_epoch": -1}
-    return {"producer_id": producer_id, "producer_epoch": epoch}
 
 
 APIS: Final = {"Produce": FramesApi(produce)}

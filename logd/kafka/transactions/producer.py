@@ -10,10 +10,9 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import AuthError, ErrorCode, LogdError
 
 from logd.groups import InTransaction
-from logd.kafka import produce
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of
@@ -49,7 +48,7 @@ async def init_producer_id(call: Call, request: Fields) -> Fields:
     """It is heard on any connection: a late one can fence a producer, but tear no transaction."""
     name, transactions = request["transactional_id"], call.edge.services.transactions
     if not name:
-        return await produce.init_producer_id(call)
+        return await _idempotent_producer(call)
     said = _producer(request) if request["producer_id"] >= 0 else None
     try:
         told = await transactions.initialize(
@@ -60,6 +59,20 @@ async def init_producer_id(call: Call, request: Fields) -> Fields:
     # Whatever names the new epoch is sent after this answer, however old the connection is.
     call.session.initialized = (name, transactions.new_connection())
     return _next(told.producer)
+
+
+async def _idempotent_producer(call: Call) -> Fields:
+    """Without a transactional id, a producer that has an id gets a new one, as from Kafka."""
+    try:
+        producer_id, epoch = await call.edge.services.records.init_producer_id(call.caller)
+    except AuthError:
+        return {"error_code": Code.CLUSTER_AUTHORIZATION_FAILED, "producer_epoch": -1}
+    except LogdError as error:
+        # Any other error means that the controller is away. Every client retries that code.
+        is_final = error.code is ErrorCode.PRODUCER_ID_LIMIT
+        code = code_of(error) if is_final else Code.COORDINATOR_LOAD_IN_PROGRESS
+        return {"error_code": code, "producer_epoch": -1}
+    return {"producer_id": producer_id, "producer_epoch": epoch}
 
 
 async def add_partitions(call: Call, request: Fields) -> Fields:
