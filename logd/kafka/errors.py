@@ -132,6 +132,7 @@ _IF_FINAL: Final = {
     Code.REQUEST_TIMED_OUT: Code.POLICY_VIOLATION,
     **dict.fromkeys(
         (
+            Code.CONCURRENT_TRANSACTIONS,
             Code.COORDINATOR_LOAD_IN_PROGRESS,
             Code.KAFKA_STORAGE_ERROR,
             Code.NOT_CONTROLLER,
@@ -140,6 +141,7 @@ _IF_FINAL: Final = {
             Code.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
             Code.NOT_LEADER_OR_FOLLOWER,
             Code.OFFSET_NOT_AVAILABLE,
+            Code.UNSTABLE_OFFSET_COMMIT,
         ),
         Code.UNKNOWN_SERVER_ERROR,
     ),
