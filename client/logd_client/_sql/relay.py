@@ -138,7 +138,9 @@ class Relay:
         if self._pool.is_sqlite:
             # Rows that are held make looking slow. After a round, writers get a turn at the lock.
             await self._mode.sleep(min(_CHECK_S, _POLL_S + 10 * (idle_pass_s or 0)))
-        elif idle_pass_s is None:
+            return
+        await self._store.vacuum(is_idle=idle_pass_s is not None)
+        if idle_pass_s is None:
             await self._store.heard(0)
         else:
             pauses = [left for lane in self._lanes.values() if (left := lane.trouble.left_s)]

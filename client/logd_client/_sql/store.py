@@ -17,6 +17,8 @@ logger = logging.getLogger("logd.client.outbox")
 
 #: A relay reads so much at a time, and at least one row.
 ROUND_BYTES: Final = 4 * 2**20
+_VACUUM_IDLE_ROWS: Final = 10_000
+_VACUUM_BUSY_ROWS: Final = 500_000
 #: The statistics of a table that is emptied all the time mislead the planner into sorting it.
 _RELAY_SETUP: Final = (
     "SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off",
@@ -75,6 +77,7 @@ class Store:
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
+        self._deleted = 0
 
     async def for_relay(self) -> Store:
         """With PostgreSQL, a store with a connection of its own that listens."""
@@ -101,6 +104,13 @@ class Store:
             except Exception as error:
                 connection.raise_if_outage(error)
                 raise
+
+    async def vacuum(self, *, is_idle: bool) -> None:
+        """On PostgreSQL, each look at the outbox passes the rows deleted since its vacuum."""
+        if self._deleted >= (_VACUUM_IDLE_ROWS if is_idle else _VACUUM_BUSY_ROWS):
+            self._deleted = 0
+            # For a role that does not own the table this only gives a notice.
+            await self._read("VACUUM (SKIP_LOCKED, TRUNCATE false) logd_outbox")
 
     async def waiting(self) -> list[str]:
         """The outboxes that have rows to send."""
@@ -133,17 +143,12 @@ class Store:
     async def oldest(self, outbox: str, count: int, without: Collection[str] = ()) -> list[Row]:
         """Up to `count` rows, in order, except those for the topics `without`."""
         others = f" AND topic NOT IN ({', '.join(['%s'] * len(without))})" if without else ""
-        rest = f"FROM logd_outbox WHERE {_OF_OUTBOX}{others}"
-        order = f"ORDER BY id LIMIT {count:d}"
-        sizes = await self._read(f"SELECT id, size {rest} {order}", outbox, *without)
+        statement = f"SELECT id, size FROM logd_outbox WHERE {_OF_OUTBOX}{others}"
+        sizes = await self._read(f"{statement} ORDER BY id LIMIT {count:d}", outbox, *without)
         if not sizes:
             return []
         fitting = sum(total <= ROUND_BYTES for total in accumulate(size for _, size in sizes))
-        last = sizes[max(fitting, 1) - 1][0]
-        found = await self._read(
-            f"SELECT id, {COLUMNS} {rest} AND id <= %s {order}", outbox, *without, last
-        )
-        return list(map(Row._make, found))
+        return await self.rows(outbox, [row_id for row_id, _ in sizes[: max(fitting, 1)]])
 
     async def rows(self, outbox: str, ids: Sequence[int]) -> list[Row]:
         statement = f"SELECT id, {COLUMNS} FROM logd_outbox WHERE {_OF_OUTBOX} AND {_among(ids)}"
@@ -183,6 +188,7 @@ class Store:
                     outbox,
                     row_id,
                 )
+        self._deleted += len(sent)
         for row_id, error in (refused or {}).items():
             logger.error(
                 "row %d of outbox %r is set aside until `logd outbox retry`: %s",
