@@ -383,6 +383,18 @@ PROOFS: tuple[Proof, ...] = (
         "test_flow_kills.py",
     ),
     of_nodes(
+        "transaction-kills",
+        "a group copies 10^6 records in transactions through 960 kills of copiers, 40 of nodes, "
+        "and commits up to 60 s late: none is doubled, missing or out of order",
+        "test_transaction_kills.py",
+    ),
+    of_nodes(
+        "transaction-upgrade",
+        "three nodes of commit `3738dc2a` upgraded, taken back and upgraded under load: no send "
+        "fails, and transactions are refused with the old nodes' names until the last has gone",
+        "test_transaction_upgrade.py",
+    ),
+    of_nodes(
         "queue-burst",
         "10 000 jobs a second for 10 s into a queue limited to 500: no send fails, and each job "
         "runs once",
