@@ -31,6 +31,9 @@ class JobLane(Lane):
         elif state.pending is not None:
             plan = [Planned(**each) for each in state.pending]
             rows = await store.rows(outbox, [each for batch in plan for each in batch.rows])
+            if await store.state(outbox) != state:
+                # Some rows may be gone, and the others be in a later plan.
+                raise Overtaken
             await self._send(state, plan, {row.id: row.outgoing() for row in rows})
         elif rows := await store.oldest(outbox, self._count):
             await self._plan(state, {row.id: row.outgoing() for row in rows})

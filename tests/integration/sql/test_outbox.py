@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from logd_client import (
+    Admin,
     App,
     ConfigError,
     FencedError,
@@ -19,8 +20,10 @@ from logd_client import (
     aio,
     json_serializer,
 )
+from logd_client._sql.job_lane import JobLane
 from logd_client._sql.link import Link
 from logd_client._sql.modes import finish
+from logd_client._sql.relay import Relay
 from logd_client._sql.store import Overtaken, Store
 from logd_client.aio import sql as aio_sql
 from logd_client.sql import Database, DatabaseUnavailableError, Outbox, idempotent
@@ -261,6 +264,39 @@ def test_two_relays_share_the_jobs_and_pass_one_that_is_too_large(db, address, l
         until(lambda: is_drained(db))
     assert values(address, queue.name) == [str(number) for number in range(30) if number != 9]
     assert query(db, "SELECT id FROM logd_outbox") == [(10,)]
+
+
+def test_a_relay_that_was_frozen_sends_no_part_of_a_refused_batch(
+    address, logd_prefix, producer, monkeypatch
+):
+    rows, send = Store.rows, JobLane._send
+
+    async def note_only(*_):
+        monkeypatch.setattr(JobLane, "_send", send)
+
+    async def frozen_meanwhile(store, *arguments):
+        """Another relay finds the batch too large, and sets its first job aside."""
+        monkeypatch.setattr(Store, "rows", rows)
+        while not query(db, "SELECT 1 FROM logd_outbox WHERE failed = 1"):
+            finish(other.step())
+        return await rows(store, *arguments)
+
+    with Database("sqlite://") as db, App(address) as app, Admin(address) as admin:
+        queue = app.queue(f"{logd_prefix}q", partitions=1)
+        queue.counts()
+        admin.alter_topic(queue.name, set_config={"max.message.bytes": "2000"})
+        with db.transaction() as tx:
+            queue.add_many(queue.job("work", data, tx=tx) for data in ("x" * 3_000, 7))
+        relay = Relay(db._pool, None, producer, lambda: is_drained(db))
+        frozen, other = (JobLane(relay._store, f"queue:{queue.name}", relay._jobs) for _ in "ab")
+        monkeypatch.setattr(JobLane, "_send", note_only)
+        for _ in range(2):
+            finish(other.step())
+        monkeypatch.setattr(Store, "rows", frozen_meanwhile)
+        with pytest.raises(Overtaken):
+            finish(frozen.step())
+        finish(relay.run())
+    assert values(address, queue.name) == ["7"]
 
 
 async def test_s65_with_asyncio(db, database_url, address, topic):
