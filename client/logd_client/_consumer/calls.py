@@ -345,8 +345,6 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
                 raise
         finally:
             run.end()
-            if driver is not None:
-                driver.close()
 
     def _run_once(
         self,

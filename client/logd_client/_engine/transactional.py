@@ -80,14 +80,9 @@ class TransactionalEngine(ProducerEngine):
     # ---- from any thread -----------------------------------------------------------------------
 
     @property
-    def is_in_doubt(self) -> bool:
-        """Whether a commit lacks its answer."""
-        return self._machine.phase is Phase.COMMITTING
-
-    @property
     def is_asking(self) -> bool:
         """Whether a commit lacks its answer, and that may still come."""
-        return self.is_in_doubt and not is_idle(self._calling)
+        return self._machine.phase is Phase.COMMITTING and not is_idle(self._calling)
 
     def begin(self) -> Progress | None:
         """Open a transaction; None: wait for `last_transaction` first."""

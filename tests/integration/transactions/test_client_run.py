@@ -1,10 +1,12 @@
 """`consumer.run(producer=...)`: each record has its effect once, whatever fails."""
 
 import asyncio
+import contextlib
 from collections import Counter
 
 import pytest
-from logd_client import ConfigError, FencedError, on_error
+from logd_client import ConfigError, FencedError, OutcomeUnknownError, on_error
+from logd_client.aio._consumer.units import ProducerUnit
 
 from tests.integration.transactions.client_scenes import (
     calls_of,
@@ -201,6 +203,36 @@ async def test_a_commit_without_an_answer_is_not_done_twice(cluster, cancels):
     await running
     assert await values(cluster) == list(range(6))
     assert set(copier.calls.values()) == {1}
+
+
+def test_a_commit_that_is_answered_just_after_run_has_given_up_is_not_taken_back(monkeypatch):
+    await_outcome = ProducerUnit._await_outcome
+
+    @in_memory
+    async def scenario(cluster):
+        await fill(cluster, 6)
+        copier = Copier(cluster, request_timeout_ms=1_000)
+
+        async def answered_too_late(unit, error):
+            """The I/O thread may get the answer between any two lines of a synchronous `run`."""
+            copier.consumer.wakeup()
+            try:
+                await await_outcome(unit, error)
+            finally:
+                cluster.network.interceptor = None
+                await asyncio.sleep(30)
+                assert (await copier.producer.last_transaction()).committed
+
+        monkeypatch.setattr(ProducerUnit, "_await_outcome", answered_too_late)
+        cluster.network.interceptor = lambda _connection, method, to_server, _data: (
+            method.endswith("/EndTransaction") and not to_server
+        )
+        with contextlib.suppress(OutcomeUnknownError):
+            await copier.run()
+        await copier.consumer.close()
+        assert (await values(cluster), await committed(cluster)) == (list(range(6)), 6)
+
+    scenario()
 
 
 @pytest.mark.parametrize("freezes", [False, True])

@@ -360,8 +360,6 @@ class ConsumerCalls(TakesTurns, BaseConsumer, Generic[K_co, V_co]):
                 raise
         finally:
             run.end()
-            if driver is not None:
-                await driver.close()
 
     async def _run_once(
         self,

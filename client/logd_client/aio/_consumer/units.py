@@ -73,9 +73,6 @@ class Unit:
     async def abort(self) -> None:
         raise NotImplementedError
 
-    async def close(self) -> None:
-        """The run has ended."""
-
     def fault(self, error: Exception) -> Fault:
         """What an error of the handler, or of a method of this class, is due to."""
         raise NotImplementedError
@@ -97,19 +94,16 @@ class ProducerUnit(Unit):
         self.seconds_max = min(Unit.seconds_max, appender.config.transaction_timeout_ms / 4000)
         self._consumer = consumer
         self._transaction = Transaction(appender)
-        self._is_adding_offsets = False
+        self._is_committing = False
 
     async def begin(self) -> None:
-        self._transaction, self._is_adding_offsets = Transaction(self._appender), False
+        self._transaction, self._is_committing = Transaction(self._appender), False
         await self._transaction._begin()
 
     async def commit(self, offsets: Mapping[Held, int]) -> None:
-        progress = self._transaction._progress
-        assert progress is not None
-        self._is_adding_offsets = progress.failure is None
+        self._is_committing = True
         by_name = {held.tp: offset for held, offset in offsets.items()}
         await self._life.arun(self._engine.add_offsets(self._consumer, by_name))
-        self._is_adding_offsets = False
         try:
             await self._transaction._commit()
         except OutcomeUnknownError as error:
@@ -141,8 +135,8 @@ class ProducerUnit(Unit):
         if isinstance(error, FencedError | ClosedError | ForkError) or isinstance(cause, AuthError):
             return Fault.FATAL
         if cause is None:
-            is_own = self._is_adding_offsets or self._engine.is_in_doubt
-            return Fault.FATAL if is_own else Fault.RECORD
+            # A commit that has raised may have taken effect since.
+            return Fault.FATAL if self._is_committing else Fault.RECORD
         if passes(cause) or isinstance(
             cause, OutcomeUnknownError | RebalanceError | TransactionAbortedError
         ):
@@ -207,9 +201,6 @@ class UnitDriver:
         self._batch_type = batch_type
         #: What an error that the unit calls `Fault.RECORD` is due to at this step.
         self._record_fault = Fault.FATAL
-
-    async def close(self) -> None:
-        await self._unit.close()
 
     async def place(self) -> None:
         """Move new partitions to where the unit says."""
