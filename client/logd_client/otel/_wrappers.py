@@ -44,10 +44,13 @@ def install(spans: Spans) -> None:
             (package.Producer, "send_and_wait", _send),
             (package.Producer, "send_many", _send_many),
             (package.Queue, "_add", _add),
-            (import_module(f"{package.__name__}.sql").Outbox, "add", _add_to_outbox),
             (package.Queue, "_add_all", _add_all),
         ):
             _replace(kind, name, partial(_surrounded, partial(around, spans)))
+        # Python may be built without sqlite3.
+        with contextlib.suppress(ImportError):
+            outbox = import_module(f"{package.__name__}.sql").Outbox
+            _replace(outbox, "add", partial(_surrounded, partial(_add_to_outbox, spans)))
         _replace(package.Consumer, "run", partial(_run, spans))
         _replace(package.Queue, "take", partial(_loop, spans))
     _replace(logd_client.Consumer, "__iter__", partial(_loop, spans))

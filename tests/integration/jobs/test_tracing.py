@@ -57,6 +57,17 @@ def traces(caplog):
     assert not [each for each in caplog.get_records("call") if "opentelemetry" in each.name]
 
 
+def test_a_python_without_sqlite_is_traced_too(monkeypatch):
+    for name in ("logd_client.sql", "logd_client.aio.sql"):
+        monkeypatch.setitem(sys.modules, name, None)
+    send = aio.Producer.send
+    otel.instrument()
+    try:
+        assert aio.Producer.send is not send
+    finally:
+        otel.uninstrument()
+
+
 def reader(cluster, **options):
     return cluster.strict_consumer(
         "t", auto_offset_reset="earliest", consumer_timeout_ms=1000, **options
