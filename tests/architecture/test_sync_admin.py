@@ -5,7 +5,8 @@ import inspect
 
 import logd_client
 import pytest
-from logd_client import aio
+from logd_client import aio, sql
+from logd_client.aio import sql as aio_sql
 
 from tools.gen_sync_admin import MODULES, PACKAGE, synchronous
 
@@ -65,6 +66,18 @@ def test_both_clients_have_the_same_signatures_and_docstrings(name):
         each: signature_of(call) for each, call in theirs.items()
     }
     assert {each for each in ours if ours[each].__doc__ != theirs[each].__doc__} == PAIRS[name]
+
+
+def test_both_modules_for_databases_have_the_same_calls():
+    def described(module):
+        return {
+            f"{kind}.{name}": (inspect.signature(call).parameters, call.__doc__)
+            for kind in ("Cursor", "Database", "Outbox")
+            for name, call in calls_of(getattr(module, kind)).items()
+        } | {"idempotent": inspect.signature(module.idempotent).parameters}
+
+    assert sql.__all__ == aio_sql.__all__
+    assert described(sql) == described(aio_sql)
 
 
 @pytest.mark.parametrize("name", ["consumer.py", "producer.py"])

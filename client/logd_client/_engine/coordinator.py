@@ -41,12 +41,12 @@ class Coordinator:
 
     kind = "group"
 
-    def __init__(self, cluster: Cluster, clock: Clock, rng: Rng, group_id: str) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock, rng: Rng, name: str) -> None:
         self._cluster = cluster
         self._clock = clock
         self._rng = rng
         self._backoff = Backoff()
-        self.name = self.group_id = group_id
+        self.name = name
         #: Where it is; empty: not known.
         self.address = ""
         self._epoch = -1
@@ -110,11 +110,11 @@ class Coordinator:
                 delay_ms = self._backoff.delay_ms(attempts, self._rng)
                 if not passes(error) or self._clock.monotonic_ms() + delay_ms >= deadline_ms:
                     raise
-                logger.info("group %s: %s, trying again", self.group_id, error)
+                logger.info("%s %s: %s, trying again", self.kind, self.name, error)
             await self._clock.sleep_ms(delay_ms)
 
     async def _where(self, timeout_ms: float) -> common_pb2.LeaderHint:
-        request = group_pb2.FindCoordinatorRequest(group_id=self.group_id)
+        request = group_pb2.FindCoordinatorRequest(group_id=self.name)
         answer = await self._cluster.ask(FIND_COORDINATOR, request, timeout_ms=timeout_ms)
         found: common_pb2.LeaderHint = answer.coordinator
         return found

@@ -97,7 +97,7 @@ class GroupOffsets:
             # Who is joining has no epoch yet; anybody may read.
             known = speaker if speaker.epoch else Identity()
             return group_pb2.FetchOffsetsRequest(
-                group_id=self._coordinator.group_id,
+                group_id=self._coordinator.name,
                 member_id=known.member_id,
                 member_epoch=known.epoch,
                 topics=by_topic(wanted),
@@ -157,7 +157,7 @@ class GroupOffsets:
             # A late copy of an earlier call must not undo this one.
             self._sequence += 1
             request = group_pb2.CommitOffsetsRequest(
-                group_id=self._coordinator.group_id,
+                group_id=self._coordinator.name,
                 member_id=speaker.member_id,
                 member_epoch=speaker.epoch,
                 sequence=self._sequence if speaker.member_id else 0,
