@@ -189,6 +189,16 @@ def test_postgres_tells_a_relay_of_a_row_at_its_commit(postgres):
         store.pool.close()
 
 
+def test_a_relay_vacuums_after_many_rows(postgres):
+    with Database(postgres.new_schema()) as db:
+        store, size = Store(db._pool), "SELECT reltuples FROM pg_class WHERE oid = %s::regclass"
+        finish(store.take("default", "a relay", "id"))
+        finish(store.change(finish(store.state("default")), None, sent=range(10_000)))
+        assert query(db, size, ("logd_outbox",)) == [(-1,)]
+        finish(store.vacuum(is_idle=True))
+        assert query(db, size, ("logd_outbox",)) == [(0,)]
+
+
 @pytest.mark.parametrize("pending", ["with the note", "with the deletion"])
 def test_a_relay_goes_on_after_a_commit_without_an_answer(
     postgres, address, topic, pending, monkeypatch
