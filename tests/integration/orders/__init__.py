@@ -1,0 +1,1 @@
+"""examples/orders against SQLite, PostgreSQL and a real node."""
