@@ -40,6 +40,12 @@ class Offsets:
         mode = self._pool.mode
         if inspect.iscoroutinefunction(handler) and not mode.is_async:
             raise ConfigError("the handler is a coroutine", hint="use logd_client.aio")
+        if _takes_one_argument(handler):
+            # `on_error` would otherwise skip every record for its TypeError.
+            raise ConfigError(
+                "with database=, the handler gets two arguments, and this one takes one",
+                hint="def handler(tx, record)",
+            )
 
         def blocking(item: object) -> None:
             assert self._open is not None
@@ -111,3 +117,13 @@ class Offsets:
 
     def _row_of(self, held: Held) -> tuple[str, str, int]:
         return self._group, held.topic_id.hex(), held.tp.partition
+
+
+def _takes_one_argument(handler: Callable[..., object]) -> bool:
+    """False if in doubt: a wrapper such as `idempotent` may take more than its signature says."""
+    is_plain = inspect.isfunction(handler) or inspect.ismethod(handler)
+    if not is_plain or hasattr(handler, "__wrapped__"):
+        return False
+    parameters = inspect.signature(handler).parameters.values()
+    kinds = [each.kind for each in parameters if each.kind < each.KEYWORD_ONLY]
+    return len(kinds) == 1 and kinds[0] is not inspect.Parameter.VAR_POSITIONAL

@@ -132,3 +132,12 @@ def test_a_database_needs_a_group(address):
     consumer = Consumer("t", bootstrap_servers=address)
     with consumer, Database("sqlite://") as db, pytest.raises(ConfigError, match="group_id"):
         consumer.run(apply, database=db)
+
+
+def test_a_handler_without_tx_is_refused_before_it_skips_a_record(address, topic):
+    with (
+        Consumer(topic, bootstrap_servers=address, group_id=topic) as consumer,
+        Database("sqlite://") as db,
+        pytest.raises(ConfigError, match=r"handler\(tx, record\)"),
+    ):
+        consumer.run(lambda record: None, database=db, on_error=on_error.skip())
