@@ -87,8 +87,8 @@ _IsolationOption = Annotated[
     typer.Option(
         "--isolation-level",
         metavar="LEVEL",
-        help="read_committed (the default), or read_uncommitted: also the records of open and "
-        "aborted transactions.",
+        help="read_committed (the default) stops at an open transaction; see `logd transaction "
+        "list --open`. read_uncommitted also reads open and aborted ones.",
     ),
 ]
 _GroupOption = Annotated[
