@@ -149,7 +149,8 @@ class Transactions:
             self._deadlines[name] = now_ms + entry.timeout_ms
             entry = entry._replace(state=State.ONGOING, said=None, started_ms=wall_ms)
         entry = entry._replace(partitions=tuple(sorted([*entry.partitions, *new])))
-        return self._store(name, entry, wall_ms, None)
+        # Until `last` is marked the id shows its Prepare state, which a backup knows by this time.
+        return self._store(name, entry, entry.changed_ms if entry.unmarked else wall_ms, None)
 
     def verify(
         self, name: str, producer: ProducerEpoch, partitions: Sequence[TopicPartitionId]

@@ -241,13 +241,19 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
     _load_earlier(folder, others, progress)
     progress.begin("copying", sum(each.missing_bytes for each in others))
     await in_lanes(lambda each: each.copy(progress), others)
+    copied_bytes = of_groups.done + progress.done
+    is_first_use = not has_transactions and any(each.saved.has_transactions for each in others)
+    if is_first_use and TRANSACTION_TOPIC_ID in (await calls.read_image()).topics:
+        progress.say("the cluster has begun to use transactions, so the ends are noted again")
+        backup, more_bytes = await create(calls, folder, progress)
+        return Created(backup, copied_bytes + more_bytes)
     for topic_id in {each.topic.topic_id for each in copies if not each.is_complete}:
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
     logs = {each.name: each.result() for each in copies if each.topic.topic_id in image.topics}
     backup = Backup(max(folder.numbers(), default=0) + 1, calls.new_id(), began_ms, image, logs)
     folder.commit(backup)
-    return Created(backup, of_groups.done + progress.done)
+    return Created(backup, copied_bytes)
 
 
 def _load_earlier(folder: Folder, copies: list[_LogCopy], progress: Progress) -> None:

@@ -142,6 +142,7 @@ async def bill(cluster, *, is_late):
         await producer.send_offsets(consumer)
     await asyncio.sleep(1)
     assert await cluster.admin().group_offsets("billing") == {TopicPartition("orders", 0): 1}
+    return producer
 
 
 async def with_an_order(cluster):
@@ -161,6 +162,49 @@ def test_offsets_are_never_saved_without_the_records_of_their_transaction(backup
         async with backups.restored() as new:
             assert await new.admin().group_offsets("billing") == {TopicPartition("orders", 0): 1}
             assert values(new) == [b"invoice"]
+
+    run(scenario)
+
+
+def test_a_commit_is_waited_for_though_its_producer_begins_the_next(backups, monkeypatch):
+    monkeypatch.setattr(creating, "_ENDS_AT_ONCE", 1)
+
+    async def scenario(old):
+        await with_an_order(old)
+        await commit(old.producer(transactional_id="other"), b"before")
+        await old.process.node.broker.groups.find("billing")
+        time = asyncio.get_running_loop().time
+
+        async def go_on(producer):
+            await asyncio.sleep(3)
+            await commit(producer, b"next")
+
+        async def before_the_groups_are_saved():
+            until = time() + 8
+            tasks.create_task(go_on(await bill(old, is_late=lambda: time() < until)))
+
+        async with asyncio.TaskGroup() as tasks:
+            await backups.create(old, at_call(1, before_the_groups_are_saved, notes_an_end))
+        async with backups.restored() as new:
+            assert await new.admin().group_offsets("billing") == {TopicPartition("orders", 0): 1}
+            assert values(new)[:2] == [b"before", b"invoice"]
+
+    run(scenario)
+
+
+def test_a_clusters_first_transaction_is_whole_in_a_backup_that_began_before(backups, monkeypatch):
+    monkeypatch.setattr(creating, "_ENDS_AT_ONCE", 1)
+
+    async def scenario(old):
+        await old.create_topic("t", partitions=2)
+
+        async def meanwhile():
+            await commit(old.producer(transactional_id="id"), b"first", (0, 1))
+            await asyncio.sleep(1)
+
+        await backups.create(old, at_call(2, meanwhile, notes_an_end))
+        async with backups.restored() as new:
+            assert values(new, partition=0) == values(new, partition=1) == [b"first"]
 
     run(scenario)
 
