@@ -10,7 +10,7 @@ log has written so far does not matter.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
@@ -23,7 +23,7 @@ from logd.runtime.peers import Addition, Claim
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.partition import Partition
-from logd.runtime.transactions.led_logs import LedLogs
+from logd.runtime.transactions.led_logs import LedLogs, check_begun
 from logd.runtime.transactions.leftovers import AGE_MS, Leftovers
 from logd.runtime.transactions.questions import Questions
 
@@ -31,6 +31,8 @@ from logd.runtime.transactions.questions import Questions
 HOLD_MS: Final = 1_000
 #: Between questions that got no answer.
 RETRY_MS: Final = 25
+#: So many producers are kept only for a batch that was refused. A client can name any number.
+REFUSED_MAX: Final = 10_000
 #: The coordinator's own refusals. After any other error it is asked again.
 _FINAL: Final = frozenset(
     {
@@ -80,6 +82,11 @@ class _Producer:
     #: Why the held ones are still held.
     obstacle: str = _NO_ANSWER
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether it waits for neither a marker nor an answer."""
+        return self.epoch < 0 and not self.is_served
+
 
 class Admissions:
     """The admitted transactions of a node, and what is held until its coordinator has answered."""
@@ -101,6 +108,8 @@ class Admissions:
         self._clock = clock
         self._spawn = spawn
         self._producers: dict[tuple[TopicPartitionId, int], _Producer] = {}
+        #: The keys of those that were left with nothing but `missing`, the oldest first.
+        self._refused: OrderedDict[tuple[TopicPartitionId, int], None] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._producers)
@@ -129,9 +138,17 @@ class Admissions:
         return producer
 
     def _forget_if_done(self, producer: _Producer) -> None:
-        is_done = producer.epoch < 0 and producer.missing is None and not producer.is_served
-        if is_done and self._producers.get(producer.key) is producer:
+        if not producer.is_idle or self._producers.get(producer.key) is not producer:
+            return
+        self._refused.pop(producer.key, None)
+        if producer.missing is None:
             del self._producers[producer.key]
+            return
+        self._refused[producer.key] = None
+        if len(self._refused) > REFUSED_MAX:
+            oldest = self._producers.get(self._refused.popitem(last=False)[0])
+            if oldest is not None and oldest.is_idle:
+                del self._producers[oldest.key]
 
     # --- batches and offsets -----------------------------------------------------------------
 
@@ -224,9 +241,8 @@ class Admissions:
             number = self._questions.partition_of(claim)
             await self._leftovers.end_if_known(partition, older, number)
         serial = await self._questions.add(Addition(claim, partition.id, leader_epoch))
-        if not partition.leads(leader_epoch):
-            # Before it has begun to lead, its log may lack what it has copied.
-            raise NotCoordinatorError(f"the leadership of {partition.name} is changing")
+        # Before it has begun to lead, its log may lack what it has copied.
+        check_begun(partition, leader_epoch)
         await self._leftovers.abort_older(partition, producer_id, epoch)
         if producer.ended_epoch < epoch and producer.leader_epoch == leader_epoch:
             producer.admitted, producer.epoch, producer.serial = claim, epoch, serial

@@ -38,7 +38,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import other_epoch
 from logd.runtime.transactions.admission import Admissions, Entrant
 from logd.runtime.transactions.coordinator import TransactionCoordinator
-from logd.runtime.transactions.led_logs import LedLogs
+from logd.runtime.transactions.led_logs import LedLogs, check_begun
 from logd.runtime.transactions.leftovers import SWEEP_INTERVAL_MS, Leftovers
 from logd.runtime.transactions.questions import Questions, mismatch
 
@@ -169,6 +169,8 @@ class TransactionGate:
             if leader_epoch != partition.leader_epoch:
                 # Another leader may have admitted the producer's next transaction since.
                 return other_epoch(partition.name, partition.leader_epoch, leader_epoch)
+            # A damaged log may lack the transaction, and would report that there is none to end.
+            check_begun(partition, leader_epoch)
             async with asyncio.timeout(MARKER_TIMEOUT_MS / 1000):
                 await self.admissions.mark(partition, marker, call.serial)
         except LogdError as error:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, NotCoordinatorError
 
 from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
@@ -23,6 +23,12 @@ class Aged(NamedTuple):
 
     transaction: Leftover
     age_ms: int
+
+
+def check_begun(partition: Partition, leader_epoch: int) -> None:
+    """Raise a retriable error unless this node has begun to lead the partition in that epoch."""
+    if not partition.leads(leader_epoch):
+        raise NotCoordinatorError(f"the leadership of {partition.name} is changing")
 
 
 @dataclass(frozen=True, slots=True)

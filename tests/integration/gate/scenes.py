@@ -180,6 +180,16 @@ class Scene:
         await until(lambda: self.partition(to).led_epoch is not None)
         self.leader = to
 
+    async def elect_without_beginning(self, to):
+        """The node leads by the metadata, as one with a damaged log or a full disk does. Returns
+        the function with which it begins."""
+        partition = self.partition(to)
+        begin, partition._begin_to_lead = partition._begin_to_lead, lambda: None
+        await self.cluster.admin().transfer_leader("t", 0, to)
+        await until(lambda: all(self.partition(n).state.leader_id == to for n in (1, 2, 3)))
+        self.leader = to
+        return begin
+
 
 def named(results):
     return [each.code.name if isinstance(each, LogdError) else each for each in results]

@@ -8,7 +8,7 @@ from logd_wire.batch import CONTROL_BIT, TRANSACTIONAL_BIT
 from logd.metadata import SetUser
 from logd.model.access import Resource
 from logd.runtime.peers import AddToTransaction
-from logd.runtime.transactions import questions
+from logd.runtime.transactions import admission, questions
 from tests.integration.gate.scenes import batch, named, play
 from tests.support.loops import until
 from tests.support.rights import ANN, PASSWORD, ROOT, secure
@@ -158,6 +158,36 @@ def test_what_is_held_when_the_leader_changes_is_sent_to_the_next():
         (refusal,) = await held
         assert refusal.retriable and refusal.leader_id == scene.second
         assert await scene.send(0) == 0
+
+    play(scenario)
+
+
+def test_a_leader_admits_nothing_before_it_has_begun_to_lead():
+    async def scenario(scene):
+        begin = await scene.elect_without_beginning(scene.second)
+        async with asyncio.timeout(2):
+            (refusal,) = await (await scene.write(scene.batch(0)))
+        assert refusal.retriable and "leadership of t-0 is changing" in refusal.message
+        assert scene.log() == []
+        begin()
+        assert await scene.send(0) == 0
+
+    play(scenario)
+
+
+def test_only_the_newest_refused_producers_are_remembered(monkeypatch):
+    monkeypatch.setattr(admission, "REFUSED_MAX", 3)
+
+    async def scenario(scene):
+        scene.lose_calls(scene.leader)
+        strangers = [scene.batch(0, producer=(1_000_000 + n, 0)) for n in range(10)]
+        assert set(named(await (await scene.write(*strangers)))) == {HELD}
+        await asyncio.sleep(0.1)
+        assert await scene.send(0) == HELD
+        await asyncio.sleep(0.1)
+        assert len(scene.gate().admissions) == 3
+        del scene.broker(scene.leader).ask
+        assert [await scene.send(sequence) for sequence in (1, 0, 1)] == [HELD, 0, 1]
 
     play(scenario)
 

@@ -136,6 +136,21 @@ def test_with_too_few_replicas_a_marker_is_written_once_and_owed_until_it_is_com
     play(scenario)
 
 
+def test_a_leader_that_has_not_begun_to_lead_vouches_for_no_marker():
+    """Its log may lack a transaction that the next leader has open."""
+
+    async def scenario(scene):
+        await scene.add()
+        begin = await scene.elect_without_beginning(scene.second)
+        await scene.end(commit=True, marked=False)
+        await asyncio.sleep(1)
+        assert scene.owes()
+        begin()
+        await scene.marked()
+
+    play(scenario)
+
+
 def test_each_marker_of_a_call_has_its_own_result():
     async def scenario(scene):
         await scene.send(0)
