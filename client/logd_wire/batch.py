@@ -35,6 +35,8 @@ APPEND_TIME_BIT: Final = 0x08
 TRANSACTIONAL_BIT: Final = 0x10
 CONTROL_BIT: Final = 0x20
 DELETE_HORIZON_BIT: Final = 0x40
+#: A batch with both ends a transaction.
+MARKER_BITS: Final = TRANSACTIONAL_BIT | CONTROL_BIT
 
 HEADER: Final = struct.Struct(">qiibIhiqqqhii")
 STAMP: Final = struct.Struct(">qii")

@@ -15,18 +15,16 @@ import struct
 from typing import Final, NamedTuple
 
 from logd_wire.batch import (
-    CONTROL_BIT,
     CRC_POSITION,
     HEADER,
     LENGTH_PREFIX_BYTES,
     MAGIC,
+    MARKER_BITS,
     TRANSACTIONAL_BIT,
     BatchHeader,
 )
 from logd_wire.checksum import crc32c
 from logd_wire.records import Buffer
-
-MARKER_BITS: Final = TRANSACTIONAL_BIT | CONTROL_BIT
 
 #: The record up to its key: length, attributes, time delta, offset delta, length of the key.
 _RECORD_HEAD: Final = b"\x4c\x00\x00\x00\x08"

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final, Protocol
 
 from logd_wire.batch import (
-    CONTROL_BIT,
+    MARKER_BITS,
     TRANSACTIONAL_BIT,
     BatchHeader,
     empty_batch,
@@ -14,7 +14,6 @@ from logd_wire.batch import (
 )
 from logd_wire.errors import CorruptBatchError
 
-MARKER_BITS: Final = TRANSACTIONAL_BIT | CONTROL_BIT
 #: The position of the byte of a batch that holds these bits.
 _FLAGS_POSITION: Final = 22
 

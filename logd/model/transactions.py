@@ -12,6 +12,8 @@ from logd.model.ids import TopicPartitionId
 TRANSACTIONS_LEVEL: Final = 13
 #: Of `__transaction_state`; part of the on-disk format.
 COORDINATOR_PARTITIONS: Final = 16
+#: A batch's header has 16 bits for it.
+PRODUCER_EPOCH_MAX: Final = 2**15 - 1
 
 
 class ProducerEpoch(NamedTuple):

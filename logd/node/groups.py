@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
-from typing import Final
 
 from logd_wire.errors import (
     ErrorCode,
@@ -39,7 +38,7 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.names import check_member_id
-from logd.model.transactions import Transactional
+from logd.model.transactions import PRODUCER_EPOCH_MAX, Transactional
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -57,7 +56,6 @@ from logd.node.checks import (
 from logd.runtime.groups.lag import Lag
 from logd.runtime.ports import Clock
 
-_PRODUCER_EPOCH_MAX: Final = 2**15 - 1
 #: Partition numbers by topic id, as requests list them.
 ByTopic = Iterable[tuple[bytes, Iterable[int]]]
 
@@ -182,7 +180,7 @@ class GroupService:
                 caller, Operation.WRITE, transactional.transactional_id
             )
             check_range("producer_id", producer_id, 0, INT64_MAX)
-            check_range("producer epoch", epoch, 0, _PRODUCER_EPOCH_MAX)
+            check_range("producer epoch", epoch, 0, PRODUCER_EPOCH_MAX)
 
     async def fetch_offsets(
         self,

@@ -14,7 +14,7 @@ from logd.model.access import Operation, Resource
 from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.queue_config import is_queue
-from logd.model.transactions import ProducerEpoch
+from logd.model.transactions import PRODUCER_EPOCH_MAX, ProducerEpoch
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -23,7 +23,6 @@ from logd.runtime.ports import Clock
 from logd.storage.producers import KnownProducer
 from logd.transactions import PARTITIONS_MAX, Description, Entry, Initialized
 
-_EPOCH_MAX: Final = 2**15 - 1
 #: A listing lets other work run after so many ids.
 _LISTED_AT_ONCE: Final = 2_000
 
@@ -164,7 +163,7 @@ class TransactionService:
         self._access.check_transactional_id(caller, Operation.WRITE, name)
         if producer is not None:
             check_range("producer_id", producer.producer_id, 0, INT64_MAX)
-            check_range("epoch", producer.epoch, 0, _EPOCH_MAX)
+            check_range("epoch", producer.epoch, 0, PRODUCER_EPOCH_MAX)
 
     # --- operators ---------------------------------------------------------------------------
 

@@ -10,6 +10,7 @@ from logd_wire.errors import LogdError
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.transactions import (
     COORDINATOR_PARTITIONS,
+    PRODUCER_EPOCH_MAX,
     Leftover,
     Marker,
     Serial,
@@ -42,7 +43,6 @@ WRITE_MARKERS: Final = f"/{_SERVICE}/WriteMarkers"
 ADD_TO_TRANSACTION: Final = f"/{_SERVICE}/AddToTransaction"
 ASK_TRANSACTIONS: Final = f"/{_SERVICE}/AskTransactions"
 
-_EPOCH_MAX: Final = 2**15 - 1
 
 Request = pb.WriteMarkersRequest | pb.AddToTransactionRequest | pb.AskTransactionsRequest
 Response = pb.WriteMarkersResponse | pb.AddToTransactionResponse | pb.AskTransactionsResponse
@@ -128,7 +128,7 @@ def _decode_part(part: pb.TransactionPart) -> Leftover:
             values.number("partition", part.partition, maximum=INT32_MAX),
         ),
         values.number("producer_id", part.producer_id),
-        values.number("epoch", part.epoch, maximum=_EPOCH_MAX),
+        values.number("epoch", part.epoch, maximum=PRODUCER_EPOCH_MAX),
     )
 
 
@@ -144,7 +144,7 @@ def _encode_marker(addressed: AddressedMarker) -> pb.TransactionMarker:
 
 def _decode_marker(message: pb.TransactionMarker) -> AddressedMarker:
     ended = _decode_part(message.ended)
-    epoch = values.number("epoch", message.epoch, minimum=ended.epoch, maximum=_EPOCH_MAX)
+    epoch = values.number("epoch", message.epoch, minimum=ended.epoch, maximum=PRODUCER_EPOCH_MAX)
     leader_epoch = values.number("leader_epoch", message.leader_epoch, minimum=-1)
     return AddressedMarker(Marker(*ended, epoch, message.commit), leader_epoch)
 
