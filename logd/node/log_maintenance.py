@@ -20,6 +20,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.cleaner import Cleaner, CompactionOutcome
 from logd.runtime.replicas.partition_stats import PartitionStats
 from logd.runtime.replicas.partitions import Partitions
+from logd.storage.producers import KnownProducer
 
 
 class CopyStats(NamedTuple):
@@ -103,6 +104,10 @@ class LogMaintenance:
         stats = await self._partitions.stats(key, self._metadata.image)
         words = await self._cleaner.in_words(self._find(key, -1))
         return replace(stats, compaction=words)
+
+    def producers(self, key: TopicPartitionId) -> list[KnownProducer]:
+        """The producers that this node's copy remembers, led here or not."""
+        return self._partitions.copy_of(key, self._metadata.image).log.producers()
 
     async def describe_copy(self, topic_id: TopicId, partition: int) -> CopyStats | None:
         """How this node's copy stands, led here or not; None: it has none."""

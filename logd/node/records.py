@@ -47,6 +47,7 @@ from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
+from logd.storage.producers import KnownProducer
 
 #: The start of a log, its end, or the first record at or after a time in ms.
 OffsetSpec = Literal["earliest", "latest"] | int
@@ -261,6 +262,12 @@ class RecordService:
         topic = self._access.topic(caller, Operation.DESCRIBE, name)
         topic.partition(partition)
         return self._broker.offsets(TopicPartitionId(topic.topic_id, partition), leader_epoch)
+
+    def producers(self, caller: Caller, name: str, partition: int) -> list[KnownProducer]:
+        """The producers of this node's copy of a partition, with their open transactions."""
+        topic = self._access.topic(caller, Operation.READ, name)
+        topic.partition(partition)
+        return self._broker.logs.producers(TopicPartitionId(topic.topic_id, partition))
 
     async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
         """An unused producer id, and its epoch."""

@@ -88,7 +88,7 @@ async def describe_producers(call: Call, request: Fields) -> Fields:
 
 async def _producers(call: Call, name: str, partition: int) -> Fields:
     try:
-        found = call.edge.services.transactions.producers(call.caller, name, partition)
+        found = call.edge.services.records.producers(call.caller, name, partition)
     except LogdError as error:
         return {"error_code": code_of(error), "error_message": message_of(error)}
     if found:

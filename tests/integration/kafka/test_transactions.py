@@ -13,6 +13,7 @@ from logd.kafka.transactions.producer import OFFSETS_SILENCE_MS
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import MODERN, column
+from tests.integration.runtime.test_clusters import formed
 from tests.support.kafka import batch, call_in, producing
 from tests.support.rights import services_of
 
@@ -193,6 +194,20 @@ def test_tools_see_transactions_and_producers():
         assert (active["producer_id"], active["current_txn_start_offset"]) == (own, 0)
 
     run(scenario)
+
+
+def test_followers_describe_producers_too():
+    async def scenario(cluster):
+        await formed(cluster, 1, 2, 3)
+        await cluster.create_topic("t", partitions=1)
+        await cluster.producer().send_and_wait("t", b"v")
+        topics = [{"name": "t", "partition_indexes": [0]}]
+        for node in (1, 2, 3):
+            session = Session(KafkaEdge(services_of(cluster, node), cluster.clock), Origin("test"))
+            response = await call_in(session, "DescribeProducers", 0, topics=topics)
+            assert [len(each) for each in column(response, "active_producers")] == [1]
+
+    run(scenario, nodes=3)
 
 
 async def patiently(client, api, version, **fields):
