@@ -171,6 +171,15 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/sim/queues/test_flow_planted.py"),
         whole="flows",
     ),
+    *of_seeds(
+        "tests.sim.transactions.run",
+        20_000,
+        250,
+        "simulated transactions in both protocols, with faults and late messages: each is whole "
+        "or absent, answers are true, a group copies exactly once, and no reader is held too long",
+        name="transactions",
+    ),
+    *of_few_kinds("tests.sim.transactions.run", 20_000, 2_000, "transactions"),
     Proof(
         "transactions-machine",
         "in 10^6 states of the coordinator, a client and two partitions, no transaction is torn, "

@@ -21,6 +21,7 @@ from tests.sim.quorum import run as quorum
 from tests.sim.raft import run as raft
 from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
+from tests.sim.transactions import run as transactions
 from tests.support.samples import in_proof
 
 #: The seeds of a simulation must reach every state together.
@@ -34,6 +35,7 @@ SEEDS = {
     "quorum": (quorum.COMMAND, range(50)),
     "raft": (raft.COMMAND, range(500)),
     "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
+    "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 60)),
 }
 #: Those of replicas are 300 with the ones above, a few of them long; the others have few kinds of
 #: faults each, which reach no state that is not reached above, but many others.
@@ -43,6 +45,7 @@ MORE = {
     "groups": range(FEW_FROM, FEW_FROM + 5),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
     "replicas": (*range(12), *range(FEW_FROM + 62, FEW_FROM + 288)),
+    "transactions": range(3),
 }
 
 #: The seeds of `make test`: a few that reach every state, and some of `MORE`. `make proof` runs the
@@ -56,6 +59,7 @@ SAMPLE = {
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
+    "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
 }
 
 pytestmark = pytest.mark.slow
@@ -81,7 +85,9 @@ def test_seed(name: str, seed: int) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", [in_proof(it) if it == "flows" else it for it in SEEDS])
+@pytest.mark.parametrize(
+    "name", [in_proof(it) if it in ("flows", "transactions") else it for it in SEEDS]
+)
 def test_every_named_state_is_reached(name: str) -> None:
     """A change of the code changes what a seed reaches, so further seeds run while states lack."""
     command, seeds = SEEDS[name]
