@@ -20,7 +20,6 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_count, check_partition, check_range
 from logd.runtime.ports import Clock
-from logd.storage.producers import KnownProducer
 from logd.transactions import PARTITIONS_MAX, Description, Entry, Initialized
 
 #: A listing lets other work run after so many ids.
@@ -193,13 +192,6 @@ class TransactionService:
             transactional_id,
             lambda machine, _now_ms, wall_ms: machine.abort(transactional_id, wall_ms),
         )
-
-    def producers(self, caller: Caller, name: str, partition: int) -> list[KnownProducer]:
-        """The producers that a partition remembers, with their open transactions. Its leader
-        answers."""
-        topic = self._access.topic(caller, Operation.READ, name)
-        topic.partition(partition)
-        return self._broker.find(TopicPartitionId(topic.topic_id, partition), -1).log.producers()
 
     def _described(self, caller: Caller, name: str, entry: Entry) -> Description:
         topics = []
