@@ -12,6 +12,6 @@ terminal                    output formats, status lines and completion
 connection                  settings, clients and the time limit
 input                       parsers of arguments, stdin, passwords and files
 process                     start, imports, signals and streams of the process
-options, exits, times       global options, exit codes, and the notation of times
+options, exits              global options and exit codes
 node_for_tests              the child process of `logd.testing.serve`
 """

@@ -20,7 +20,7 @@ from typer._types import TyperChoice
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from logd.cli.process import startup
-from logd.cli.times import parse_timeout_seconds
+from logd.reports.times import parse_timeout_seconds
 
 
 class Format(StrEnum):

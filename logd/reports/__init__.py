@@ -7,6 +7,9 @@ health       the problems of a cluster or a node
 no_quorum    the explanation of a cluster that cannot decide
 diagnosis    the problems of a partition's replicas
 drain        the plan that empties a node
+times        the notation of times, durations and sizes
+places       the notation of places in a log
+trim         the offsets before which a trim removes records
 exact_json   JSON whose numbers keep their digits
 the others   the documents of what they are named after
 

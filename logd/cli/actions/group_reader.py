@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.offsets import NAMED, START
+from logd.reports.places import NAMED, START
 
 if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition

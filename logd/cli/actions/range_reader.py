@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from logd_wire.deferred import dataclass
 
-from logd.cli.input.offsets import Bound, BoundKind, Selection, place
+from logd.reports.places import Bound, BoundKind, Selection, place
 
 if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition

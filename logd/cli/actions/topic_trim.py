@@ -3,25 +3,22 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from logd_wire.errors import (
     LogdError,
-    NotLeaderError,
-    OffsetOutOfRangeError,
-    UnknownTopicError,
 )
 
 from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
 from logd.cli.exits import UsageProblem
-from logd.cli.input.offsets import Bound, BoundKind, parse_selection, place
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
-from logd.cli.times import parse_time_ms
+from logd.reports.places import Bound, BoundKind, parse_selection
+from logd.reports.times import parse_time_ms
+from logd.reports.trim import chosen_partitions, trim_points
 
 if TYPE_CHECKING:
-    from logd_client import Consumer, PartitionInfo, TopicInfo
+    from logd_client import Consumer, TopicInfo
 
 
 def parse_before(text: str) -> Bound:
@@ -81,17 +78,7 @@ def trim_topic(
             # The ends in `info` are high watermarks, so the search must reach them too.
             with open_consumer(invocation, isolation_level="read_uncommitted") as consumer:
                 times = offsets_at(consumer, info, before.value)
-        targets = {
-            item.partition: place(
-                before,
-                start_offset=item.start_offset,
-                end_offset=item.end_offset,
-                time_offset=times.get(item.partition),
-            )
-            for item in chosen
-        }
-        if before.kind is BoundKind.OFFSET:
-            _check_ends(name, before.value, chosen)
+        targets = trim_points(name, chosen, before, times)
         started = {item.partition: item.start_offset for item in info.partitions}
         if not dry_run:
             after = dict(admin.delete_records(name, targets))
@@ -107,35 +94,3 @@ def trim_topic(
         tables=[("trimmed", ["PARTITION", "START_BEFORE", "START"], rows)],
         names=[f"{name}:{number}" for number, _old, _new in rows],
     )
-
-
-def _check_ends(name: str, offset: int, chosen: Iterable[PartitionInfo]) -> None:
-    """Raise OffsetOutOfRangeError where a partition ends before `offset`: its leader would refuse
-    it, and other partitions would have been trimmed by then."""
-    for item in chosen:
-        if offset > item.end_offset:
-            raise OffsetOutOfRangeError(
-                f"{name}[{item.partition}] ends at {item.end_offset}, before {offset}; nothing is "
-                "trimmed",
-                hint="choose partitions with -p, or --before end for everything there is",
-            )
-
-
-def chosen_partitions(info: TopicInfo, numbers: list[int] | None) -> list[PartitionInfo]:
-    """The partitions of these numbers (None: all), each with known offsets: a place counted from an
-    unknown start or end would cut anywhere. Raises UnknownTopicError, NotLeaderError."""
-    known = {item.partition: item for item in info.partitions}
-    for missing in sorted(set(numbers or ()) - known.keys()):
-        raise UnknownTopicError(
-            f"topic {info.name!r} has no partition {missing}",
-            hint=f"it has 0 to {len(known) - 1}",
-        )
-    chosen = [item for item in info.partitions if numbers is None or item.partition in numbers]
-    for item in chosen:
-        if item.end_offset < 0:
-            raise NotLeaderError(
-                f"{info.name}[{item.partition}]: nobody says where it begins and ends; nothing is "
-                "trimmed",
-                hint="see `logd cluster partitions`, or choose other partitions with -p",
-            )
-    return chosen

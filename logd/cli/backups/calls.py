@@ -12,9 +12,9 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
-from logd.cli.times import format_bytes
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId
+from logd.reports.times import format_bytes
 from logd.runtime.quorum.image_codec import decode_image
 
 if TYPE_CHECKING:

@@ -51,7 +51,7 @@ def create(
 ) -> None:
     from logd.cli.backups import creating
     from logd.cli.backups.folder import Folder
-    from logd.cli.times import format_bytes
+    from logd.reports.times import format_bytes
 
     invocation, folder = invocation_of(ctx), Folder(directory)
     with folder.locked(writes=True), _progress(invocation) as progress:
@@ -170,7 +170,7 @@ Examples:
 def show(ctx: typer.Context, directory: Directory, number: Number = None) -> None:
     from logd.cli.backups.folder import Folder, log_name
     from logd.cli.terminal.output import emit
-    from logd.cli.times import format_bytes
+    from logd.reports.times import format_bytes
 
     folder = Folder(directory)
     folder.cluster_id()
@@ -255,7 +255,7 @@ def _show(invocation: Invocation, backup: Backup, **more: int) -> None:
 
 def _emit(invocation: Invocation, document: object, summaries: list[dict[str, Any]]) -> None:
     from logd.cli.terminal.output import emit
-    from logd.cli.times import format_bytes, format_time
+    from logd.reports.times import format_bytes, format_time
 
     rows = [
         (

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
     from logd.cli.actions.range_reader import Range
-    from logd.cli.input.offsets import Bound, Selection
     from logd.cli.views.record_view import Render
+    from logd.reports.places import Bound, Selection
 
 HELP = """Read records and print them.
 
@@ -143,7 +143,7 @@ def consume(
     isolation: _IsolationOption = None,
 ) -> None:
     """Read records and print them."""
-    from logd.cli.input.offsets import parse_selection
+    from logd.reports.places import parse_selection
 
     invocation = invocation_of(ctx)
     render = _renderer(invocation, template, json_lines=json_lines, pretty=pretty, meta=meta_only)
@@ -195,7 +195,7 @@ def _last_records(
     """The offsets that bounds such as -10 mean where decisions or markers take up offsets."""
     from logd.cli.actions.range_reader import offset_of_last
     from logd.cli.connection.connect import open_consumer
-    from logd.cli.input.offsets import BoundKind
+    from logd.reports.places import BoundKind
 
     bounds = [each for each in selection.bounds() if each.kind is BoundKind.END and each.value]
     topics = {each.topic for each in partitions} if bounds else set()

@@ -107,8 +107,8 @@ def _scan(
 ) -> tuple[dict[int, Record[bytes, bytes]], str]:
     """Read to the current ends: the key's last record by partition, and how much was read."""
     from logd.cli.actions.range_reader import plan_ranges, read_ranges
-    from logd.cli.input.offsets import parse_selection
     from logd.model.units import rough_size
+    from logd.reports.places import parse_selection
 
     ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
     last = {}

@@ -9,7 +9,7 @@ import typer
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, group, invocation_of
 from logd.cli.terminal.completion import node_ids
-from logd.cli.times import parse_timeout_seconds
+from logd.reports.times import parse_timeout_seconds
 
 app = group("Add, remove and replace the nodes of a cluster.", name="node")
 

@@ -15,7 +15,7 @@ from logd.cli.exits import ExitCode, NotFound, UsageProblem, complain, one_line
 from logd.cli.options import Command, Invocation, confirm, invocation_of
 from logd.cli.terminal.completion import failed_job_ids, possible_queues, queue_names
 from logd.cli.terminal.status_line import StatusLine
-from logd.cli.times import parse_option_duration_ms
+from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
     from logd_client import Admin

@@ -15,7 +15,7 @@ from logd.cli.commands.queue_jobs import Name, admin_for, arguments_of, require_
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.options import Command, Invocation, invocation_of
 from logd.cli.terminal.completion import queue_names, queue_topics, schedule_names
-from logd.cli.times import parse_time_ms
+from logd.reports.times import parse_time_ms
 
 if TYPE_CHECKING:
     from logd_client import Schedule

@@ -12,7 +12,7 @@ import typer
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, invocation_of
-from logd.cli.times import parse_time_ms
+from logd.reports.times import parse_time_ms
 
 app = typer.Typer()
 

@@ -13,8 +13,8 @@ from logd_wire.errors import AuthError, InvalidRequestError
 from logd.cli.connection.node_socket import Local, LocalCommand, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.options import Format, Invocation, confirm, group, invocation_of
-from logd.cli.times import parse_option_duration_ms
 from logd.cli.views.access_view import emit_escaped, rule_table, user_table
+from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
     from logd_client import Admin

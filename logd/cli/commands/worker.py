@@ -11,7 +11,7 @@ import typer
 
 from logd.cli.exits import ExitCode, UsageProblem, complain
 from logd.cli.options import Command, Invocation, group, invocation_of
-from logd.cli.times import parse_timeout_seconds
+from logd.reports.times import parse_timeout_seconds
 
 if TYPE_CHECKING:
     from logd_client._jobs.app import BaseApp

@@ -11,38 +11,25 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.offsets import NAMED, START
 from logd.cli.input.text_files import NotText, read_text
-from logd.cli.times import parse_time_ms
+from logd.reports.places import parse_group_place
 
 if TYPE_CHECKING:
     from logd_client import TopicPartition
 
-_SHIFT = re.compile(r"[+-]\d{1,18}")
 _COLUMNS = ("topic", "partition", "offset")
 _ROW = re.compile(r"\S+ \d{1,19} \d{1,19}")
-_HELP = "give start, end, @TIME (ms, -1h, 2026-11-01), +N or -N"
 
 
 def parse_place(text: str) -> dict[str, Any]:
     """Arguments of `alter_group_offsets`. Raises UsageProblem."""
-    from logd_client import Offset
-
-    if text in NAMED:
-        return {"to": Offset.BEGINNING if NAMED[text] == START else Offset.END}
-    if text.startswith("@"):
-        try:
-            at_ms = parse_time_ms(text[1:], int(time.time() * 1000))
-            return {"to": datetime.fromtimestamp(at_ms / 1000, UTC)}
-        except (ValueError, OverflowError, OSError) as error:
-            raise UsageProblem(f"--to: {error}") from None
-    if _SHIFT.fullmatch(text):
-        return {"shift": int(text)}
-    raise UsageProblem(f"--to: {text!r} is no place for a group: {_HELP}")
+    try:
+        return parse_group_place(text, int(time.time() * 1000))
+    except ValueError as error:
+        raise UsageProblem(f"--to: {error}") from None
 
 
 def read_offsets(path: str) -> dict[TopicPartition, int]:

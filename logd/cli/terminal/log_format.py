@@ -18,7 +18,7 @@ from typing import Any, Final
 from logd_wire.words import printable
 
 from logd.cli.options import Invocation
-from logd.cli.times import format_time
+from logd.reports.times import format_time
 
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 

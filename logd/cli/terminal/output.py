@@ -15,8 +15,8 @@ from logd_wire.words import printable
 
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Format, Invocation
-from logd.cli.times import format_bytes
 from logd.reports import exact_json
+from logd.reports.times import format_bytes
 
 
 def refuse_list_formats(invocation: Invocation, instead: str) -> None:

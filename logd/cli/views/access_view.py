@@ -12,7 +12,7 @@ from logd_wire.words import printable
 
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
-from logd.cli.times import format_time
+from logd.reports.times import format_time
 
 if TYPE_CHECKING:
     from logd_client import Acl, Denial, DenialReport, SecurityInfo, UserInfo

@@ -11,8 +11,8 @@ from logd_wire.words import printable
 
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import emit, json_text
-from logd.cli.times import format_time
 from logd.reports.queues import event_document
+from logd.reports.times import format_time
 
 if TYPE_CHECKING:
     from logd_client import QueueEvent, WorkerInfo

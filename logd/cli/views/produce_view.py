@@ -6,7 +6,7 @@ import json
 
 from logd.cli.actions.record_sender import Sender
 from logd.cli.options import Format, Invocation
-from logd.cli.times import format_bytes
+from logd.reports.times import format_bytes
 
 _SPANS_SHOWN = 12
 

@@ -11,7 +11,6 @@ from logd_wire.words import printable
 
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import emit
-from logd.cli.times import format_time
 from logd.model.units import format_duration
 from logd.reports.queues import (
     COUNTED,
@@ -24,6 +23,7 @@ from logd.reports.queues import (
     stats_document,
     summary_document,
 )
+from logd.reports.times import format_time
 
 if TYPE_CHECKING:
     from logd_client import Child, JobInfo, QueueCounts, Schedule, TopicInfo

@@ -16,8 +16,8 @@ from logd_wire.errors import LogdError, NetworkError
 from logd.cli.exits import ExitCode
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import emit, hand_over
-from logd.cli.times import format_time
 from logd.reports.raft import Quorum, entry_document, quorum_document
+from logd.reports.times import format_time
 
 if TYPE_CHECKING:
     from logd_client import Admin, QuorumInfo, RaftLogPage

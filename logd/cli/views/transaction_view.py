@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
-from logd.cli.times import format_time
+from logd.reports.times import format_time
 from logd.reports.transactions import age_ms, transaction_document
 
 if TYPE_CHECKING:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from logd.cli.input.offsets import END, START, Bound, BoundKind, Selection, parse_selection, place
-from logd.cli.times import (
+from logd.reports.places import END, START, Bound, BoundKind, Selection, parse_selection, place
+from logd.reports.times import (
     format_bytes,
     format_time,
     parse_option_duration_ms,

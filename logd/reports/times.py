@@ -5,8 +5,15 @@ from __future__ import annotations
 import contextlib
 import re
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
+from logd_wire import deferred
 from logd_wire.errors import InvalidConfigError
+
+if TYPE_CHECKING:
+    from logd.model import units
+else:
+    units = deferred.module("logd.model.units")
 
 _EPOCH = r"\d{1,16}"
 #: A bare number below this is seconds since the epoch, otherwise milliseconds: seconds reach it in
@@ -19,11 +26,9 @@ def parse_option_duration_ms(text: str) -> int:
 
     Unlike a setting, an option needs a unit: its name does not say one.
     """
-    from logd.model.units import parse_duration_ms
-
     if text.rstrip()[-1:].isalpha():
         with contextlib.suppress(InvalidConfigError):
-            return parse_duration_ms(text, rounded=True)
+            return units.parse_duration_ms(text, rounded=True)
     raise ValueError(f"{text!r} is not a duration such as 500ms, 10s, 5m, 1h30m or 7d")
 
 

@@ -8,7 +8,7 @@ import pytest
 from logd_client.values import PartitionInfo, TopicInfo
 from logd_wire.errors import NotLeaderError, UnknownTopicError
 
-from logd.cli.actions.topic_trim import chosen_partitions
+from logd.reports.trim import chosen_partitions
 
 HERE = PartitionInfo(0, 1, 0, (1,), (1,), 10, 90, 800, 1)
 #: What a description holds of a partition whose leader did not answer.

@@ -11,11 +11,19 @@ A range never waits for records to come.
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime
 from enum import Enum, auto
+from typing import TYPE_CHECKING, Any
 
+from logd_wire import deferred
 from logd_wire.deferred import dataclass
 
-from logd.cli.times import parse_time_ms
+from logd.reports.times import parse_time_ms
+
+if TYPE_CHECKING:
+    import logd_client as client
+else:
+    client = deferred.module("logd_client")
 
 
 class BoundKind(Enum):
@@ -97,6 +105,22 @@ def _parse_bound(text: str, now_ms: int) -> Bound:
     if text[0] == "-":
         return Bound(BoundKind.END, number)
     return Bound(BoundKind.OFFSET, number)
+
+
+def parse_group_place(text: str, now_ms: int) -> dict[str, Any]:
+    """Arguments of `alter_group_offsets` for start, end, @TIME, +N or -N. Raises ValueError."""
+    if text in NAMED:
+        return {"to": client.Offset.BEGINNING if NAMED[text] == START else client.Offset.END}
+    if text.startswith("@"):
+        try:
+            return {"to": datetime.fromtimestamp(parse_time_ms(text[1:], now_ms) / 1000, UTC)}
+        except (OverflowError, OSError) as error:
+            raise ValueError(str(error)) from None
+    if re.fullmatch(r"[+-]\d{1,18}", text):
+        return {"shift": int(text)}
+    raise ValueError(
+        f"{text!r} is no place for a group: give start, end, @TIME (ms, -1h, 2026-11-01), +N or -N"
+    )
 
 
 def place(bound: Bound, *, start_offset: int, end_offset: int, time_offset: int | None) -> int:
