@@ -100,9 +100,12 @@ class Admin:
         )
         return self._life.run(call, "create_topic")
 
-    def list_topics(self, *, include_internal: bool = False) -> list[TopicInfo]:
-        """Every topic, by name."""
-        call = self._life.use().describe_topics((), include_internal=include_internal)
+    def list_topics(
+        self, *, include_internal: bool = False, brief: bool = False
+    ) -> list[TopicInfo]:
+        """Every topic, by name. `brief` is quicker: it leaves out `durability`, and the settings
+        that a topic does not set itself. A node of an earlier release sends them anyway."""
+        call = self._life.use().describe_topics((), include_internal=include_internal, brief=brief)
         return self._life.run(call, "list_topics")
 
     def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:

@@ -89,7 +89,8 @@ class AdminHandlers:
         names = self._topics.names(caller, request.names, internal=request.include_internal)
         return admin_pb2.DescribeTopicsResponse(
             topics=[
-                await self._described(name, caller, copies=request.copies) async for name in names
+                await self._described(name, caller, copies=request.copies, brief=request.brief)
+                async for name in names
             ]
         )
 
@@ -153,11 +154,11 @@ class AdminHandlers:
         return admin_pb2.DescribeConfigResponse(entries=entries)
 
     async def _described(
-        self, name: str, caller: Caller, *, copies: bool
+        self, name: str, caller: Caller, *, copies: bool, brief: bool
     ) -> admin_pb2.TopicDescription:
         try:
             topic = self._topics.describe(caller, name)
-            described = await self._description(caller, topic)
+            described = await self._description(caller, topic, brief=brief)
             if copies:
                 async for partition, node_id, stats in self._topics.copies_of(topic):
                     described.partitions[partition].copies.add(node_id=node_id, **stats._asdict())
@@ -181,7 +182,9 @@ class AdminHandlers:
         partitions = [_placed(state) for state in topic.partitions]
         return self._with_config(caller, topic, partitions)
 
-    async def _description(self, caller: Caller, topic: TopicImage) -> admin_pb2.TopicDescription:
+    async def _description(
+        self, caller: Caller, topic: TopicImage, *, brief: bool = False
+    ) -> admin_pb2.TopicDescription:
         partitions = []
         async for state, stats in self._topics.partitions_of(topic):
             described = _placed(state)
@@ -206,23 +209,31 @@ class AdminHandlers:
                 )
                 for each in stats.progress
             )
-        return self._with_config(caller, topic, partitions)
+        return self._with_config(caller, topic, partitions, brief=brief)
 
     def _with_config(
         self,
         caller: Caller,
         topic: TopicImage,
         partitions: Iterable[admin_pb2.PartitionDescription],
+        *,
+        brief: bool = False,
     ) -> admin_pb2.TopicDescription:
-        settings = self._topics.settings_of(caller, topic)
-        durability = durability_in_words(self._topics.config_of(topic), topic.replication_factor)
+        settings = self._topics.settings_of(caller, topic) if topic.config or not brief else ()
+        durability = ""
+        if brief:
+            settings = [entry for entry in settings if entry.source == "topic"]
+        elif settings:
+            durability = durability_in_words(
+                self._topics.config_of(topic), topic.replication_factor
+            )
         return admin_pb2.TopicDescription(
             name=topic.name,
             topic_id=topic.topic_id,
             internal=topic.internal,
             partitions=partitions,
             config=map(_entry, settings),
-            durability=durability if settings else "",
+            durability=durability,
             queue_name=self._topics.queue_name_of(topic),
         )
 

@@ -142,12 +142,16 @@ class AdminEngine:
             return topic_info((await self.calls.change_once(methods.ALTER_TOPIC, request)).topic)
 
     async def describe_topics(
-        self, names: Sequence[str], *, include_internal: bool = False, copies: bool = False
+        self,
+        names: Sequence[str],
+        *,
+        include_internal: bool = False,
+        copies: bool = False,
+        brief: bool = False,
     ) -> list[TopicInfo]:
-        """Describe `names` (none: all topics), with every replica's `copies` where that is wanted;
-        raises the error of the first that has one."""
+        """Describe `names` (none: all topics); raises the error of the first that has one."""
         request = admin_pb2.DescribeTopicsRequest(
-            names=list(names), include_internal=include_internal
+            names=list(names), include_internal=include_internal, brief=brief
         )
         response = await self.calls.read(methods.DESCRIBE_TOPICS, request)
         topics = await self._measured([topic_info(topic) for topic in response.topics])
@@ -161,13 +165,10 @@ class AdminEngine:
                 for node_id in part.replicas:
                     wanted.setdefault(node_id, {})[topic.name] = None
         await self._know_nodes(wanted)
-        answers = await asyncio.gather(
-            *(
-                self._described_by(node_id, list(names), copies=True)
-                for node_id, names in sorted(wanted.items())
-            )
+        calls = (
+            self._described_by(node, list(wanted[node]), copies=True) for node in sorted(wanted)
         )
-        return with_copies(topics, answers)
+        return with_copies(topics, await asyncio.gather(*calls))
 
     async def _measured(self, topics: Sequence[TopicInfo]) -> list[TopicInfo]:
         """Offsets and sizes of partitions that the answering node does not have, asked from their
@@ -212,7 +213,7 @@ class AdminEngine:
             answer = await self.cluster.ask_node(
                 node_id,
                 methods.DESCRIBE_TOPICS,
-                admin_pb2.DescribeTopicsRequest(names=names, copies=copies),
+                admin_pb2.DescribeTopicsRequest(names=names, copies=copies, brief=True),
                 # A copy that is not told of is no reason to wait for long.
                 timeout_ms=ASK_TIMEOUT_MS if copies else self.cluster.config.request_timeout_ms,
             )

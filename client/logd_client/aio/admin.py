@@ -99,9 +99,12 @@ class Admin:
         )
         return await self._life.arun(call)
 
-    async def list_topics(self, *, include_internal: bool = False) -> list[TopicInfo]:
-        """Every topic, by name."""
-        call = self._life.use().describe_topics((), include_internal=include_internal)
+    async def list_topics(
+        self, *, include_internal: bool = False, brief: bool = False
+    ) -> list[TopicInfo]:
+        """Every topic, by name. `brief` is quicker: it leaves out `durability`, and the settings
+        that a topic does not set itself. A node of an earlier release sends them anyway."""
+        call = self._life.use().describe_topics((), include_internal=include_internal, brief=brief)
         return await self._life.arun(call)
 
     async def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:

@@ -106,14 +106,16 @@ class AlterTopicResponse(_message.Message):
     def __init__(self, topic: _Optional[_Union[TopicDescription, _Mapping]] = ...) -> None: ...
 
 class DescribeTopicsRequest(_message.Message):
-    __slots__ = ("names", "include_internal", "copies")
+    __slots__ = ("names", "include_internal", "copies", "brief")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_INTERNAL_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     include_internal: bool
     copies: bool
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., include_internal: bool = ..., copies: bool = ...) -> None: ...
+    brief: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., include_internal: bool = ..., copies: bool = ..., brief: bool = ...) -> None: ...
 
 class DescribeTopicsResponse(_message.Message):
     __slots__ = ("topics",)
