@@ -279,6 +279,10 @@ class Admin:
         GroupNotFoundError."""
         return self._life.run(self._life.use().groups.group_lag(group_id), "group_lag")
 
+    def group_lags(self) -> dict[str, list[GroupLag]]:
+        """`group_lag` of every group that the caller may describe, in one call to each node."""
+        return self._life.run(self._life.use().groups.group_lags(), "group_lags")
+
     def group_offsets(self, group_id: str) -> dict[TopicPartition, int]:
         """What a group has committed: the next offset to read of each partition."""
         return self._life.run(self._life.use().groups.committed(group_id), "group_offsets")

@@ -222,6 +222,11 @@ class QuorumInfo:
     problems: tuple[tuple[str, str], ...] = ()
     #: The longest that a transaction has held readers back in a partition that it leads; 0: none.
     oldest_transaction_ms: int = 0
+    #: Free space on its disk, and how much of that it keeps free; None: it does not say.
+    free_bytes: int | None = None
+    free_bytes_min: int | None = None
+    #: When its certificate expires, since the Unix epoch; None: it has none, or does not say.
+    certificate_end_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

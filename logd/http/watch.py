@@ -13,6 +13,7 @@ from logd.http.sync_times import SyncTimes
 from logd.model.ids import format_id
 from logd.model.node_config import NodeConfig
 from logd.model.security_settings import exposed_listeners
+from logd.node.cluster import NodeCondition
 from logd.node.gauges import Gauges
 from logd.node.node import Node
 from logd.node.services import Services
@@ -106,7 +107,7 @@ class NodeWatch:
         """The node has started, and clients can reach it; `calls` of each gRPC port."""
         self._node, self._calls = node, (*calls, *kafka, *amqp)
         self._kafka, self._amqp = kafka, amqp
-        node.services.cluster.find_problems = self.disk_problems
+        node.services.cluster.find_condition = self._condition
         self._phase = Phase.SERVING
         self._start_duration_ns = self._ports.clock.monotonic_ns() - self._begun_ns
 
@@ -120,9 +121,18 @@ class NodeWatch:
 
     async def disk_problems(self) -> list[Reason]:
         """What keeps the disk of a node that serves from taking records."""
+        return list((await self._condition()).problems)
+
+    async def _condition(self) -> NodeCondition:
         if self._node is None:
-            return []
-        return find_disk_reasons(self._node.disk_facts(await self._free_bytes()))
+            return NodeCondition()
+        facts, tls = self._node.disk_facts(await self._free_bytes()), self._certificates
+        return NodeCondition(
+            find_disk_reasons(facts),
+            facts.free_bytes,
+            facts.free_bytes_min,
+            round(tls.current.expires_s * 1000) if tls else None,
+        )
 
     async def snapshot(self) -> Snapshot:
         """How things stand now."""

@@ -67,6 +67,16 @@ class ClusterView:
         return cls(broker.identity, image, broker.quorum, peers)
 
 
+@dataclass(frozen=True, slots=True)
+class NodeCondition:
+    """What keeps a node from writing, and how near its disk and its certificate are to that."""
+
+    problems: Sequence[Reason] = ()
+    free_bytes: int | None = None
+    free_bytes_min: int | None = None
+    certificate_end_ms: int | None = None
+
+
 class ClusterService:
     """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
 
@@ -74,7 +84,7 @@ class ClusterService:
         self._broker = broker
         self._access = access
         #: Set by whatever watches the node's disk.
-        self.find_problems: Callable[[], Awaitable[list[Reason]]] | None = None
+        self.find_condition: Callable[[], Awaitable[NodeCondition]] | None = None
 
     def hello(self, caller: Caller, client_software: str, client_id: str) -> NodeIdentity:
         """Tell a new client which node answers."""
@@ -87,10 +97,10 @@ class ClusterService:
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return ClusterView.of(self._broker)
 
-    async def problems(self, caller: Caller) -> list[Reason]:
-        """What keeps this node from writing."""
+    async def condition(self, caller: Caller) -> NodeCondition:
+        """The state of this node's disk and certificate."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
-        return await self.find_problems() if self.find_problems else []
+        return await self.find_condition() if self.find_condition else NodeCondition()
 
     def oldest_transaction_ms(self, caller: Caller) -> int:
         """The longest that a transaction has held readers back here."""

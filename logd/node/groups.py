@@ -280,6 +280,20 @@ class GroupService:
         lags, may_see = await self._broker.groups.lag(group_id), self._access.may_see
         return [lag for lag in lags if may_see(caller, lag.position.partition.topic_id)]
 
+    async def lags(self, caller: Caller, group_ids: Iterable[str]) -> dict[str, list[Lag] | None]:
+        """The lags of many groups; None: the caller may not describe it. Groups that are
+        coordinated elsewhere, or exceed the partitions of one answer, are left out."""
+        self._access.check_login(caller)
+        may, may_see = self._access.may, self._access.may_see
+        allowed = {g: may(caller, Operation.DESCRIBE, Resource.GROUP, g) for g in group_ids}
+        found = await self._broker.groups.lags(
+            filter(allowed.get, allowed), limits.GROUP_PARTITIONS_MAX
+        )
+        shown: dict[str, list[Lag] | None] = {g: None for g in allowed if not allowed[g]}
+        for group_id, lags in found.items():
+            shown[group_id] = [x for x in lags if may_see(caller, x.position.partition.topic_id)]
+        return shown
+
     async def delete_offsets(self, caller: Caller, group_id: str, topics: ByTopic) -> None:
         """Delete offsets of partitions that no member reads."""
         self._access.check_group(caller, Operation.DELETE, group_id)

@@ -14,6 +14,7 @@ from logd.node.caller import Caller
 from logd.rpc import group_values as values
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
+from logd.runtime.groups.lag import Lag
 
 T = TypeVar("T")
 
@@ -93,10 +94,12 @@ class GroupHandlers:
     # --- administration ----------------------------------------------------------------------
 
     async def list_groups(
-        self, _request: group_pb2.ListGroupsRequest, caller: Caller
+        self, request: group_pb2.ListGroupsRequest, caller: Caller
     ) -> group_pb2.ListGroupsResponse:
         """The groups that this node coordinates, by id."""
         listed = await self._groups.listing(caller)
+        lags = await self._groups.lags(caller, (g.group_id for g in listed)) if request.lag else {}
+        told = {name: self._lag_response(each) for name, each in lags.items() if each is not None}
         return group_pb2.ListGroupsResponse(
             groups=[
                 group_pb2.ListedGroup(
@@ -104,6 +107,8 @@ class GroupHandlers:
                     state=each.state,
                     members=each.members,
                     group_epoch=each.group_epoch,
+                    lag=told.get(each.group_id),
+                    lag_refused=each.group_id in lags and each.group_id not in told,
                 )
                 for each in listed
             ]
@@ -128,7 +133,9 @@ class GroupHandlers:
         self, request: group_pb2.GroupLagRequest, caller: Caller
     ) -> group_pb2.GroupLagResponse:
         """How far a group is behind."""
-        found = await self._answered(self._groups.lag(caller, request.group_id))
+        return self._lag_response(await self._answered(self._groups.lag(caller, request.group_id)))
+
+    def _lag_response(self, found: list[Lag]) -> group_pb2.GroupLagResponse:
         found.sort(
             key=lambda lag: (self._name(lag.position.partition.topic_id), lag.position.partition)
         )

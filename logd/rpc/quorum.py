@@ -57,7 +57,7 @@ class QuorumHandlers:
         self, _request: admin_pb2.DescribeQuorumRequest, caller: Caller
     ) -> admin_pb2.DescribeQuorumResponse:
         """This node's part in the quorum, and what keeps it from writing."""
-        problems = await self._cluster.problems(caller)
+        condition = await self._cluster.condition(caller)
         view = self._cluster.describe(caller)
         identity, status = view.identity, view.quorum
         return admin_pb2.DescribeQuorumResponse(
@@ -91,7 +91,10 @@ class QuorumHandlers:
                 )
                 for each in status.progress
             ],
-            problems=dict(problems),
+            problems=dict(condition.problems),
+            free_bytes=condition.free_bytes,
+            free_bytes_min=condition.free_bytes_min,
+            certificate_end_ms=condition.certificate_end_ms,
             oldest_transaction_ms=self._cluster.oldest_transaction_ms(caller),
         )
 

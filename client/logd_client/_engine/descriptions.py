@@ -220,6 +220,9 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse) -> QuorumInfo:
         ),
         problems=tuple(sorted(answer.problems.items())),
         oldest_transaction_ms=answer.oldest_transaction_ms,
+        free_bytes=answer.free_bytes if answer.HasField("free_bytes") else None,
+        free_bytes_min=answer.free_bytes_min if answer.HasField("free_bytes_min") else None,
+        certificate_end_ms=answer.certificate_end_ms or None,
     )
 
 

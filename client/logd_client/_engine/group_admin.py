@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
@@ -10,6 +11,7 @@ from typing import Any, Final
 from google.protobuf.message import Message
 from logd_proto.v1 import group_pb2 as pb
 from logd_wire.errors import (
+    AuthError,
     ConfigError,
     GroupNotEmptyError,
     GroupNotFoundError,
@@ -37,6 +39,7 @@ from logd_client.values import Offset, TopicPartition, time_to_ms
 
 #: Offsets in one commit.
 COMMIT_OFFSETS_MAX: Final = 10_000
+_LAGS_AT_ONCE: Final = 8
 
 
 class GroupAdmin:
@@ -86,6 +89,28 @@ class GroupAdmin:
         request = pb.GroupLagRequest(group_id=group_id)
         answer = await self._call(group_id, methods.GROUP_LAG, request)
         return [_lag(each) for each in answer.partitions]
+
+    async def group_lags(self) -> dict[str, list[GroupLag]]:
+        """The lag of every group that the caller may describe, by id."""
+        ask = partial(ask_all, self._cluster, methods.LIST_GROUPS, pb.ListGroupsRequest(lag=True))
+        answers = await patiently(self._clock, self._rng, self._timeout_ms, ask)
+        listed = [each for answer in answers for each in answer.groups if not each.lag_refused]
+        found = {
+            each.group_id: [_lag(part) for part in each.lag.partitions]
+            for each in listed
+            if each.HasField("lag")
+        }
+        # An earlier release tells no lag in its list, and no node more than fits into one answer.
+        rest = sorted({each.group_id for each in listed}.difference(found))
+        for first in range(0, len(rest), _LAGS_AT_ONCE):
+            some = rest[first : first + _LAGS_AT_ONCE]
+            results = await asyncio.gather(*map(self.group_lag, some), return_exceptions=True)
+            for group_id, result in zip(some, results, strict=True):
+                if isinstance(result, list):
+                    found[group_id] = result
+                elif not isinstance(result, GroupNotFoundError | AuthError):
+                    raise result
+        return dict(sorted(found.items()))
 
     async def committed(
         self, group_id: str, names: Iterable[str] = ()

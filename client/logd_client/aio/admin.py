@@ -280,6 +280,10 @@ class Admin:
         GroupNotFoundError."""
         return await self._life.arun(self._life.use().groups.group_lag(group_id))
 
+    async def group_lags(self) -> dict[str, list[GroupLag]]:
+        """`group_lag` of every group that the caller may describe, in one call to each node."""
+        return await self._life.arun(self._life.use().groups.group_lags())
+
     async def group_offsets(self, group_id: str) -> dict[TopicPartition, int]:
         """What a group has committed: the next offset to read of each partition."""
         return await self._life.arun(self._life.use().groups.committed(group_id))

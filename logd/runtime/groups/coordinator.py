@@ -7,10 +7,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import asdict
+from functools import partial
+from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from logd_wire.errors import (
+    LogdError,
     NotCoordinatorError,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
@@ -41,7 +44,7 @@ from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.codec import CLASSIC_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
-from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
+from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
@@ -288,6 +291,28 @@ class GroupCoordinator:
         found = await self.read(group_id, look)
         answers = await self._bounds.of(queries(found))
         return lags(found, answers, self._steady.wall_ms())
+
+    async def lags(self, group_ids: Iterable[str], partitions_max: int) -> dict[str, list[Lag]]:
+        """As `lag`, with one question to each leader. Leaves out the groups that are not
+        coordinated here, and those that would exceed `partitions_max`."""
+        by_driver: dict[GroupDriver, list[str]] = {}
+        for group_id in group_ids:
+            with contextlib.suppress(LogdError):
+                by_driver.setdefault(self._coordinators.driver_of(group_id), []).append(group_id)
+        found: dict[str, list[Position]] = {}
+        for driver, some in by_driver.items():
+            with contextlib.suppress(LogdError):
+                more = await driver.read(partial(positions_of_many, some, partitions_max))
+                partitions_max -= sum(map(len, more.values()))
+                found |= more
+        asked = {group_id: queries(each) for group_id, each in found.items()}
+        distinct = list(dict.fromkeys(chain.from_iterable(asked.values())))
+        answers = dict(zip(distinct, await self._bounds.of(distinct), strict=True))
+        wall_ms = self._steady.wall_ms()
+        return {
+            group_id: lags(each, [answers[query] for query in asked[group_id]], wall_ms)
+            for group_id, each in found.items()
+        }
 
     async def listing(self) -> list[GroupListing]:
         """The groups that this node coordinates, by id. Waits a moment for partitions that are

@@ -45,6 +45,20 @@ def positions(groups: Groups, group_id: str) -> list[Position]:
     ]
 
 
+def positions_of_many(
+    group_ids: Iterable[str], partitions_max: int, groups: Groups
+) -> dict[str, list[Position]]:
+    """The positions of the first of these groups, as far as they fit into `partitions_max`."""
+    found = {}
+    for group_id in group_ids:
+        of_group = positions(groups, group_id)
+        partitions_max -= len(of_group)
+        if partitions_max < 0:
+            break
+        found[group_id] = of_group
+    return found
+
+
 def queries(found: Iterable[Position]) -> list[BoundsQuery]:
     """What is to be asked of the leaders."""
     return [BoundsQuery(each.partition, each.offset) for each in found]

@@ -1,0 +1,79 @@
+"""`Admin.group_lags`: the lag of all groups in one call to each node."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from logd_client import TopicPartition
+
+from logd.node import limits
+from logd.node.groups import GroupService
+from logd.testing import run
+from tests.support.rights import secure
+
+GROUPS = [f"g{number}" for number in range(6)]
+
+
+async def fill(cluster):
+    for topic in ("a", "b"):
+        await cluster.create_topic(topic)
+        for _ in range(6):
+            await cluster.producer().send_and_wait(topic, b"x")
+    for offset, group in enumerate(GROUPS):
+        places = {TopicPartition("a", 0): offset, TopicPartition("b", 0): 6}
+        await cluster.admin().alter_group_offsets(group, places, dry_run=False)
+
+
+def timeless(lags):
+    return [replace(each, lag_ms=bool(each.lag_ms)) for each in lags]
+
+
+@pytest.mark.parametrize(("partitions_max", "asked_alone"), [(10_000, 0), (5, 4)])
+def test_one_answer_has_what_fits_and_the_client_asks_for_the_rest(
+    monkeypatch, partitions_max, asked_alone
+):
+    alone, lag = [], GroupService.lag
+
+    async def counted(self, caller, group_id):
+        alone.append(group_id)
+        return await lag(self, caller, group_id)
+
+    async def scenario(cluster):
+        await fill(cluster)
+        monkeypatch.setattr(limits, "GROUP_PARTITIONS_MAX", partitions_max)
+        monkeypatch.setattr(GroupService, "lag", counted)
+        found = await cluster.admin().group_lags()
+        assert [[each.records for each in found[group]] for group in GROUPS] == [
+            [6 - offset, 0] for offset in range(6)
+        ]
+        assert len(alone) == asked_alone
+
+    run(scenario)
+
+
+def test_three_coordinators_tell_the_same_as_group_lag():
+    async def scenario(cluster):
+        await fill(cluster)
+        admin = cluster.admin()
+        found = await admin.group_lags()
+        assert list(found) == GROUPS
+        for group in GROUPS:
+            assert timeless(found[group]) == timeless(await admin.group_lag(group))
+
+    run(scenario, nodes=3)
+
+
+def test_a_user_gets_only_the_groups_and_topics_that_it_may_describe():
+    async def scenario(cluster):
+        await fill(cluster)
+        await cluster.admin().create_user("ann", "a long password")
+        await secure(cluster, "DESCRIBE cluster", "DESCRIBE group g1", "DESCRIBE topic a")
+        ann = cluster.admin(principal="User:ann")
+        assert len(await ann.list_groups()) == len(GROUPS)
+        found = await ann.group_lags()
+        assert {name: [each.partition.topic for each in found[name]] for name in found} == {
+            "g1": ["a"]
+        }
+
+    run(scenario)
