@@ -86,3 +86,10 @@ def format_bytes(size_bytes: float) -> str:
         if size_bytes < 1024:
             return f"{size_bytes:.1f} {unit}"
     return f"{size_bytes / 1024:.1f} TiB"
+
+
+def format_figure(value: float) -> str:
+    """A rate or a count with the digits that matter: `0.25`, `12.3`, `1,234`."""
+    if value >= 99.95:
+        return f"{value:,.0f}"
+    return f"{value:.{1 if value >= 1 else 2}f}".rstrip("0").rstrip(".")

@@ -1,0 +1,17 @@
+"""The samples that a visitor may see: each user has a sampler with that user's rights."""
+
+from __future__ import annotations
+
+from logd.console.web import Clients, Visit
+
+from logd.console.sampler import Sampler
+from logd.reports.activity import Activity
+
+
+def _sampler(clients: Clients) -> Sampler:
+    return Sampler(clients.admin)
+
+
+async def activity(visit: Visit) -> Activity:
+    """The newest samples, and the hour before them. Never raises; see `Activity.failures`."""
+    return await visit.clients.shared(_sampler).look()

@@ -1,0 +1,400 @@
+"""What samples of a cluster show: its nodes, and the figures and rates of what it holds."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from logd.reports.diagnosis import problems_of
+from logd.reports.history import Ring, Series, Slopes
+from logd.reports.nodes import role_of, state_of
+from logd.reports.topics import summary_document
+
+if TYPE_CHECKING:
+    from logd_client import (
+        ClusterInfo,
+        GroupInfo,
+        GroupLag,
+        QueueCounts,
+        QuorumInfo,
+        Schedule,
+        TopicInfo,
+        TransactionInfo,
+    )
+    from logd_wire.errors import LogdError
+
+RATE_WINDOW_MS: Final = 10_000
+#: Lag rises and falls with each commit, so its trend needs longer.
+TREND_WINDOW_MS: Final = 30_000
+DOWN: Final = "down"
+
+#: The parts of a cluster that are sampled, each with the measures that have a history.
+PARTS: Final = {
+    "cluster": (),
+    "nodes": (),
+    "topics": ("records",),
+    "groups": ("lag", "lag_s"),
+    "queues": ("added", "done", "failed", "waiting"),
+    "transactions": (),
+}
+
+
+class TopicFigures(NamedTuple):
+    """A topic. `rate` is in records per second. None: not known."""
+
+    name: str
+    records: int | None
+    size_bytes: int | None
+    partitions: int
+    rate: float | None
+    internal: bool = False
+    queue: bool = False
+
+
+class GroupFigures(NamedTuple):
+    """A group, over the partitions in which it has committed. `rate` is what it commits and
+    `growth` what its lag gains, in records per second. None: not known."""
+
+    name: str
+    state: str
+    members: int
+    lag: int | None
+    lag_ms: int | None
+    topics: tuple[str, ...]
+    rate: float | None
+    growth: float | None
+
+    @property
+    def catch_up_s(self) -> float | None:
+        """The time until its lag is gone, at the present pace; None: it does not shrink."""
+        if self.lag == 0:
+            return 0
+        if self.lag is None or self.growth is None or self.growth >= 0:
+            return None
+        return self.lag / -self.growth
+
+
+class QueueSample(NamedTuple):
+    """A queue as it was read. `error` is that of its newest failed job."""
+
+    topic: str
+    counts: QueueCounts | None
+    error: str = ""
+    next_schedule: Schedule | None = None
+
+
+class QueueFigures(NamedTuple):
+    """A queue, with the jobs per second that are `added`, `done` and `failed`."""
+
+    name: str
+    topic: str
+    counts: QueueCounts | None
+    added: float | None
+    done: float | None
+    failed: float | None
+    error: str = ""
+    next_schedule: Schedule | None = None
+
+
+class NodeFigures(NamedTuple):
+    """A node. `state` is `DOWN` as soon as it does not answer, whatever the controller says."""
+
+    id: int
+    address: str
+    rack: str
+    role: str
+    state: str
+    leaders: int
+    replicas: int
+    size_bytes: int
+    free_bytes: int | None
+    free_bytes_min: int | None
+    certificate_end_ms: int | None
+
+
+class Failure(NamedTuple):
+    """Why a part has no new sample. `refused`: the user lacks the right."""
+
+    error: LogdError
+    refused: bool = False
+    unreachable: bool = False
+
+    @property
+    def message(self) -> str:
+        return " ".join(self.error.message.split())
+
+
+class Placement(NamedTuple):
+    """By node: the partitions that it leads, its replicas, and their bytes at their leaders."""
+
+    leaders: Counter[int]
+    replicas: Counter[int]
+    size_bytes: Counter[int]
+
+
+@dataclass
+class Activity:
+    """The newest sample of each part of a cluster, and the hour before it."""
+
+    #: When the newest sample was taken, since the epoch.
+    at_ms: int = 0
+    cluster: ClusterInfo | None = None
+    #: What each node that was asked says of itself; None: it does not answer.
+    answers: Mapping[int, QuorumInfo | None] = field(default_factory=dict)
+    topics: Mapping[str, TopicFigures] = field(default_factory=dict)
+    #: Topics with only those partitions that have a problem or move.
+    troubled: Sequence[TopicInfo] = ()
+    placement: Placement = field(default_factory=lambda: Placement(Counter(), Counter(), Counter()))
+    groups: Mapping[str, GroupFigures] = field(default_factory=dict)
+    queues: Mapping[str, QueueFigures] = field(default_factory=dict)
+    #: When the queues were read: a schedule is late if it was so then.
+    queues_at_ms: int = 0
+    #: The open ones.
+    transactions: Sequence[TransactionInfo] = ()
+    failures: dict[str, Failure] = field(default_factory=dict)
+    _rings: dict[str, Ring] = field(default_factory=dict, repr=False)
+    _slopes: dict[str, Slopes] = field(default_factory=dict, repr=False)
+
+    def series(self, measure: str, name: str) -> Series:
+        """The last hour of one of the measures in `PARTS`."""
+        ring = self._rings.get(measure)
+        return ring.series(name) if ring else []
+
+    @property
+    def unreachable(self) -> str:
+        """Why no node answers; empty: one does."""
+        failure = self.failures.get("cluster")
+        if failure is not None and failure.refused:
+            failure = self.failures.get("topics")
+        return failure.message if failure and failure.unreachable else ""
+
+    def nodes(self) -> list[NodeFigures]:
+        found = []
+        for member in self.cluster.members if self.cluster else ():
+            said = self.answers.get(member.id)
+            is_down = said is None and member.id in self.answers
+            found.append(
+                NodeFigures(
+                    member.id,
+                    member.address,
+                    member.rack,
+                    role_of(member),
+                    DOWN if is_down else state_of(member),
+                    self.placement.leaders[member.id],
+                    self.placement.replicas[member.id],
+                    self.placement.size_bytes[member.id],
+                    said.free_bytes if said else None,
+                    said.free_bytes_min if said else None,
+                    said.certificate_end_ms if said else None,
+                )
+            )
+        return found
+
+    def busiest_topics(self) -> list[TopicFigures]:
+        """Users' topics that are no queues, by rate and then by size."""
+        queues = {each.topic for each in self.queues.values()}
+        found = (
+            each
+            for each in self.topics.values()
+            if not (each.internal or each.queue or each.name in queues)
+        )
+        return sorted(found, key=lambda each: (-(each.rate or 0), -(each.size_bytes or 0)))
+
+    def groups_by_lag(self) -> list[GroupFigures]:
+        return sorted(self.groups.values(), key=lambda each: (-(each.lag or 0), -(each.rate or 0)))
+
+    def busiest_queues(self) -> list[QueueFigures]:
+        """By rate, and then by the jobs that wait or have failed."""
+
+        def load(each: QueueFigures) -> tuple[float, int]:
+            rate = (each.added or 0) + (each.done or 0) + (each.failed or 0)
+            return -rate, -(each.counts.waiting + each.counts.failed) if each.counts else 0
+
+        return sorted(self.queues.values(), key=load)
+
+    def take_topics(self, topics: Sequence[TopicInfo], at_ms: int, steady_ms: int) -> None:
+        ends = {topic.name: _end_of(topic) for topic in topics}
+        rates = self._rates("records", ends, steady_ms)
+        self._keep("records", rates, at_ms)
+        self.topics = {topic.name: _topic_figures(topic, rates[topic.name]) for topic in topics}
+        self.troubled = [each for each in map(_troubled, topics) if each is not None]
+        self.placement = placed = Placement(Counter(), Counter(), Counter())
+        for part in (part for topic in topics for part in topic.partitions):
+            if part.leader is not None:
+                placed.leaders[part.leader] += 1
+            for node_id in part.replicas:
+                placed.replicas[node_id] += 1
+                placed.size_bytes[node_id] += part.size_bytes
+
+    def take_groups(
+        self,
+        groups: Sequence[GroupInfo],
+        lags: Mapping[str, Sequence[GroupLag]],
+        at_ms: int,
+        steady_ms: int,
+    ) -> None:
+        found = {each.group_id: _group_sums(lags.get(each.group_id, ())) for each in groups}
+        behind = {name: sums.lag for name, sums in found.items()}
+        trend = self._slopes.setdefault("lag", Slopes(TREND_WINDOW_MS, counters=False))
+        growth = trend.add(steady_ms, behind)
+        committed = {name: sums.committed for name, sums in found.items()}
+        rates = self._rates("committed", committed, steady_ms)
+        self._keep("lag", behind, at_ms)
+        seconds = {name: sums.lag_ms and sums.lag_ms / 1000 for name, sums in found.items()}
+        self._keep("lag_s", seconds, at_ms)
+        self.groups = {
+            (name := each.group_id): GroupFigures(
+                name,
+                each.state,
+                each.members,
+                found[name].lag,
+                found[name].lag_ms,
+                found[name].topics,
+                rates[name],
+                growth[name],
+            )
+            for each in groups
+        }
+
+    def take_queues(self, queues: Mapping[str, QueueSample], at_ms: int, steady_ms: int) -> None:
+        counts = {name: each.counts for name, each in queues.items()}
+        rates = []
+        for measure, total in (("added", "added"), ("done", "settled"), ("failed", "failed")):
+            totals = {
+                name: getattr(each.totals, total) if each else None for name, each in counts.items()
+            }
+            rates.append(self._rates(measure, totals, steady_ms))
+            self._keep(measure, rates[-1], at_ms)
+        waiting = {name: each.waiting if each else None for name, each in counts.items()}
+        self._keep("waiting", waiting, at_ms)
+        added, done, failed = rates
+        self.queues_at_ms = at_ms
+        self.queues = {
+            name: QueueFigures(
+                name,
+                each.topic,
+                each.counts,
+                added[name],
+                done[name],
+                failed[name],
+                each.error,
+                each.next_schedule,
+            )
+            for name, each in queues.items()
+        }
+
+    def forget(self, part: str) -> None:
+        """Drop what is known of a part, which the user may no longer see."""
+        for measure in PARTS[part]:
+            self._rings.pop(measure, None)
+        empty = Activity()
+        held = {"nodes": ("answers",), "topics": ("topics", "troubled", "placement")}
+        for name in held.get(part, (part,)):
+            setattr(self, name, getattr(empty, name))
+
+    def _rates(
+        self, measure: str, totals: Mapping[str, int | None], steady_ms: int
+    ) -> dict[str, float | None]:
+        return self._slopes.setdefault(measure, Slopes(RATE_WINDOW_MS)).add(steady_ms, totals)
+
+    def _keep(self, measure: str, values: Mapping[str, float | None], at_ms: int) -> None:
+        self._rings.setdefault(measure, Ring()).add(at_ms, values)
+
+
+def is_queue(topic: TopicInfo) -> bool:
+    return topic.config.get("queue") == "true"
+
+
+def activity_document(seen: Activity) -> dict[str, Any]:
+    """Nodes, and all topics, groups and queues, the busiest first."""
+    return {
+        "at_ms": seen.at_ms,
+        "cluster_id": seen.cluster.cluster_id if seen.cluster else None,
+        "nodes": [each._asdict() for each in seen.nodes()],
+        "topics": [
+            {
+                **_picked(each, "name", "partitions", "records", "size_bytes"),
+                "records_per_second": _rounded(each.rate),
+            }
+            for each in seen.busiest_topics()
+        ],
+        "groups": [
+            {
+                "group": each.name,
+                **_picked(each, "state", "members", "lag", "lag_ms", "topics"),
+                "records_per_second": _rounded(each.rate),
+                "catch_up_s": _rounded(each.catch_up_s),
+            }
+            for each in seen.groups_by_lag()
+        ],
+        "queues": [
+            {
+                "name": each.name,
+                **(asdict(each.counts) if each.counts else {}),
+                "per_second": {
+                    key: _rounded(getattr(each, key)) for key in ("added", "done", "failed")
+                },
+            }
+            for each in seen.busiest_queues()
+        ],
+        "missing": {part: failure.message for part, failure in seen.failures.items()},
+    }
+
+
+def _picked(figures: object, *keys: str) -> dict[str, Any]:
+    return {key: getattr(figures, key) for key in keys}
+
+
+def _rounded(value: float | None) -> float | None:
+    return None if value is None else round(value, 1)
+
+
+def _end_of(topic: TopicInfo) -> int | None:
+    ends = [part.end_offset for part in topic.partitions]
+    return sum(ends) if min(ends, default=0) >= 0 else None
+
+
+def _topic_figures(topic: TopicInfo, rate: float | None) -> TopicFigures:
+    sums = summary_document(topic)
+    return TopicFigures(
+        topic.name,
+        sums["records"],
+        sums["size_bytes"],
+        len(topic.partitions),
+        rate,
+        topic.internal,
+        is_queue(topic),
+    )
+
+
+def _troubled(topic: TopicInfo) -> TopicInfo | None:
+    parts = tuple(
+        part
+        for part in topic.partitions
+        if part.target or part.damage or problems_of(topic, part, {})
+    )
+    return replace(topic, partitions=parts, config_entries=()) if parts else None
+
+
+class _GroupSums(NamedTuple):
+    lag: int | None
+    lag_ms: int | None
+    committed: int | None
+    topics: tuple[str, ...]
+
+
+def _group_sums(lags: Sequence[GroupLag]) -> _GroupSums:
+    # The offsets of a deleted topic have no name.
+    lags = [each for each in lags if each.partition.topic]
+    topics = tuple(dict.fromkeys(each.partition.topic for each in lags))
+    known = [each for each in lags if each.records is not None]
+    if not known or any(each.error for each in lags):
+        return _GroupSums(None, None, None, topics)
+    return _GroupSums(
+        sum(each.records or 0 for each in known),
+        max(each.lag_ms or 0 for each in known),
+        sum(each.committed or 0 for each in known),
+        topics,
+    )
