@@ -39,6 +39,7 @@ GROUPS = "logd/runtime/groups/coordinator.py"
 ISOLATION = "client/logd_wire/isolation.py"
 CLIENT = "client/logd_client/_core/transaction.py"
 ENGINE = "client/logd_client/_engine/transactional.py"
+SPAN = "client/logd_client/_consumer/span.py"
 
 
 class Bug(NamedTuple):
@@ -109,6 +110,15 @@ BUGS = (
         12,
     ),
     Bug(
+        "an aborted input is not read again",
+        SPAN,
+        "            self._reading.roll_back(reader, None if in_doubt else start)\n",
+        "",
+        "abort,late_ends",
+        "counted-never",
+        14,
+    ),
+    Bug(
         "a timeout commits",
         MACHINE,
         "_ended(self.entry(name), commit=False,",
@@ -154,6 +164,24 @@ BUGS = (
         0,
     ),
     Bug(
+        "an empty abort keeps the epoch",
+        MACHINE,
+        "producer=_raised(producer), said=producer",
+        "producer=producer, said=None",
+        "late_batches,late_additions",
+        "joined",
+        3,
+    ),
+    Bug(
+        "an old connection is heard",
+        MACHINE,
+        "        self._heard[name] = connection\n",
+        "",
+        "late_ends",
+        "both-markers",
+        23,
+    ),
+    Bug(
         "a partition replaces those added before",
         MACHINE,
         "sorted([*entry.partitions, *new])",
@@ -161,6 +189,15 @@ BUGS = (
         "reset",
         "stable-end-hangs",
         15,
+    ),
+    Bug(
+        "one marker completes a transaction",
+        MACHINE,
+        "        del owed[partition]\n        if not owed:",
+        "        del owed[partition]\n        if True:",
+        "late_markers",
+        "stable-end-hangs",
+        12,
     ),
     Bug(
         "a coordinator forgets that it committed",
@@ -181,12 +218,30 @@ BUGS = (
         2,
     ),
     Bug(
+        "a failed marker counts as written",
+        WRITER,
+        "[each is None for each in errors]",
+        "[True for each in errors]",
+        "late_markers,kill",
+        "both-markers",
+        27,
+    ),
+    Bug(
         "a failed marker is not sent again",
         WRITER,
         "        self._taken.difference_update(self._failed)\n",
         "",
         "late_markers",
         "writers end",
+        2,
+    ),
+    Bug(
+        "a call that was given up is not told to leaders",
+        WRITER,
+        "            self._given_up = max(self._given_up, serial.number)\n",
+        "",
+        "late_markers",
+        "early-read",
         2,
     ),
     Bug(
@@ -206,6 +261,15 @@ BUGS = (
         "kill_coordinator",
         "joined|untrue-answer|torn",
         15,
+    ),
+    Bug(
+        "a late marker is taken",
+        ADMISSION,
+        "if is_late and marker.ended_epoch == producer.epoch:",
+        "if False:",
+        "late_markers",
+        "early-read",
+        2,
     ),
     Bug(
         "an answer counts though a marker came between",
@@ -296,6 +360,15 @@ BUGS = (
         "compaction",
         "aborted-read",
         15,
+    ),
+    Bug(
+        "aborted records displace committed ones",
+        REWRITE,
+        "if self._is_aborted(header):\n                    continue",
+        "if False:\n                    continue",
+        "compaction",
+        "missed-read",
+        25,
     ),
     Bug(
         "a commit does not wait for its records",
