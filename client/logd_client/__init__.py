@@ -117,7 +117,12 @@ if TYPE_CHECKING:
     from logd_client.app import Added, App, Queue, Task
     from logd_client.consumer import Consumer
     from logd_client.event_stream import EventStream
-    from logd_client.exchange_values import BindingInfo, ExchangeDescription, ExchangeInfo
+    from logd_client.exchange_values import (
+        BindingInfo,
+        ExchangeDescription,
+        ExchangeInfo,
+        MessageRoute,
+    )
     from logd_client.group_values import (
         GroupDescription,
         GroupInfo,
@@ -144,6 +149,8 @@ if TYPE_CHECKING:
     from logd_client.queue_values import (
         Child,
         EventKind,
+        FailureGroup,
+        Failures,
         JobEvent,
         JobInfo,
         JobNotFoundError,
@@ -171,7 +178,7 @@ else:
         "app": "Added App Queue Task",
         "consumer": "Consumer",
         "event_stream": "EventStream",
-        "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo",
+        "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MessageRoute",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
         "jobs": "Backoff Breaker Fail InvalidJobError Job JobFailedError Message ProcessError"
         " Retry TimeLimitError exponential fixed",
@@ -179,7 +186,7 @@ else:
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
         "queue_values": "Child EventKind JobEvent JobInfo JobNotFoundError JobStateError"
-        " QueueCounts QueueEvent QueueTotals Schedule WorkerInfo",
+        " FailureGroup Failures QueueCounts QueueEvent QueueTotals Schedule WorkerInfo",
         "read_errors": "ReadError",
         "rebalance": "RebalanceListener",
         "serializers": "json_deserializer json_serializer string_deserializer",
@@ -237,6 +244,8 @@ __all__ = [
     "ExchangeDescription",
     "ExchangeInfo",
     "Fail",
+    "FailureGroup",
+    "Failures",
     "FencedError",
     "ForkError",
     "GroupDescription",
@@ -263,6 +272,7 @@ __all__ = [
     "LogdError",
     "MemberInfo",
     "Message",
+    "MessageRoute",
     "NetworkError",
     "NoOffsetError",
     "NodeInfo",

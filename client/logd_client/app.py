@@ -18,7 +18,7 @@ from logd_client._jobs.blocking import BlockingAdded, BlockingApp
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
 from logd_client._jobs.queue import BaseQueue, BaseTask, NewJob
-from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions
+from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions, job_of_schedule
 from logd_client._jobs.sending import send
 from logd_client._jobs.staged import BaseStaged, peeked, stage
 from logd_client.jobs import Message
@@ -132,6 +132,12 @@ class Queue(BaseQueue, QueueAdmin):
     ) -> None:
         """As `Task.schedule`, for the task named `task`, which this program need not have."""
         self._store(self._schedule(name, task, data, options))
+
+    def run_schedule(self, name: str) -> Added[Any]:
+        """Add the job of a schedule at once, besides its ticks. Raises JobNotFoundError."""
+        calls = self._calls()
+        job = self._life.run(job_of_schedule(calls, self._declaration, name), "run_schedule")
+        return self._add(NewJob(*job))
 
     def _store(self, schedule: Outgoing) -> None:
         run = self._app._connection.run

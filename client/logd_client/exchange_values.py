@@ -41,3 +41,15 @@ class ExchangeDescription:
 
     exchange: ExchangeInfo
     bindings: tuple[BindingInfo, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class MessageRoute:
+    """Where a message goes. It names only what the caller may see, and 1 000 of each at most."""
+
+    queues: tuple[str, ...]
+    queue_count: int
+    #: The bindings that match, each with its exchange.
+    bindings: tuple[tuple[str, BindingInfo], ...]
+    #: Whether any queue gets it. After a publish, that includes those that the caller may not see.
+    routed: bool

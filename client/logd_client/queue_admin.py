@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol
 
 from logd_client._config import choice
 from logd_client._core.job_conditions import Where
@@ -13,11 +13,12 @@ from logd_client._core.job_policy import Duration
 from logd_client._engine.admin import AdminEngine
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_workers import workers_of
-from logd_client._jobs.listing import Listing, Retrying
+from logd_client._jobs.failures import Discarding, Grouping
+from logd_client._jobs.listing import Listing, Retrying, one_page
 from logd_client._jobs.options import rescheduling, text_of
 from logd_client._runtime import Lifecycle
 from logd_client.event_stream import EventStream
-from logd_client.queue_values import JobInfo, JobState, QueueCounts, Schedule, WorkerInfo
+from logd_client.queue_values import Failures, JobInfo, JobState, QueueCounts, Schedule, WorkerInfo
 
 
 class _Client(Protocol):
@@ -56,7 +57,7 @@ class QueueAdmin:
         in which they will run, failed and done ones newest first.
 
         `where` is one condition or several that must all hold: `FIELD=TEXT` (equals) or
-        `FIELD~TEXT` (contains), with error, reason, name, id, key or header.NAME as the field.
+        `FIELD~TEXT` (contains), of error, type, reason, name, id, key or header.NAME.
         """
         listing = Listing(self._calls(), state, where, limit)
         while not listing.finished:
@@ -68,13 +69,45 @@ class QueueAdmin:
         """The newest dead letters, each with its record and its cause."""
         return list(self.jobs("failed", where=where, limit=limit))
 
-    def get(self, job_id: str, /, *, history: bool = False) -> StoredJob:
-        """The job with this id or at `PARTITION-OFFSET`, with its children.
+    def page(
+        self, state: JobState, *, where: Where = None, limit: int = 50, cursor: str | None = None
+    ) -> tuple[list[StoredJob], str | None]:
+        """Up to `limit` of `jobs`, and the `cursor` of the next page; None after the last.
 
-        Raises JobNotFoundError.
+        It looks at about 1 000 jobs, so with `where` a page before the last may be short or empty.
         """
         calls = self._calls()
-        job = self._life.run(calls.get(job_id, history=history), "get")
+        jobs, behind = self._life.run(one_page(calls, state, where, limit, cursor), "page")
+        return list(map(self._stored, jobs)), behind
+
+    def failures(
+        self,
+        *,
+        by: Literal["error", "type"] = "error",
+        where: Where = None,
+        limit: int | None = None,
+        on_progress: Callable[[int], object] | None = None,
+    ) -> Failures:
+        """Count the failed jobs, or the newest `limit`, by their error or by its class.
+
+        `on_progress` gets the number of jobs that are counted so far.
+        """
+        grouping = Grouping(self._calls(), by, where, limit)
+        while not grouping.finished:
+            self._life.run(grouping.step(), "failures")
+            if on_progress is not None:
+                on_progress(grouping.counted)
+        return grouping.result()
+
+    def get(
+        self, job_id: str, /, *, history: bool = False, partition: int | None = None
+    ) -> StoredJob:
+        """The job with this id or at `PARTITION-OFFSET`, with its children.
+
+        `partition` chooses among jobs of one id. Raises JobNotFoundError.
+        """
+        calls = self._calls()
+        job = self._life.run(calls.get(job_id, history=history, partition=partition), "get")
         return self._stored(job)
 
     def events(
@@ -112,6 +145,21 @@ class QueueAdmin:
             if on_progress is not None:
                 on_progress(retrying.retried, retrying.selected)
         return retrying.retried
+
+    def discard_failed(
+        self, *, where: Where = None, on_progress: Callable[[int, int], object] | None = None
+    ) -> int:
+        """Discard the jobs that have failed so far and meet `where`; returns how many.
+
+        A job that is retried meanwhile stays. `on_progress` gets the numbers of discarded and
+        read jobs.
+        """
+        discarding = Discarding(self._calls(), where)
+        while not discarding.finished:
+            self._life.run(discarding.step(), "discard_failed")
+            if on_progress is not None:
+                on_progress(discarding.discarded, discarding.read)
+        return discarding.discarded
 
     def schedules(self) -> list[Schedule]:
         """The queue's schedules by name, each with its next tick."""

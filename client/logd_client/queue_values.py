@@ -228,6 +228,15 @@ class JobInfo:
         return number_in(self.header("logd-priority")) or 0
 
     @property
+    def parent(self) -> tuple[str, int, str] | None:
+        """Queue, partition and id of the job that waits for this one in a flow."""
+        queue, _, rest = (self.header("logd-parent") or b"").partition(b"/")
+        partition, _, job_id = rest.partition(b"/")
+        if not job_id or (number := number_in(partition)) is None:
+            return None
+        return queue.decode(errors="replace"), number, job_id.decode(errors="surrogateescape")
+
+    @property
     def data(self) -> Any:
         """The arguments. Raises SerializationError if the record's value is not JSON."""
         return self._decoded("value", self.record.value if self.record else None)
@@ -248,6 +257,37 @@ class JobInfo:
 
     def _decoded(self, what: str, raw: bytes | None) -> Any:
         return _decoded(f"the {what} of job {self.id!r} in {self.queue}", raw)
+
+
+@dataclass(frozen=True, slots=True)
+class FailureGroup:
+    """The failed jobs that share `text`: an error, its type, or the reason of those without one.
+
+    `where` selects exactly such jobs. `reason` and `newest` (PARTITION-OFFSET) are of the latest
+    failure. `tasks` names up to five.
+    """
+
+    text: str
+    where: tuple[str, ...]
+    count: int
+    reason: str
+    tasks: tuple[str, ...]
+    oldest_ms: int
+    newest_ms: int
+    newest: str
+
+
+@dataclass(frozen=True, slots=True)
+class Failures:
+    """The newest `counted` failed jobs in groups, largest first; `complete` if those are all.
+
+    `others` of them are in no group, because there are 1 000 groups at most.
+    """
+
+    groups: tuple[FailureGroup, ...]
+    counted: int
+    others: int
+    complete: bool
 
 
 @dataclass(frozen=True, slots=True)

@@ -187,6 +187,28 @@ def encode_properties(values: Mapping[str, Any]) -> bytes:
     return b"".join(parts)
 
 
+def checked_properties(values: Mapping[str, object]) -> bytes:
+    """Encode properties that a person has written. Raises InvalidRequestError."""
+    settable = [name for name in _FIELDS if name not in ("user_id", "cluster_id")]
+    for name, value in values.items():
+        if name not in settable:
+            hint = f"use {', '.join(settable)}"
+            raise InvalidRequestError(f"{name[:64]!a} is no property to set", hint=hint)
+        kind, word = {_TABLE: (dict, "a table"), _SHORT: (str, "text")}.get(
+            _FIELDS[name], (int, "a whole number")
+        )
+        if type(value) is not kind:
+            raise InvalidRequestError(f"the property {name} must be {word}")
+    try:
+        raw = encode_properties(values)
+    except (OverflowError, UnicodeError, RecursionError):
+        raise InvalidRequestError(
+            "a property has a number out of range, text that is not Unicode, or too many levels"
+        ) from None
+    check_properties(raw)
+    return raw
+
+
 def headers_of(raw: bytes) -> Table:
     at = check_properties(raw).get("headers")
     return {} if at is None else decode_table(raw, at)[0]

@@ -103,6 +103,26 @@ class _Walk:
         return [each for each in bindings if _headers_match(each.arguments, self.headers)]
 
 
+class _Trace(_Walk):
+    """A walk that notes the bindings which it follows."""
+
+    followed: list[Binding]
+
+    def _matched(self, exchange: Exchange) -> list[Binding]:
+        matched = super()._matched(exchange)
+        self.followed += matched
+        return matched
+
+
+def trace(
+    topology: Topology, exchange: str, keys: Sequence[str], properties: bytes
+) -> tuple[tuple[QueueRef, ...], list[Binding]]:
+    """Return the queues of `route`, and the bindings that match on the way."""
+    walk = _Trace(topology, dict.fromkeys(keys), properties)
+    walk.followed = []
+    return walk.queues(exchange), walk.followed
+
+
 def _by_keys(topology: Topology, exchange: Exchange, keys: Iterable[str]) -> list[Binding]:
     by_key = topology.outgoing.get(exchange.name, {})
     if exchange.routing in {"fanout", "headers"}:

@@ -41,6 +41,7 @@ SHARED_BYTES_MAX: Final = 8 * FRAME_BYTES
 _RIGHTS: Final = {
     "retry": Operation.WRITE,
     "discard": Operation.DELETE,
+    "discard_failed": Operation.DELETE,
     "purge": Operation.DELETE,
     "pause": Operation.ALTER,
     "resume": Operation.ALTER,
@@ -293,8 +294,9 @@ class QueueService:
         match action:
             case "retry":
                 count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
-            case "discard":
-                count = queue.discard(offsets, wall_ms)
+            case "discard" | "discard_failed":
+                kept = queue.state.alive if action == "discard" else queue.state.failed
+                count = queue.discard([each for each in offsets if each in kept], wall_ms)
             case "purge":
                 count = sum([await dispatcher.purge(state) for state in which])
             case "cancel":

@@ -36,8 +36,9 @@ from logd.metadata.topology import (
     ReleaseOwner,
     TopologyCommand,
 )
-from logd.model import declarations
+from logd.model import declarations, routing
 from logd.model.access import Operation, Resource
+from logd.model.amqp_properties import handling_of
 from logd.model.ids import ID_BYTES
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.topology import RESERVED_PREFIX, Binding, Exchange, QueueRef, Topology, not_found
@@ -147,6 +148,19 @@ class TopologyService:
             names = self.current.queues_by_vhost().get(split_name(exchange.name)[0], ())
             bindings = [Binding(exchange.name, name, plain_name(name)) for name in names]
         return sorted(each for each in bindings if self._may_see(caller, each.destination))
+
+    def trace(
+        self, caller: Caller, name: str, key: str, properties: bytes
+    ) -> tuple[list[str], list[Binding]]:
+        """The queues and bindings on a message's way, as far as the caller may see them."""
+        name = beside(name, "") if plain_name(name) == DEFAULT_EXCHANGE else name
+        keys = (key, *handling_of(properties).more_keys)
+        queues, bindings = routing.trace(self.current, name, keys, properties)
+        return [each.name for each in queues if self._may_see(caller, each.name)], [
+            each
+            for each in bindings
+            if self._may_see(caller, each.source) and self._may_see(caller, each.destination)
+        ]
 
     async def declare_exchange(
         self,

@@ -2,11 +2,43 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from logd.model.queue_config import DEFAULT_EXCHANGE
+from logd.model.vhosts import plain_name
+
 if TYPE_CHECKING:
-    from logd_client import ExchangeDescription, ExchangeInfo
+    from logd_client import ExchangeDescription, ExchangeInfo, MessageRoute
+
+
+def shown_name(exchange: str) -> str:
+    """The name that people type: the default exchange of each host is `amq.default`."""
+    return exchange if plain_name(exchange) else exchange + DEFAULT_EXCHANGE
+
+
+def features(info: ExchangeInfo) -> list[str]:
+    """The flags that are set."""
+    flags = {"durable": info.durable, "auto-delete": info.auto_delete, "internal": info.internal}
+    return [name for name, is_set in flags.items() if is_set]
+
+
+def table_of(text: str) -> dict[str, Any]:
+    """Headers or properties as a person writes them. Raises ValueError with a sentence's end."""
+    try:
+        table = json.loads(text.strip() or "{}")
+    except (ValueError, RecursionError):
+        table = None
+    if isinstance(table, dict):
+        return table
+    raise ValueError("""must be a JSON object, such as {"format": "pdf"}""")
+
+
+def route_document(route: MessageRoute) -> dict[str, Any]:
+    """Where a message goes."""
+    bindings = [{"source": source, **asdict(each)} for source, each in route.bindings]
+    return asdict(route) | {"queues": list(route.queues), "bindings": bindings}
 
 
 def exchange_document(info: ExchangeInfo) -> dict[str, Any]:

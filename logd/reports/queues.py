@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
@@ -10,7 +11,7 @@ from logd.reports import exact_json
 from logd.reports.records import envelope
 
 if TYPE_CHECKING:
-    from logd_client import Child, JobInfo, QueueCounts, QueueEvent, Schedule, TopicInfo
+    from logd_client import Child, Failures, JobInfo, QueueCounts, QueueEvent, Schedule, TopicInfo
 
 #: The counts that every queue in a list has.
 COUNTED: Final = ("waiting", "leased", "delayed", "failed", "done", "sessions", "paused")
@@ -78,6 +79,31 @@ def job_document_with_history(job: JobInfo) -> dict[str, Any]:
 def _child_document(child: Child) -> dict[str, Any]:
     plain = ("id", "name", "state", "queue", "partition", "reason", "error")
     return {**{key: getattr(child, key) for key in plain}, "result": _json(child.raw_result)}
+
+
+def failures_document(failures: Failures) -> dict[str, Any]:
+    """The groups of failed jobs, and what they cover."""
+    groups = [
+        asdict(each) | {"where": list(each.where), "tasks": list(each.tasks)}
+        for each in failures.groups
+    ]
+    return asdict(failures) | {"groups": groups}
+
+
+def job_arguments(given: str | bytes) -> tuple[dict[str, Any], str]:
+    """The arguments for the client's checks, and as compact JSON with all their digits.
+
+    Raises ValueError, whose text continues a sentence about them.
+    """
+    example = """write the task's arguments as in '{"user_id": 1}'"""
+    try:
+        arguments = json.loads(given)
+        exact = exact_json.dumps(exact_json.loads(given), ensure_ascii=False, separators=(",", ":"))
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"is not JSON: {error} ({example})") from None
+    if isinstance(arguments, dict):
+        return arguments, exact
+    raise ValueError(f"is not a JSON object ({example})")
 
 
 def schedule_document(schedule: Schedule) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Listing exchanges and their bindings."""
+"""Listing exchanges and their bindings, and routing and publishing single messages."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ import json
 from typing import Final
 
 from logd_proto.v1 import admin_pb2
+from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import KIB
 
-from logd.model.amqp_values import decode_table, plain
-from logd.model.topology import Exchange
+from logd.model.amqp_properties import checked_properties
+from logd.model.amqp_values import TABLE_BYTES_MAX, decode_table, plain, short_string
+from logd.model.topology import Binding, Exchange
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_range
+from logd.node.single_publish import publish
 from logd.rpc.edge import Edge
 
 PAGE_BYTES: Final = 256 * KIB
+ROUTE_ENTRIES_MAX: Final = 1_000
 
 
 class ExchangeHandlers:
@@ -22,6 +26,7 @@ class ExchangeHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._topology = edge.services.topology
+        self._messages = edge.services.messages
 
     async def list_exchanges(
         self, _request: admin_pb2.ListExchangesRequest, caller: Caller
@@ -42,16 +47,65 @@ class ExchangeHandlers:
         response = admin_pb2.DescribeExchangeResponse(exchange=_summary(exchange, len(bindings)))
         size = 0
         for binding in bindings[request.skip :]:
-            arguments = plain(decode_table(binding.arguments)[0]) if binding.arguments else {}
-            size += response.bindings.add(
-                destination=binding.destination,
-                to_exchange=binding.to_exchange,
-                routing_key=binding.key,
-                arguments_json=json.dumps(arguments),
-            ).ByteSize()
+            response.bindings.append(described := _binding(binding))
+            size += described.ByteSize()
             if size >= PAGE_BYTES:
                 break
         return response
+
+    async def route_message(
+        self, request: admin_pb2.MessageRequest, caller: Caller
+    ) -> admin_pb2.MessageRoute:
+        self._topology.describe_exchange(caller, request.exchange)
+        return self._route(request, _properties(request), caller)
+
+    async def publish_message(
+        self, request: admin_pb2.MessageRequest, caller: Caller
+    ) -> admin_pb2.MessageRoute:
+        properties = _properties(request)
+        where = caller, request.exchange, request.routing_key
+        queues = await publish(self._messages, *where, properties=properties, body=request.body)
+        route = self._route(request, properties, caller)
+        route.routed = bool(queues)
+        return route
+
+    def _route(
+        self, request: admin_pb2.MessageRequest, properties: bytes, caller: Caller
+    ) -> admin_pb2.MessageRoute:
+        queues, bindings = self._topology.trace(
+            caller, request.exchange, request.routing_key, properties
+        )
+        route = admin_pb2.MessageRoute(
+            queues=queues[:ROUTE_ENTRIES_MAX], queue_count=len(queues), routed=bool(queues)
+        )
+        size = 0
+        for each in bindings[:ROUTE_ENTRIES_MAX]:
+            size += route.steps.add(source=each.source, binding=_binding(each)).ByteSize()
+            if size >= PAGE_BYTES:
+                break
+        return route
+
+
+def _properties(request: admin_pb2.MessageRequest) -> bytes:
+    short_string(request.routing_key)
+    check_range("the size of the properties", len(request.properties_json), 0, TABLE_BYTES_MAX)
+    try:
+        values = json.loads(request.properties_json or "{}")
+    except (ValueError, RecursionError):
+        values = None
+    if not isinstance(values, dict):
+        raise InvalidRequestError("the properties are not a JSON object")
+    return checked_properties({"delivery_mode": 2} | values)
+
+
+def _binding(binding: Binding) -> admin_pb2.ExchangeBinding:
+    arguments = plain(decode_table(binding.arguments)[0]) if binding.arguments else {}
+    return admin_pb2.ExchangeBinding(
+        destination=binding.destination,
+        to_exchange=binding.to_exchange,
+        routing_key=binding.key,
+        arguments_json=json.dumps(arguments),
+    )
 
 
 def _summary(exchange: Exchange, binding_count: int) -> admin_pb2.ExchangeSummary:

@@ -124,6 +124,10 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "DescribeExchange": UnaryMethod(
             admin_pb2.DescribeExchangeRequest, exchanges.describe_exchange
         ),
+        "RouteMessage": UnaryMethod(admin_pb2.MessageRequest, exchanges.route_message),
+        "PublishMessage": UnaryMethod(
+            admin_pb2.MessageRequest, exchanges.publish_message, waits=True
+        ),
     }
 
 

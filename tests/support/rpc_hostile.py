@@ -53,6 +53,8 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest,
     ADMIN + "ListExchanges": admin_pb2.ListExchangesRequest,
     ADMIN + "DescribeExchange": admin_pb2.DescribeExchangeRequest,
+    ADMIN + "RouteMessage": admin_pb2.MessageRequest,
+    ADMIN + "PublishMessage": admin_pb2.MessageRequest,
     **GROUP_UNARY,
     **ACCESS_UNARY,
     **QUEUE_UNARY,
@@ -361,6 +363,8 @@ def _amplifications() -> Iterable[Case]:
             ADMIN + "DescribeExchange",
             admin_pb2.DescribeExchangeRequest(name="x" * 256).SerializeToString(),
         ),
+        ("long key", ADMIN + "RouteMessage", field(2, b"k" * 256)),
+        ("nested properties", ADMIN + "PublishMessage", field(3, b"[" * 100_000)),
         ("queries", LOG + "ListOffsets", many(1, 10_001)),
         ("records", LOG + "Append", topic + many(3, 10_001)),
     ):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from hashlib import sha256
 
 from logd_wire.errors import ConfigError
 
@@ -12,7 +13,20 @@ from logd_client.queue_values import JobInfo
 Condition = Callable[[JobInfo], bool]
 Where = str | Iterable[str] | None
 
-_FORM = r"(?s)\s*(error|reason|name|id|key|header\.[^=~!]+?)\s*([=~])(?![=~])\s*(.*)"
+_FIELDS = r"(?:error|reason|type)(?:\.digest)?|name|id|key|header\.[^=~!]+?"
+_FORM = rf"(?s)\s*({_FIELDS})\s*([=~])(?![=~])\s*(.*)"
+_TYPE = re.compile(r"[\w.]+(?=:|\Z)")
+
+
+def type_of(error: str) -> str:
+    """`TimeoutError` of `TimeoutError: no answer`; empty if the error begins with no class."""
+    found = _TYPE.match(error)
+    return found[0] if found else ""
+
+
+def digest_of(text: str) -> str:
+    """Stands for a text that a condition cannot spell."""
+    return sha256(text.encode(errors="surrogateescape")).hexdigest()[:24]
 
 
 def condition_of(where: Where) -> Condition:
@@ -30,7 +44,7 @@ def _parse(text: object) -> Condition:
         raise ConfigError(
             f"{text!r} is not a condition",
             hint="write FIELD=TEXT (equals) or FIELD~TEXT (contains), as in error~Timeout; "
-            "the fields are error, reason, name, id, key and header.NAME",
+            "the fields are error, type, reason, name, id, key and header.NAME",
         )
     field, operator, wanted = found.groups()
     if operator == "=":
@@ -45,6 +59,10 @@ def _text(job: JobInfo, field: str) -> str:
         raw = job.record.key if job.record else None
     elif field.startswith("header."):
         raw = job.header(field.removeprefix("header."))
+    elif field.endswith(".digest"):
+        return digest_of(_text(job, field.removesuffix(".digest")))
+    elif field == "type":
+        return type_of(job.error)
     else:
         return str(getattr(job, field))
     return (raw or b"").decode(errors="surrogateescape")

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
+from typing import Any
 
 from logd_proto.v1 import admin_pb2
 from logd_wire.errors import ConfigError
 
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport import methods
-from logd_client.exchange_values import BindingInfo, ExchangeDescription, ExchangeInfo
+from logd_client.exchange_values import BindingInfo, ExchangeDescription, ExchangeInfo, MessageRoute
 
 
 class ExchangeAdmin:
@@ -23,8 +25,7 @@ class ExchangeAdmin:
         return [_exchange(each) for each in answer.exchanges]
 
     async def describe(self, name: str) -> ExchangeDescription:
-        if not name.isprintable():
-            raise ConfigError(f"{name[:64]!a} cannot name an exchange")
+        _check_name(name)
         bindings: list[BindingInfo] = []
         while True:
             request = admin_pb2.DescribeExchangeRequest(name=name, skip=len(bindings))
@@ -32,6 +33,49 @@ class ExchangeAdmin:
             bindings += map(_binding, answer.bindings)
             if not answer.bindings or len(bindings) >= answer.exchange.binding_count:
                 return ExchangeDescription(_exchange(answer.exchange), tuple(bindings))
+
+    async def route(self, name: str, key: str, headers: Mapping[str, Any] | None) -> MessageRoute:
+        request = _request(name, key, headers, None)
+        return _route(await self._calls.read(methods.ROUTE_MESSAGE, request))
+
+    async def publish(
+        self,
+        name: str,
+        key: str,
+        body: bytes,
+        headers: Mapping[str, Any] | None,
+        properties: Mapping[str, Any] | None,
+    ) -> MessageRoute:
+        if not isinstance(body, bytes | bytearray | memoryview):
+            raise ConfigError(f"the body is of type {type(body).__name__}", hint="pass bytes")
+        request = _request(name, key, headers, properties)
+        request.body = bytes(body)
+        return _route(await self._calls.change_at_most_once(methods.PUBLISH_MESSAGE, request))
+
+
+def _check_name(name: str) -> None:
+    if not name.isprintable():
+        raise ConfigError(f"{name[:64]!a} cannot name an exchange")
+
+
+def _request(
+    name: str, key: str, headers: Mapping[str, Any] | None, properties: Mapping[str, Any] | None
+) -> admin_pb2.MessageRequest:
+    _check_name(name)
+    try:
+        values = {**(properties or {}), **({"headers": dict(headers)} if headers else {})}
+        text = json.dumps(values, ensure_ascii=False)
+        return admin_pb2.MessageRequest(exchange=name, routing_key=key, properties_json=text)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise ConfigError(
+            f"the routing key, headers or properties cannot be sent: {error}",
+            hint="use Unicode text, and the types of JSON",
+        ) from None
+
+
+def _route(found: admin_pb2.MessageRoute) -> MessageRoute:
+    bindings = tuple((step.source, _binding(step.binding)) for step in found.steps)
+    return MessageRoute(tuple(found.queues), found.queue_count, bindings, found.routed)
 
 
 def _exchange(found: admin_pb2.ExchangeSummary) -> ExchangeInfo:

@@ -43,6 +43,7 @@ T = TypeVar("T")
 _STATES: Final = get_args(JobState)
 _PARTITIONS_AT_ONCE: Final = 16
 _PAGE_MAX: Final = 1_000
+_DISCARD_FAILED: Final = "discard_failed"
 #: The changes and states that a node before cluster level 12 does not know.
 _NEWER: Final = ("cancel", "reschedule", "unschedule", "prepare", "held", "scheduled", "children")
 
@@ -106,7 +107,7 @@ class QueueCalls:
         answer, _ = await self._at_leader(methods.QUEUE_JOBS, request)
         return [_job_info(self._name, partition, job) for job in answer.jobs], list(answer.cursor)
 
-    async def get(self, job_id: str, *, history: bool) -> JobInfo:
+    async def get(self, job_id: str, *, history: bool, partition: int | None = None) -> JobInfo:
         """A given id wins over a position that is spelled the same."""
         raw = job_id.encode(errors="surrogateescape") if isinstance(job_id, str) else b""
         if not 0 < len(raw) <= ID_BYTES_MAX:
@@ -115,9 +116,10 @@ class QueueCalls:
                 hint=f"give a text of 1 to {ID_BYTES_MAX} bytes, or PARTITION-OFFSET as in 0-17",
             )
         pages = await self.everywhere(lambda part: self.jobs(part, id=raw, history=history))
-        found = [job for jobs, _ in pages for job in jobs]
+        found = [job for jobs, _ in pages for job in jobs if partition in (None, job.partition)]
         position = re.fullmatch(r"([0-9]{1,9})-([0-9]{1,18})", job_id)
-        if not found and position and int(position[1]) < len(pages):
+        is_there = position and partition in (None, int(position[1]))
+        if not found and position and is_there and int(position[1]) < len(pages):
             found, _ = await self.jobs(int(position[1]), offset=int(position[2]), history=history)
         if not found:
             raise JobNotFoundError(
@@ -221,6 +223,11 @@ class QueueCalls:
         if not count and await self._state_of(job) in ("leased", "waiting", "delayed"):
             raise self._refusal(job, "leased", "wait until its run ends, or stop its worker")
 
+    async def discard_failed(self, partition: int, offsets: Sequence[int]) -> int:
+        """Discard those jobs that are still failed; returns how many they were."""
+        count, resent = await self._change(partition, _DISCARD_FAILED, offsets=offsets)
+        return len(offsets) if resent and not count else count
+
     async def _state_of(self, job: JobInfo) -> str:
         found, _ = await self.jobs(job.partition, offset=job.offset)
         return found[0].state if found else "gone"
@@ -315,14 +322,17 @@ def _is_too_old(request: Any, error: LogdError) -> bool:
     field = "action" if isinstance(request, queue_pb2.ChangeQueueRequest) else "state"
     word = getattr(request, field, "")
     if isinstance(error, AuthError):
-        return word == "prepare" and "may not ALTER" in error.message
+        return word in ("prepare", _DISCARD_FAILED) and "may not ALTER" in error.message
     is_unknown = error.message.startswith(f"{field} is {word!r}")
-    return word in _NEWER and is_unknown and isinstance(error, InvalidRequestError)
+    is_newer = word in _NEWER or word == _DISCARD_FAILED
+    return is_newer and is_unknown and isinstance(error, InvalidRequestError)
 
 
 def _too_old(request: Any, error: LogdError) -> LogdError:
     is_events = isinstance(request, queue_pb2.EventsRequest)
     what = "events" if is_events else "schedules, flows, cancel and reschedule"
+    if getattr(request, "action", "") == _DISCARD_FAILED:
+        what = "discarding by condition"
     return LogdError(
         f"the node is too old for {what}",
         hint="upgrade every node of the cluster",

@@ -67,6 +67,10 @@ class RetryingCalls:
             method, request, again, node_timeout_ms=ASK_TIMEOUT_MS, settled_by=settled_by
         )
 
+    async def change_at_most_once(self, method: str, request: Message) -> Any:
+        """A change that would happen twice: never sent again. Errors as `_until_answered`."""
+        return await self._until_answered(method, request, frozenset())
+
     async def _until_answered(
         self,
         method: str,

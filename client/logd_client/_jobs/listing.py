@@ -19,6 +19,11 @@ from logd_client.queue_values import JobInfo
 
 #: Jobs in one response, and in one change.
 PAGE_JOBS: Final = 500
+#: A page with a condition stops looking after so many jobs.
+PAGE_READS_MAX: Final = 1_000
+#: A listing that is spread over many partitions reads at least so many of each at once.
+_SPREAD_JOBS_MIN: Final = 10
+_PLACE: Final = r"([0-9]{1,9})(?:\.(-?[0-9]{1,18})\.(-?[0-9]{1,18}))?"
 #: At a rate, one change has the jobs of this much time.
 _STEP_MS: Final = 50
 
@@ -54,17 +59,68 @@ class Listing:
         #: The partition whose next page the merge waits for, if there is one.
         self._drained: list[int] = []
         self.finished = not self._left
+        #: Of each partition's page: the cursor before it, and its size.
+        self._starts: dict[int, tuple[list[int], int]] = {}
+        #: Partitions that an earlier listing has finished.
+        self._passed: set[int] = set()
+        self._spread: int | None = None
+        #: Jobs that were looked at, matching or not.
+        self.read = 0
+
+    def spread(self, jobs: int | None) -> None:
+        """Size the pages so that the first ones of all partitions have about twice `jobs`."""
+        self._spread = jobs
+
+    def resume(self, cursor: str) -> None:
+        """Begin where `cursor` of another listing has ended. Raises ConfigError."""
+        for part in str(cursor).split("_"):
+            if (place := re.fullmatch(_PLACE, part)) is None:
+                raise ConfigError(f"{cursor!r:.80} is not a cursor", hint="pass that of a page")
+            if place[2] is None:
+                self._passed.add(int(place[1]))
+            else:
+                self._cursors[int(place[1])] = [int(place[2]), int(place[3])]
+
+    @property
+    def is_at_end(self) -> bool:
+        return bool(self._pages) and not self._heads and not self._drained
+
+    async def cursor(self) -> str | None:
+        """What continues behind the jobs that were looked at; None at the end."""
+        if self.is_at_end:
+            return None
+        return "_".join(filter(None, await self._calls.everywhere(self._place))) or None
+
+    async def _place(self, partition: int) -> str:
+        """Empty for the start of the partition."""
+        if partition not in self._pages:
+            return ""
+        (start, size), left = self._starts[partition], len(self._pages[partition])
+        cursor = self._cursors[partition]
+        if left == size > 0:
+            if not start:
+                return ""
+            cursor = start
+        elif left:
+            # Only the node knows the cursor in the middle of a page.
+            selection = {"state": self._state, "cursor": start, "limit": size - left}
+            _, cursor = await self._calls.jobs(partition, **selection)
+        return ".".join(map(str, [partition, *cursor]))
 
     async def step(self) -> list[JobInfo]:
         """The next jobs that match, which may be none."""
         if self._drained:
             await self._read(self._drained.pop())
         else:
+            if self._spread:
+                share = 2 * self._spread // await self._calls.partition_count()
+                self._page_jobs = min(self._page_jobs, max(share, _SPREAD_JOBS_MIN))
             await self._calls.everywhere(self._read)
         found: list[JobInfo] = []
         while self._heads and not self._drained and len(found) < self._left:
             _, partition = heapq.heappop(self._heads)
             job = self._pages[partition].popleft()
+            self.read += 1
             if self._wanted(job):
                 found.append(job)
             self._advance(partition)
@@ -73,14 +129,17 @@ class Listing:
         return found
 
     async def _read(self, partition: int) -> None:
-        cursor = self._cursors.get(partition, [])
-        while True:
+        start = cursor = self._cursors.get(partition, [])
+        jobs: list[JobInfo] = []
+        while partition not in self._passed:
+            start = cursor
             jobs, cursor = await self._calls.jobs(
                 partition, state=self._state, cursor=cursor, limit=self._page_jobs
             )
             if jobs or not cursor:
                 break
         self._pages[partition], self._cursors[partition] = deque(jobs), cursor
+        self._starts[partition] = start, len(jobs)
         self._advance(partition)
 
     def _advance(self, partition: int) -> None:
@@ -88,6 +147,20 @@ class Listing:
             heapq.heappush(self._heads, (_ORDER[self._state](page[0]), partition))
         elif self._cursors[partition]:
             self._drained.append(partition)
+
+
+async def one_page(
+    calls: QueueCalls, state: str, where: Where, limit: int, cursor: str | None
+) -> tuple[list[JobInfo], str | None]:
+    """Up to `limit` jobs out of about `PAGE_READS_MAX`, and the cursor behind them."""
+    listing = Listing(calls, state, where, integer("limit", limit, 1, PAGE_JOBS))
+    listing.spread(PAGE_READS_MAX // 2 if where else limit)
+    if cursor is not None:
+        listing.resume(cursor)
+    jobs: list[JobInfo] = []
+    while not listing.finished and listing.read < PAGE_READS_MAX:
+        jobs += await listing.step()
+    return jobs, await listing.cursor()
 
 
 class Retrying:

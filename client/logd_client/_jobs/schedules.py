@@ -15,11 +15,18 @@ from logd_client._core import job_format
 from logd_client._core.job_policy import Duration, duration_ms
 from logd_client._engine.app import AppEngine
 from logd_client._engine.envelope import Envelope, Outgoing
+from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_setup import Declaration
 from logd_client._jobs.connection import Connection
 from logd_client._jobs.options import COUNT_MAX, TaskOptions, given, text_of
+from logd_client.queue_values import JobNotFoundError
 
 _EVERY_MS_MIN: Final = 1_000
+#: Headers that belong to a schedule, or to the request that declared it, and not to its jobs.
+_NOT_IN_JOBS: Final = frozenset(
+    [f"logd-{name}" for name in ("kind", "id", "cron", "tz", "every", "missed", "start", "end")]
+    + ["logd-limit", "logd-schedule", "logd-tick", "traceparent", "tracestate", "baggage"]
+)
 _CRON_HINT: Final = 'write minute, hour, day, month and weekday, as in "0 8 * * *"'
 
 
@@ -92,6 +99,19 @@ def schedule_of(name: str, job: Outgoing, timing: Mapping[str, Any]) -> Outgoing
         )
     headers = {job_format.KIND: b"schedule", job_format.ID: raw, **_timing(timing)}
     return envelope._replace(id=name, headers=(*envelope.headers, *headers.items())), value
+
+
+async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> Outgoing:
+    """The job of a tick, without the tick's id and time. Raises JobNotFoundError."""
+    raw = text_of("the name of a schedule", name)
+    pages = await calls.everywhere(lambda part: calls.jobs(part, state="scheduled", id=raw))
+    for record in (job.record for jobs, _ in pages for job in jobs if job.record):
+        kept = [header for header in record.headers if header[0] not in _NOT_IN_JOBS]
+        headers = (*kept, ("logd-schedule", raw))
+        return Envelope(queue.name, headers, record.key, declaration=queue), record.value or b""
+    raise JobNotFoundError(
+        f"queue {queue.name} has no schedule {name!r}", hint="see `logd queue schedules`"
+    )
 
 
 def _check_job(envelope: Envelope) -> None:

@@ -20,10 +20,12 @@ from logd_wire.words import printable
 
 #: Trailer of a call that failed, with a serialized `logd.v1.Error`.
 ERROR_TRAILER: Final = "logd-error-bin"
-#: Services that an earlier release lacks, and what they are about.
+#: Services and single calls that an earlier release lacks, and what they are about.
 _LATER_SERVICES: Final = {
     "/logd.v1.Access": "users and rights",
     "/logd.v1.Transaction": "transactions",
+    "/logd.v1.Admin/RouteMessage": "call that routes a message",
+    "/logd.v1.Admin/PublishMessage": "call that publishes a message",
 }
 
 
@@ -90,7 +92,7 @@ def translate(status: Status, address: str, method: str) -> LogdError:
     details = printable(status.details) or status.code.name
     if status.code is Code.DEADLINE_EXCEEDED:
         return TimeoutError(f"no answer to {method} in time", broker=address)
-    subject = _LATER_SERVICES.get(method.rpartition("/")[0])
+    subject = _LATER_SERVICES.get(method) or _LATER_SERVICES.get(method.rpartition("/")[0])
     if status.code is Code.UNIMPLEMENTED and subject is not None:
         return LogdError(
             f"this node's release has no {subject}",

@@ -42,7 +42,7 @@ from logd_client.values import (
 
 if TYPE_CHECKING:
     from logd_client.aio.queue_admin import QueueAdmin
-    from logd_client.exchange_values import ExchangeDescription, ExchangeInfo
+    from logd_client.exchange_values import ExchangeDescription, ExchangeInfo, MessageRoute
     from logd_client.transaction_info import TransactionInfo
 
 
@@ -266,6 +266,28 @@ class Admin:
     async def describe_exchange(self, name: str) -> ExchangeDescription:
         """An exchange with its bindings. Raises UnknownTopicError."""
         return await self._life.arun(exchanges_of(self._life.use()).describe(name))
+
+    async def route(
+        self, exchange: str, routing_key: str, *, headers: Mapping[str, Any] | None = None
+    ) -> MessageRoute:
+        """Where a message would go; nothing is sent. Raises UnknownTopicError."""
+        call = exchanges_of(self._life.use()).route(exchange, routing_key, headers)
+        return await self._life.arun(call)
+
+    async def publish(
+        self,
+        exchange: str,
+        routing_key: str,
+        body: bytes,
+        *,
+        headers: Mapping[str, Any] | None = None,
+        properties: Mapping[str, Any] | None = None,
+    ) -> MessageRoute:
+        """Publish one message, and wait until its queues have it. `properties` are AMQP's, such as
+        `content_type`. It is sent once: after OutcomeUnknownError, queues may have it."""
+        calls = exchanges_of(self._life.use())
+        call = calls.publish(exchange, routing_key, body, headers, properties)
+        return await self._life.arun(call)
 
     async def list_groups(self) -> list[GroupInfo]:
         """Every consumer group, by id."""

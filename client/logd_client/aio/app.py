@@ -18,7 +18,7 @@ from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
 from logd_client._jobs.process_pool import ProcessOptions
 from logd_client._jobs.queue import BaseAdded, BaseQueue, BaseTask, NewJob
-from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions
+from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions, job_of_schedule
 from logd_client._jobs.sending import asend
 from logd_client._jobs.staged import BaseStaged, astage, peeked
 from logd_client.aio.queue_admin import QueueAdmin
@@ -136,6 +136,12 @@ class Queue(BaseQueue, QueueAdmin):
     ) -> None:
         """As `Task.schedule`, for the task named `task`, which this program need not have."""
         await self._store(self._schedule(name, task, data, options))
+
+    async def run_schedule(self, name: str) -> Added[Any]:
+        """Add the job of a schedule at once, besides its ticks. Raises JobNotFoundError."""
+        calls = await self._calls()
+        job = await self._life.arun(job_of_schedule(calls, self._declaration, name))
+        return await self._add(NewJob(*job))
 
     async def _store(self, schedule: Outgoing) -> None:
         run = self._app._connection.arun

@@ -643,3 +643,35 @@ class ExchangeBinding(_message.Message):
     routing_key: str
     arguments_json: str
     def __init__(self, destination: _Optional[str] = ..., to_exchange: bool = ..., routing_key: _Optional[str] = ..., arguments_json: _Optional[str] = ...) -> None: ...
+
+class MessageRequest(_message.Message):
+    __slots__ = ("exchange", "routing_key", "properties_json", "body")
+    EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    ROUTING_KEY_FIELD_NUMBER: _ClassVar[int]
+    PROPERTIES_JSON_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    exchange: str
+    routing_key: str
+    properties_json: str
+    body: bytes
+    def __init__(self, exchange: _Optional[str] = ..., routing_key: _Optional[str] = ..., properties_json: _Optional[str] = ..., body: _Optional[bytes] = ...) -> None: ...
+
+class MessageRoute(_message.Message):
+    __slots__ = ("queues", "steps", "queue_count", "routed")
+    QUEUES_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    ROUTED_FIELD_NUMBER: _ClassVar[int]
+    queues: _containers.RepeatedScalarFieldContainer[str]
+    steps: _containers.RepeatedCompositeFieldContainer[RouteStep]
+    queue_count: int
+    routed: bool
+    def __init__(self, queues: _Optional[_Iterable[str]] = ..., steps: _Optional[_Iterable[_Union[RouteStep, _Mapping]]] = ..., queue_count: _Optional[int] = ..., routed: bool = ...) -> None: ...
+
+class RouteStep(_message.Message):
+    __slots__ = ("source", "binding")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    BINDING_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    binding: ExchangeBinding
+    def __init__(self, source: _Optional[str] = ..., binding: _Optional[_Union[ExchangeBinding, _Mapping]] = ...) -> None: ...

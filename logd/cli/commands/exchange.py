@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from logd.cli.options import Command, VhostFilter, group, invocation_of
+from logd.cli.exits import ExitCode, UsageProblem, complain
+from logd.cli.options import Command, Invocation, VhostFilter, group, invocation_of
 from logd.cli.terminal.completion import exchange_names
 
 if TYPE_CHECKING:
-    from logd_client import ExchangeInfo
+    from logd_client import ExchangeInfo, MessageRoute
 
-app = group("Show the exchanges and bindings of AMQP clients.", name="exchange")
+app = group("Show the exchanges of AMQP clients; route and publish messages.", name="exchange")
 
-_DEFAULT = "amq.default"
+_STDIN_BYTES_MAX = 64 * 2**20
 _HEADER = ("EXCHANGE", "TYPE", "BINDINGS", "FEATURES", "ALTERNATE")
 
 LIST_HELP = """List exchanges with the number of their bindings.
@@ -92,14 +93,103 @@ def show(
     )
 
 
-def _name(info: ExchangeInfo) -> str:
-    from logd.model.vhosts import plain_name
+Headers = Annotated[
+    str | None,
+    typer.Option("--headers", metavar="JSON", help="""An object, such as '{"format": "pdf"}'."""),
+]
+Exchange = Annotated[str, typer.Argument(metavar="EXCHANGE", autocompletion=exchange_names)]
+Key = Annotated[str, typer.Argument(metavar="KEY")]
 
-    return info.name if plain_name(info.name) else info.name + _DEFAULT
+ROUTE_HELP = """Show the queues that would get a message with this routing key. Nothing is sent.
+
+\b
+Examples:
+  logd exchange route orders order.paid.eu
+  logd exchange route documents '' --headers '{"format": "pdf"}'
+"""
+
+
+@app.command("route", cls=Command, help=ROUTE_HELP)
+def route(ctx: typer.Context, name: Exchange, key: Key, headers: Headers = None) -> None:
+    from logd.cli.connection.connect import open_admin
+
+    invocation, table = invocation_of(ctx), _object("--headers", headers)
+    with open_admin(invocation) as admin:
+        found = admin.route(name, key, headers=table)
+    _emit_route(invocation, found)
+    if not found.routed:
+        invocation.say(f"no queue would get it; see `logd exchange show {name}`")
+
+
+PUBLISH_HELP = """Publish one message, and wait until its queues have it.
+
+A BODY of - is read from stdin. If no queue is bound for KEY, the message is dropped and the exit
+code is 1.
+
+\b
+Examples:
+  logd exchange publish orders order.paid.eu '{"id": 7}'
+  logd exchange publish amq.default emails hello --properties '{"content_type": "text/plain"}'
+"""
+
+
+@app.command("publish", cls=Command, help=PUBLISH_HELP)
+def publish(
+    ctx: typer.Context,
+    name: Exchange,
+    key: Key,
+    body: Annotated[str, typer.Argument(metavar="BODY")],
+    headers: Headers = None,
+    properties: Annotated[
+        str | None,
+        typer.Option("--properties", metavar="JSON", help="An object of AMQP's properties."),
+    ] = None,
+) -> None:
+    import os
+    import sys
+
+    from logd.cli.connection.connect import open_admin
+
+    invocation = invocation_of(ctx)
+    table, values = _object("--headers", headers), _object("--properties", properties)
+    data = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if body == "-" else os.fsencode(body)
+    if len(data) > _STDIN_BYTES_MAX:
+        raise UsageProblem("BODY on stdin is larger than 64 MiB, which no message can be")
+    with open_admin(invocation) as admin:
+        found = admin.publish(name, key, data, headers=table, properties=values)
+    _emit_route(invocation, found)
+    if not found.routed:
+        complain(f"no queue is bound for the key {key!r}, so the message is dropped")
+        raise typer.Exit(ExitCode.FAILED)
+
+
+def _object(option: str, text: str | None) -> dict[str, Any]:
+    from logd.reports.exchanges import table_of
+
+    try:
+        return table_of(text or "")
+    except ValueError as error:
+        raise UsageProblem(f"{option} {error}") from None
+
+
+def _emit_route(invocation: Invocation, found: MessageRoute) -> None:
+    from logd.cli.terminal.output import emit
+    from logd.reports.exchanges import route_document
+
+    tables = [("", ("QUEUE",), [(name,) for name in found.queues])]
+    emit(invocation, document=route_document(found), tables=tables, names=found.queues)
+    if more := found.queue_count - len(found.queues):
+        invocation.say(f"and {more:,} more queues")
+
+
+def _name(info: ExchangeInfo) -> str:
+    from logd.reports.exchanges import shown_name
+
+    return shown_name(info.name)
 
 
 def _row(info: ExchangeInfo) -> tuple[object, ...]:
-    flags = {"durable": info.durable, "auto-delete": info.auto_delete, "internal": info.internal}
-    features = [name for name, is_set in flags.items() if is_set]
+    from logd.reports.exchanges import features
+
     kind = f"{info.type} ({info.delayed_type})" if info.delayed_type else info.type
-    return _name(info), kind, info.binding_count, features, info.alternate_exchange
+    return _name(info), kind, info.binding_count, features(info), info.alternate_exchange

@@ -40,8 +40,8 @@ Where = Annotated[
     typer.Option(
         "--where",
         metavar="CONDITION",
-        help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, reason, name, id, key or "
-        "header.NAME; repeatable, and all must hold.",
+        help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, type, reason, name, id, key "
+        "or header.NAME; repeatable, and all must hold.",
     ),
 ]
 _IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
@@ -139,12 +139,10 @@ def add(
 
 def arguments_of(data: str) -> tuple[dict[str, Any], str]:
     """The arguments for the client's checks, and as compact JSON with all their digits."""
-    import json
     import sys
 
-    from logd.reports import exact_json
+    from logd.reports.queues import job_arguments
 
-    example = """write the task's arguments as in '{"user_id": 1}'"""
     given = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if data == "-" else data
     if len(given) > _STDIN_BYTES_MAX:
         raise UsageProblem(
@@ -152,13 +150,9 @@ def arguments_of(data: str) -> tuple[dict[str, Any], str]:
             "(it is one JSON object; add one job for each line with xargs or Queue.add_many)"
         )
     try:
-        arguments = json.loads(given)
-        exact = exact_json.dumps(exact_json.loads(given), ensure_ascii=False, separators=(",", ":"))
-    except (ValueError, RecursionError) as error:
-        raise UsageProblem(f"DATA is not JSON: {error} ({example})") from None
-    if not isinstance(arguments, dict):
-        raise UsageProblem(f"DATA is not a JSON object ({example})")
-    return arguments, exact
+        return job_arguments(given)
+    except ValueError as error:
+        raise UsageProblem(f"DATA {error}") from None
 
 
 def seconds_of(option: str, text: str | None) -> float | None:
@@ -310,19 +304,43 @@ def cancel(
 
 DISCARD_HELP = """Remove jobs that no worker holds, and free their ids.
 
-It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+With --where it takes the failed jobs that match. It asks first when it runs at a terminal;
+elsewhere, and with -y, it does not.
 
 \b
 Examples:
   logd queue discard emails welcome:1 0-17
+  logd queue discard emails --where 'type=ValueError' -y
 """
 
 
 @app.command("discard", cls=Command, help=DISCARD_HELP)
-def discard(ctx: typer.Context, name: Name, ids: Annotated[list[str], _IDS]) -> None:
+def discard(
+    ctx: typer.Context,
+    name: Name,
+    ids: Annotated[list[str] | None, _IDS] = None,
+    where: Where = None,
+) -> None:
     invocation = invocation_of(ctx)
-    confirm(invocation, f"Discard {counted(len(ids), 'job')} of {name}?")
-    _change_each(invocation, name, ids, "discard", "discarded")
+    if bool(ids) == bool(where):
+        raise UsageProblem("give either ids or --where; `logd queue purge` empties a state")
+    if ids:
+        confirm(invocation, f"Discard {counted(len(ids), 'job')} of {name}?")
+        _change_each(invocation, name, ids, "discard", "discarded")
+        return
+    line = StatusLine(invocation, tells=True)
+    with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
+        stack.callback(line.clear)
+        queue = admin.queue(name)
+        # A wrong condition or name is refused before the question.
+        queue.failed(0, where=where)
+        failed = counted(queue.counts().failed, "failed job")
+        confirm(invocation, f"Discard those that match, of {failed} of {name}?")
+        count = queue.discard_failed(
+            where=where,
+            on_progress=lambda gone, _: line.write(f"{gone:,} discarded"),
+        )
+    report_change(invocation, name, "discarded", count)
 
 
 def _change_each(invocation: Invocation, name: str, ids: list[str], action: str, did: str) -> None:

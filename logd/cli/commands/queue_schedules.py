@@ -1,4 +1,4 @@
-"""`logd queue schedules`, `schedule` and `unschedule`."""
+"""`logd queue schedules`, `schedule`, `run` and `unschedule`."""
 
 from __future__ import annotations
 
@@ -154,6 +154,34 @@ def _moment(option: str, text: str | None) -> datetime | None:
         return datetime.fromtimestamp(parse_time_ms(text, time.time_ns() // 10**6) / 1000, UTC)
     except (ValueError, OverflowError, OSError) as error:
         raise UsageProblem(f"{option}: {error}") from None
+
+
+RUN_HELP = """Add the job of a schedule at once, and print its id.
+
+The schedule keeps its next tick, and the job does not count toward its limit.
+
+\b
+Examples:
+  logd queue run reports daily
+"""
+
+
+@app.command("run", cls=Command, help=RUN_HELP)
+def run(
+    ctx: typer.Context,
+    name: Name,
+    schedule_name: Annotated[str, typer.Argument(metavar="NAME", autocompletion=schedule_names)],
+) -> None:
+    from logd.cli.connection.connect import open_app
+    from logd.cli.views import queue_view
+
+    invocation = invocation_of(ctx)
+    with admin_for(invocation, name) as admin, open_app(invocation) as client:
+        require_queue(admin, name)
+        job_id = client.queue(name).run_schedule(schedule_name).id
+    if invocation.format is None:
+        print(job_id)
+    queue_view.emit_result(invocation, [job_id], queue=name, id=job_id)
 
 
 UNSCHEDULE_HELP = """Remove schedules. The jobs that they have added stay.

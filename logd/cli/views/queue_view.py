@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
@@ -16,6 +17,7 @@ from logd.reports.queues import (
     COUNTED,
     COUNTED_LAST,
     PARTITION_KEYS,
+    failures_document,
     job_document,
     job_document_with_history,
     queue_document,
@@ -26,7 +28,7 @@ from logd.reports.queues import (
 from logd.reports.times import format_time
 
 if TYPE_CHECKING:
-    from logd_client import Child, JobInfo, QueueCounts, Schedule, TopicInfo
+    from logd_client import Child, Failures, JobInfo, QueueCounts, Schedule, TopicInfo
 
     from logd.cli.views.topic_view import Table
 
@@ -123,6 +125,24 @@ def emit_job(invocation: Invocation, job: JobInfo) -> None:
         tables=[table for table in tables if table[2]],
         names=[fields["id"]],
     )
+
+
+def emit_failures(invocation: Invocation, failures: Failures) -> None:
+    """One line a group."""
+    cuts = sys.stdout.isatty() and invocation.format is not Format.WIDE
+    rows: list[dict[str, Any]] = [
+        {
+            "jobs": group.count,
+            "error": _cut(group.text) if cuts else group.text,
+            "tasks": ",".join(group.tasks) or None,
+            "latest": _time(group.newest_ms),
+            "where": " ".join(f"--where {shlex.quote(each)}" for each in group.where),
+        }
+        for group in failures.groups
+    ]
+    table = _table("failures", ("jobs", "error", "tasks", "latest", "where"), rows)
+    names = [printable(group.text) for group in failures.groups]
+    emit(invocation, document=failures_document(failures), tables=[table], names=names)
 
 
 def emit_schedules(invocation: Invocation, schedules: Sequence[Schedule]) -> None:

@@ -1,6 +1,6 @@
 """The commands for schedules, held jobs and cancel, on a real node."""
 
-from tests.integration.cli.test_queues import app, cli, queue
+from tests.integration.cli.test_queues import app, cli, fail, queue
 
 __all__ = ["app", "cli", "queue"]
 
@@ -30,3 +30,22 @@ def test_a_held_job_is_listed_shown_and_cancelled(queue, cli):
     shown = cli("show Q root -F json")
     assert (shown["reason"], shown["children"][0]["id"]) == ("cancelled", "leaf")
     cli("cancel Q root", 1, "has ended")
+
+
+def test_a_schedule_is_run_and_failures_are_counted_and_discarded(queue, cli):
+    queue.schedule("b", "export", cron="0 8 29 2 *")
+    cli(f"cancel Q {cli('run Q b')}")
+    cli("run Q nope", 4, "no schedule 'nope'")
+    fail(queue, a="E: it's\x1b", b="E: it's\x1b", c="E: it's")
+    jobs, *_, where = cli("failures Q").splitlines()[1].split("\t")
+    assert (jobs, cli(f"discard Q {where} -F json")["discarded"]) == ("2", 2)
+    assert cli("failures Q --by type -F json")["counted"] == 2
+    cli("discard Q", 2, "either ids or --where")
+
+
+def test_a_message_is_routed_and_published(node, queue):
+    routed = node.out("exchange", "route", "amq.default", queue.name, "-F", "name")
+    assert routed.decode() == f"{queue.name}\n"
+    assert node.run("exchange", "publish", "amq.topic", "nowhere", "x").returncode == 1
+    node.run("exchange", "publish", "amq.default", queue.name, "-", stdin=b"\xff")
+    assert [job.record.value for job in queue.jobs("waiting")] == [b"\xff"]

@@ -1,0 +1,107 @@
+"""Counting failed jobs by their error, and discarding those that meet a condition."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from logd_client._config import choice
+from logd_client._core.job_conditions import Where, digest_of, type_of
+from logd_client._engine.queue_admin import QueueCalls
+from logd_client._jobs.listing import Listing
+from logd_client.queue_values import FailureGroup, Failures, JobInfo
+
+#: Jobs with yet another error are counted together.
+GROUPS_MAX: Final = 1_000
+_TASKS_MAX: Final = 5
+#: A longer error is selected by its digest, which keeps commands and URLs short.
+_SPELLED_MAX: Final = 200
+
+
+class Grouping:
+    """The groups of failed jobs, counted a page at a time from the newest failure back."""
+
+    def __init__(self, calls: QueueCalls, by: str, where: Where, limit: int | None) -> None:
+        choice("by", by, ("error", "type"))
+        self._by_type = by == "type"
+        self._listing = Listing(calls, "failed", where, limit)
+        self._listing.spread(limit if not where else None)
+        self._groups: dict[tuple[str, str], _Tally] = {}
+        self.counted = self._others = 0
+
+    @property
+    def finished(self) -> bool:
+        return self._listing.finished
+
+    async def step(self) -> None:
+        for job in await self._listing.step():
+            self.counted += 1
+            key = self._key(job)
+            if key not in self._groups and len(self._groups) < GROUPS_MAX:
+                self._groups[key] = _Tally(key, job)
+            if tally := self._groups.get(key):
+                tally.add(job)
+            else:
+                self._others += 1
+
+    def _key(self, job: JobInfo) -> tuple[str, str]:
+        if self._by_type and (kind := type_of(job.error)):
+            return "type", kind
+        return ("error", job.error) if job.error else ("reason", job.reason)
+
+    def result(self) -> Failures:
+        groups = sorted((each.group() for each in self._groups.values()), key=lambda g: -g.count)
+        return Failures(tuple(groups), self.counted, self._others, self._listing.is_at_end)
+
+
+class _Tally:
+    """One group while it is counted. It keeps no record, because records may be large."""
+
+    def __init__(self, key: tuple[str, str], newest: JobInfo) -> None:
+        field, text = key
+        at_ms = newest.ended_ms or 0
+        self._start = FailureGroup(
+            text, _conditions(field, text), 0, newest.reason, (), at_ms, at_ms, newest.position
+        )
+        self._count, self._oldest_ms = 0, at_ms
+        self._tasks: dict[str, None] = {}
+
+    def add(self, job: JobInfo) -> None:
+        self._count += 1
+        self._oldest_ms = job.ended_ms or self._oldest_ms
+        if len(self._tasks) < _TASKS_MAX and (task := job.name):
+            self._tasks[task] = None
+
+    def group(self) -> FailureGroup:
+        tasks = tuple(self._tasks)
+        return replace(self._start, count=self._count, tasks=tasks, oldest_ms=self._oldest_ms)
+
+
+def _conditions(field: str, text: str) -> tuple[str, ...]:
+    is_plain = text.isprintable() and text[:1] not in (" ", "=", "~") and len(text) <= _SPELLED_MAX
+    own = f"{field}={text}" if is_plain else f"{field}.digest={digest_of(text)}"
+    return ("error=", own) if field == "reason" else (own,)
+
+
+class Discarding:
+    """A bulk discard. Each page goes as it is read, and only its jobs that are still failed."""
+
+    def __init__(self, calls: QueueCalls, where: Where) -> None:
+        self._calls = calls
+        self._listing = Listing(calls, "failed", where, None)
+        self.discarded = 0
+
+    @property
+    def finished(self) -> bool:
+        return self._listing.finished
+
+    @property
+    def read(self) -> int:
+        return self._listing.read
+
+    async def step(self) -> None:
+        offsets: dict[int, list[int]] = {}
+        for job in await self._listing.step():
+            offsets.setdefault(job.partition, []).append(job.offset)
+        for partition, some in offsets.items():
+            self.discarded += await self._calls.discard_failed(partition, some)

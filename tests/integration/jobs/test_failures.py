@@ -1,0 +1,103 @@
+"""Paging jobs, grouping and discarding failed ones, and running a schedule at once."""
+
+from types import SimpleNamespace
+
+import pytest
+from logd_client import ConfigError, Fail, JobNotFoundError, LogdError
+from logd_client._core.job_conditions import condition_of
+from logd_client._jobs.failures import _conditions
+
+from logd.node import queues as queue_service
+from tests.integration.jobs.scenes import in_memory
+
+ERRORS = ["E: a", "E: a\nb", " E: a", "=E", "E: a" + "x" * 300, "E: a\0", "F: a", "E: a "]
+
+
+async def failed_queue(cluster, errors, partitions=1):
+    queue = cluster.app().queue("q", partitions=partitions)
+    await queue.add_many(queue.job("t", {"e": e}, id=f"j{n}") for n, e in enumerate(errors))
+    async for message in queue.take(100, timeout=1):
+        message.fail(message.data["e"])
+    return queue
+
+
+@in_memory
+async def test_each_group_selects_exactly_its_jobs(cluster):
+    queue = await failed_queue(cluster, [e for n, e in enumerate(ERRORS) for _ in range(n + 1)], 3)
+    await (await queue.add("t")).cancel()
+    for by, sizes in ("error", [8, 7, 6, 5, 4, 3, 2, 1, 1]), ("type", [36, 1]):
+        found = await queue.failures(by=by)
+        assert ([each.count for each in found.groups], found.complete) == (sizes, True)
+        for group in found.groups:
+            assert len(await queue.failed(None, where=group.where)) == group.count
+            assert all(each.isprintable() for each in group.where)
+    some = await queue.failures(limit=5)
+    assert (some.counted, some.complete, (await queue.failures(limit=37)).complete) == (5, 0, 1)
+    group = (await queue.failures()).groups[0]
+    assert await queue.discard_failed(where=group.where) == 8
+    assert {job.error for job in await queue.failed()} == {"", *(f"Fail: {e}" for e in ERRORS[:-1])}
+
+
+def test_errors_of_other_workers_need_no_class_to_be_selected():
+    jobs = [SimpleNamespace(error=each) for each in (*ERRORS, "~", "E")]
+    for job in jobs:
+        assert list(filter(condition_of(_conditions("error", job.error)), jobs)) == [job]
+
+
+@in_memory
+async def test_jobs_beyond_the_most_groups_are_counted_together(cluster, monkeypatch):
+    monkeypatch.setattr("logd_client._jobs.failures.GROUPS_MAX", 2)
+    found = await (await failed_queue(cluster, "abcde")).failures()
+    assert (len(found.groups), found.others, found.counted) == (2, 3, 5)
+
+
+@in_memory
+async def test_a_job_that_is_retried_after_its_selection_is_not_discarded(cluster, monkeypatch):
+    queue = await failed_queue(cluster, ["E", "E"])
+    first, second = await queue.failed()
+    await first.retry()
+    assert await (await queue._calls()).discard_failed(0, [first.offset, second.offset]) == 1
+    assert (await queue.get(first.id)).state == "waiting"
+    await (await queue.get(first.id)).cancel()
+    monkeypatch.delitem(queue_service._RIGHTS, "discard_failed")
+    with pytest.raises(LogdError, match="too old for discarding"):
+        await queue.discard_failed()
+
+
+@pytest.mark.parametrize("partitions", [1, 4])
+@in_memory
+async def test_pages_have_each_job_once_while_earlier_ones_go(cluster, partitions):
+    queue = await failed_queue(cluster, ["E", "F"] * 30, partitions)
+    for where in ("error=Fail: F", None):
+        expected = [job.id for job in await queue.failed(None, where=where)]
+        seen, cursor = [], None
+        while not seen or cursor:
+            jobs, cursor = await queue.page("failed", where=where, limit=7, cursor=cursor)
+            seen += [job.id for job in jobs]
+            await jobs[0].discard()
+        assert seen == expected
+    with pytest.raises(ConfigError, match="not a cursor"):
+        await queue.page("failed", cursor="0.x")
+
+
+@in_memory
+async def test_a_schedule_runs_at_once_and_keeps_its_tick(cluster):
+    app = cluster.app()
+    queue = app.queue("q")
+
+    @queue.task
+    def report(tenant):
+        if tenant != 7:
+            raise Fail
+        return "done"
+
+    await report.schedule("daily", {"tenant": 7}, every=86_400 * 300, priority=3, key="k")
+    before = await queue.schedules()
+    added = await queue.run_schedule("daily")
+    job = await queue.get(added.id)
+    assert (job.state, job.priority, job.record.key) == ("waiting", 3, b"k")
+    async with cluster.worker(app):
+        assert await added.result() == "done"
+    assert await queue.schedules() == before
+    with pytest.raises(JobNotFoundError, match="no schedule 'nope'"):
+        await queue.run_schedule("nope")
