@@ -35,7 +35,8 @@ async def test_each_group_selects_exactly_its_jobs(cluster):
     assert (some.counted, some.complete, (await queue.failures(limit=37)).complete) == (5, 0, 1)
     group = (await queue.failures()).groups[0]
     assert await queue.discard_failed(where=group.where) == 8
-    assert {job.error for job in await queue.failed()} == {"", *(f"Fail: {e}" for e in ERRORS[:-1])}
+    left = {"it was cancelled", *(f"Fail: {each}" for each in ERRORS[:-1])}
+    assert {job.error for job in await queue.failed()} == left
 
 
 def test_errors_of_other_workers_need_no_class_to_be_selected():
