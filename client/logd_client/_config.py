@@ -327,20 +327,20 @@ def choice(name: str, value: object, known: Iterable[str]) -> None:
 
 # ---- dotted names ------------------------------------------------------------------------------
 
-_COMMON: Final[dict[str, Callable[[str], object]]] = {
-    "bootstrap_servers": str,
-    "client_id": str,
-    "request_timeout_ms": float,
-    "metadata_max_age_ms": float,
-    **dict.fromkeys(DOTTED, str),
-}
-
 
 def _boolean(text: str) -> bool:
     known = {"true": True, "1": True, "false": False, "0": False}
     return known[text.lower()]
 
 
+_COMMON: Final[dict[str, Callable[[str], object]]] = {
+    "bootstrap_servers": str,
+    "client_id": str,
+    "request_timeout_ms": float,
+    "metadata_max_age_ms": float,
+    **dict.fromkeys(DOTTED, str),
+    "inherit_credentials": _boolean,
+}
 _PRODUCER: Final[dict[str, Callable[[str], object]]] = {
     **_COMMON,
     "acks": str,

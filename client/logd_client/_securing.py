@@ -8,7 +8,7 @@ from importlib import import_module
 from typing import Any, Final, TypedDict
 
 from logd_wire.errors import ConfigError
-from logd_wire.security_names import DOTTED, FILES, VARIABLES
+from logd_wire.security_names import FILES, VARIABLES
 
 from logd_client._transport.security import Login, Security
 
@@ -30,6 +30,8 @@ class SecurityOptions(TypedDict, total=False):
     sasl_plain_username: str | None
     #: A function is called at the first use, and again whenever its password is refused.
     sasl_plain_password: str | Callable[[], str] | None
+    #: False: no login and no certificate comes from a variable, for a server that acts for others.
+    inherit_credentials: bool
 
 
 _PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT")
@@ -55,6 +57,8 @@ def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Securit
     options = {name: value for name, value in given.items() if value is not None}
     if str(options.get("security_protocol")).upper() != "PLAINTEXT":
         inherited = {name: environ[each] for each, name in VARIABLES.items() if environ.get(each)}
+        if not options.get("inherit_credentials", True):
+            inherited = _without_credentials(inherited)
         options = inherited | options
     files = {name: _path(name, options[name]) for name in FILES if name in options}
     protocol = str(options.get("security_protocol", "SSL" if files else "PLAINTEXT")).upper()
@@ -75,8 +79,18 @@ def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Securit
     return Security(None, login)
 
 
+def _without_credentials(options: Mapping[str, str]) -> dict[str, str]:
+    """What says how to reach the cluster, and not who calls."""
+    kept = {name: options[name] for name in ("ssl_cafile",) if name in options}
+    if "security_protocol" in options:
+        kept["security_protocol"] = options["security_protocol"].upper().removeprefix("SASL_")
+    elif any(name in options for name in FILES):
+        kept["security_protocol"] = "SSL"
+    return kept
+
+
 def _check_name(name: str) -> None:
-    if name in DOTTED:
+    if name in SecurityOptions.__annotations__:
         return
     for beginning, reason in NOT_OFFERED.items():
         if name.startswith(beginning):

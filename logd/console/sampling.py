@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from logd.console.web import Clients, Visit
-
 from logd.console.sampler import Sampler
+from logd.console.web import Clients, Visit
 from logd.reports.activity import Activity
 
 

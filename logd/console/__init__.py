@@ -1,0 +1,29 @@
+"""The web console: an ASGI application on the public asyncio client.
+
+app        `create_app`, and the way of a request
+guard      the checks of host, origin and token, and the headers of every answer
+sessions   who is logged in
+clients    the clients of one user
+routes     every page and action
+web        what a section imports: routing, visit, problems, streaming
+rendering  the templates, with formats and values as their filters
+
+This module imports nothing until `create_app` is asked for, so that commands start without it.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from logd.console.app import Console, create_app
+else:
+
+    def __getattr__(name: str) -> object:
+        if name in __all__:
+            return getattr(import_module("logd.console.app"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+__all__ = ["Console", "create_app"]

@@ -1,0 +1,238 @@
+"""The ASGI application: each request is checked, admitted, handled, and its errors explained."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import time
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from typing import Final
+
+from logd_wire.errors import ConfigError, LogdError
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
+from starlette.types import Receive, Scope, Send
+
+from logd.console import guard, paths
+from logd.console.logins import admit
+from logd.console.problems import Problem, problem_of
+from logd.console.rendering import static_files
+from logd.console.routes import ROUTES
+from logd.console.sessions import Sessions
+from logd.console.streaming import Update
+from logd.console.visit import Route, Site, Visit
+
+_log = logging.getLogger("logd.console")
+_PAGE_TIMEOUT_S: Final = 20
+
+
+def create_app(
+    bootstrap_servers: str | Sequence[str] | None = None,
+    *,
+    read_only: bool = False,
+    hosts: Iterable[str] = (),
+    prefix: str = "",
+    require_login: bool = False,
+    ssl_cafile: str | os.PathLike[str] | None = None,
+    security_protocol: str | None = None,
+) -> Console:
+    """The console of a cluster, by default that of LOGD_BOOTSTRAP. It connects at its first page.
+
+    `hosts` are the names under which it answers, beside those of loopback. `prefix` is the path
+    that it is served under, if the server or the mount does not say so in `root_path`.
+    `require_login` asks for a login even if the cluster does not. `ssl_cafile` and
+    `security_protocol` are the client's. No login or certificate is taken from the environment.
+
+    Raises ConfigError.
+    """
+    servers = bootstrap_servers or _default_servers()
+    bootstrap = servers if isinstance(servers, str) else ",".join(servers)
+    if any(each.strip().startswith("unix:") for each in bootstrap.split(",")):
+        raise ConfigError(
+            "a node's own socket would give every visitor the node's rights",
+            hint="give the console HOST:PORT",
+        )
+    protocol = security_protocol and security_protocol.upper().removeprefix("SASL_")
+    sessions = Sessions(bootstrap, {"ssl_cafile": ssl_cafile, "security_protocol": protocol})
+    names = frozenset(map(_host_name, [hosts] if isinstance(hosts, str) else hosts))
+    prefix = f"/{prefix.strip('/')}".rstrip("/")
+    return Console(Site(sessions, guard.LOOPBACK_HOSTS | names, prefix, read_only, require_login))
+
+
+def _default_servers() -> str:
+    named = os.environ.get("LOGD_BOOTSTRAP") or os.environ.get("LOGD_BOOTSTRAP_SERVERS")
+    return named or "localhost:7171"
+
+
+def _host_name(text: str) -> str:
+    if name := guard.host_and_port(text)[0] or guard.host_and_port(f"[{text}]")[0]:
+        return name
+    raise ConfigError(f"{text!r} is not a host name", hint="give one such as logd.example.com")
+
+
+class Console:
+    """An ASGI application, made by `create_app`. It works with or without lifespan events."""
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http":
+            await self._serve(scope, receive, send)
+        elif scope["type"] == "lifespan":
+            await receive()
+            await send({"type": "lifespan.startup.complete"})
+            await receive()
+            await self.close()
+            await send({"type": "lifespan.shutdown.complete"})
+        else:
+            await send({"type": "websocket.close"})
+
+    def end_streams(self) -> None:
+        """End tails and live pages, which a server that is stopping would wait for."""
+        self.site.stopping = True
+
+    async def close(self) -> None:
+        """End every stream and session, and close the connections to the cluster."""
+        self.end_streams()
+        await self.site.sessions.close()
+
+    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
+        visit = Visit(self.site, Request(_with_cursor(scope), receive))
+        try:
+            response = await _answer(visit)
+        except ClientDisconnect:
+            return
+        try:
+            await _guarded(response)(scope, receive, send)
+        except Problem as busy:
+            await _guarded(_error_page(visit, busy))(scope, receive, send)
+
+
+def _with_cursor(scope: Scope) -> Scope:
+    """A new EventSource cannot set Last-Event-ID, so the script sends it in the query."""
+    cursor = Request(scope).query_params.get("last_event_id")
+    if cursor is None:
+        return scope
+    return {**scope, "headers": [*scope["headers"], (b"last-event-id", cursor.encode())]}
+
+
+def _guarded(response: Response) -> Response:
+    for name, value in guard.HEADERS.items():
+        response.headers.setdefault(name, value)
+    return response
+
+
+async def _answer(visit: Visit) -> Response:
+    request = visit.request
+    if visit.segments == ["healthz"]:
+        return PlainTextResponse("ok\n")
+    try:
+        guard.check_host(request, visit.site.hosts)
+    except Problem as problem:
+        return PlainTextResponse(f"{problem.message} {problem.hint}\n", problem.status)
+    if visit.segments[:1] == ["static"] and (
+        found := static_files().get("/".join(visit.segments[1:]))
+    ):
+        return Response(found[0], media_type=found[1], headers={"cache-control": "max-age=86400"})
+    try:
+        response = await _handle(visit)
+    except (LogdError, Problem) as error:
+        response = _error_page(visit, problem_of(error, reading=request.method != "POST"))
+    except ClientDisconnect:
+        raise
+    except Exception:
+        _log.exception("%s %s has failed", request.method, visit.url(*visit.segments))
+        response = _error_page(visit, Problem(500, "The console's log has the traceback."))
+    if visit.cookie != request.cookies.get(visit.cookie_name):
+        response.set_cookie(
+            visit.cookie_name,
+            visit.cookie,
+            path=visit.url().rstrip("/") or "/",
+            secure=request.scope.get("scheme") == "https",
+            httponly=True,
+            samesite="Strict",  # type: ignore[arg-type]
+        )
+    return response
+
+
+def _route(visit: Visit) -> Route:
+    method = "GET" if visit.request.method == "HEAD" else visit.request.method
+    problem = Problem(404, "The console has no such page.")
+    for route in ROUTES:
+        if (found := paths.match(route.pattern, visit.segments)) is not None:
+            if route.method == method:
+                visit.path, visit.live = found, bool(route.live_s)
+                return route
+            problem = Problem(405, f"This address takes {route.method}, not {method}.")
+    raise problem
+
+
+async def _handle(visit: Visit) -> Response:
+    changing = visit.request.method not in ("GET", "HEAD")
+    if changing:
+        guard.check_origin(visit.request)
+        if visit.site.read_only and visit.segments not in (["login"], ["logout"]):
+            raise Problem(403, "This console is read-only.", hint="Nothing was changed.")
+    route = _route(visit)
+    if changing:
+        visit.form = await guard.read_form(visit.request)
+        guard.check_token(visit.form.get("token", ""), visit.cookie)
+    if visit.session is not None and not visit.wants_events:
+        visit.session.used_s = visit.site.sessions.clock()
+    if route.public:
+        return await route.handler(visit)
+    if route.live_s and visit.wants_events:
+        return visit.events(_follow(visit, route))
+    if changing:
+        await admit(visit)
+        return await route.handler(visit)
+    return await _page(visit, route)
+
+
+async def _page(visit: Visit, route: Route) -> Response:
+    try:
+        async with asyncio.timeout(_PAGE_TIMEOUT_S) as limit:
+            await admit(visit)
+            return await route.handler(visit)
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        raise Problem(503, f"This page was not ready within {_PAGE_TIMEOUT_S} s.") from None
+
+
+async def _follow(visit: Visit, route: Route) -> AsyncGenerator[Update, None]:
+    """The page whenever it has changed. A slow page waits longer between two looks."""
+    last, took_s = None, 0.0
+    while True:
+        await asyncio.sleep(max(route.live_s, min(took_s, 2 * route.live_s)) if last else 0.5)
+        began_s = time.monotonic()
+        try:
+            update = Update("page", html=bytes((await _page(visit, route)).body).decode())
+            took_s = time.monotonic() - began_s
+        except (LogdError, Problem) as error:
+            problem = problem_of(error, reading=True)
+            if problem.status == 401:
+                yield Update("reload")
+                return
+            update = visit.banner(problem)
+        if update != last:
+            yield update
+        last = update
+
+
+def _error_page(visit: Visit, problem: Problem) -> Response:
+    reading = visit.request.method in ("GET", "HEAD")
+    if problem.status == 401:
+        if reading and not visit.wants_events:
+            wanted = visit.here() if visit.here() != visit.url() else None
+            return RedirectResponse(visit.url("login", next=wanted), 303)
+        problem = Problem(403, problem.message, hint="Nothing was changed.")
+    visit.live = False
+    response = visit.page("error.html", status=problem.status, problem=problem, reading=reading)
+    if problem.status == 405:
+        response.headers["allow"] = "POST" if reading else "GET, HEAD"
+    if problem.status in (429, 503) and reading:
+        response.headers["refresh"] = response.headers["retry-after"] = "3"
+    return response

@@ -1,0 +1,109 @@
+"""Numbers, times and users' text as pages show them."""
+
+from __future__ import annotations
+
+import re
+import time as clock
+from datetime import datetime
+from typing import Final
+
+from markupsafe import Markup, escape
+
+from logd.reports.times import format_bytes, format_time
+
+NOTHING: Final = "\N{EN DASH}"
+#: Not printable to Python, but part of ordinary text.
+_KEPT: Final = frozenset("\n\t\N{NO-BREAK SPACE}\N{IDEOGRAPHIC SPACE}\u200c\u200d\u202f")
+_UNUSUAL: Final = re.compile(r"[^ -~\n\t]+")
+_UNITS: Final = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+
+
+def _escaped(found: re.Match[str]) -> str:
+    run = found[0]
+    if run.isprintable():
+        return run
+    return "".join(each if each.isprintable() or each in _KEPT else _escape(each) for each in run)
+
+
+def _escape(character: str) -> str:
+    if "\udc80" <= character <= "\udcff":
+        return f"\\x{ord(character) - 0xDC00:02x}"
+    return ascii(character)[1:-1]
+
+
+def text(value: str | bytes) -> str:
+    """`value` with control characters and invalid UTF-8 as escapes. Lines and tabs stay."""
+    decoded = value.decode(errors="backslashreplace") if isinstance(value, bytes) else value
+    return decoded if decoded.isprintable() else _UNUSUAL.sub(_escaped, decoded)
+
+
+def clip(value: str | bytes, length: int = 120) -> str:
+    """The first `length` characters of `value`, and an ellipsis if it has more."""
+    start = value[: 4 * length + 4]
+    decoded = start.decode(errors="surrogateescape") if isinstance(start, bytes) else start
+    return text(decoded[:length]) + "…" * (len(decoded) > length)
+
+
+def prose(value: str) -> Markup:
+    """A sentence whose parts in backticks are code."""
+    return Markup(re.sub(r"`([^`]+)`", r"<code>\1</code>", str(escape(text(value)))))
+
+
+def number(value: float | None) -> str:
+    """`1,234`."""
+    return NOTHING if value is None else f"{value:,.0f}"
+
+
+def size(size_bytes: float | None) -> str:
+    """`1.5 KiB`."""
+    return NOTHING if size_bytes is None or size_bytes < 0 else format_bytes(size_bytes)
+
+
+def rate(per_second: float | None) -> str:
+    """`12.3/s`."""
+    if per_second is None:
+        return NOTHING
+    return f"{per_second:,.{int(0 < abs(per_second) < 100)}f}/s"
+
+
+def duration(ms: float | None, parts: int = 2) -> str:
+    """`250 ms`, `4.2 s`, `3 min 20 s`: the largest unit, and `parts` units in all."""
+    if ms is None or ms < 0:
+        return NOTHING
+    if 0 < ms < 1_000:
+        return f"{ms:.0f} ms"
+    if ms < 10_000:
+        return f"{round(ms / 1_000, 1):g} s"
+    seconds, words = round(ms / 1_000), []
+    for unit, length in [each for each in _UNITS if each[1] <= seconds][:parts]:
+        count, seconds = divmod(seconds, length)
+        words += [f"{count:,} {unit}"] * bool(count)
+    return " ".join(words)
+
+
+def _ms(moment: float | datetime | None) -> int:
+    if isinstance(moment, datetime):
+        return round(moment.timestamp() * 1_000)
+    return -1 if moment is None else round(moment)
+
+
+def _time_element(ms: int, shown: str) -> Markup:
+    exact = format_time(ms)
+    return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(exact, shown)
+
+
+def time(moment: float | datetime | None) -> str:
+    """A point in time in UTC, from milliseconds since the epoch or a datetime."""
+    if (ms := _ms(moment)) < 0:
+        return NOTHING
+    return _time_element(ms, format_time(ms).replace("T", " ").partition(".")[0])
+
+
+def ago(moment: float | datetime | None) -> str:
+    """`3 min ago`, `in 5 s`."""
+    if (ms := _ms(moment)) < 0:
+        return NOTHING
+    seconds = round(clock.time() - ms / 1_000)
+    length = duration(abs(seconds) * 1_000, parts=1)
+    words = f"{length} ago" if seconds > 0 else f"in {length}"
+    return _time_element(ms, words if seconds else "now")

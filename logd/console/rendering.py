@@ -1,0 +1,59 @@
+"""The templates with their filters, and the static files."""
+
+from __future__ import annotations
+
+import hashlib
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+import jinja2
+from markupsafe import Markup
+
+from logd.console import formats, values
+from logd.reports.commands import command
+
+_HERE: Final = Path(__file__).parent
+_MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+
+
+def _as_text(value: object) -> object:
+    """Applied to all that a template prints, before it is escaped."""
+    if isinstance(value, Markup | int | float | jinja2.Undefined):
+        return value
+    if value is None:
+        return ""
+    return formats.text(value if isinstance(value, bytes) else str(value))
+
+
+@cache
+def environment() -> jinja2.Environment:
+    """The templates. Each is compiled at its first use."""
+    made = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(_HERE / "templates"),
+        autoescape=True,
+        finalize=_as_text,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        auto_reload=False,
+    )
+    for name in ("ago", "clip", "duration", "number", "prose", "rate", "size", "text", "time"):
+        made.filters[name] = getattr(formats, name)
+    made.filters["shown"] = values.shown
+    made.globals["command"] = command
+    made.globals["static_version"] = _static_version()
+    return made
+
+
+@cache
+def static_files() -> dict[str, tuple[bytes, str]]:
+    """Content and media type by name. console.css is all style sheets, base.css first."""
+    paths = sorted((_HERE / "static").iterdir(), key=lambda path: (path.stem != "base", path.name))
+    found = {path.name: path.read_bytes() for path in paths if path.suffix in (".js", ".svg")}
+    found["console.css"] = b"\n".join(path.read_bytes() for path in paths if path.suffix == ".css")
+    return {name: (data, _MEDIA_TYPES[Path(name).suffix]) for name, data in found.items()}
+
+
+def _static_version() -> str:
+    return hashlib.sha256(b"".join(data for data, _ in static_files().values())).hexdigest()[:12]

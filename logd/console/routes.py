@@ -1,0 +1,11 @@
+"""Every page and action of the console. The first route that matches is taken."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd.console import logins
+
+ROUTES: Final = [
+    *logins.ROUTES,
+]

@@ -1,0 +1,176 @@
+// Live updates, copying and keys. Every page works without this script.
+"use strict";
+
+const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+const byId = (id) => document.getElementById(id);
+const FOCUSABLE = "a[href], button, summary, input, select, textarea, [tabindex]";
+
+function reveal() {
+  if (navigator.clipboard) all("[data-copy][hidden]").forEach((button) => (button.hidden = false));
+}
+
+function banner(html) {
+  const element = byId("banner");
+  if (element.shown !== html) element.innerHTML = element.shown = html;
+}
+
+// Replace what is inside an element, but keep what the visitor has opened, scrolled or focused.
+function swap(element, html) {
+  const selection = getSelection();
+  if (element.shown === html || (!selection.isCollapsed && selection.containsNode(element, true))) return;
+  const focused = element.contains(document.activeElement) ? document.activeElement : null;
+  if (focused?.matches("input, select, textarea")) return;
+  const name = (each) => each.id || each.getAttribute("href") || each.form?.getAttribute("action") || "";
+  const alike = () =>
+    all(FOCUSABLE, element).filter((each) => each.tagName === focused.tagName && name(each) === name(focused));
+  const place = focused ? alike().indexOf(focused) : -1;
+  const fold = (each) => each.id || each.firstElementChild.textContent;
+  const folds = new Map(all("details", element).map((each) => [fold(each), each.open]));
+  const scrolled = all(".table, .tabs", element).map((each) => each.scrollLeft);
+  element.innerHTML = element.shown = html;
+  all("details", element).forEach((each) => (each.open = folds.get(fold(each)) ?? each.open));
+  all(".table, .tabs", element).forEach((each, index) => (each.scrollLeft = scrolled[index] ?? 0));
+  if (focused) alike()[place]?.focus({ preventScroll: true });
+}
+
+// A button that is replaced between press and release would lose its click.
+let pressed = false;
+for (const type of ["pointerdown", "pointerup", "pointercancel"]) {
+  addEventListener(type, (event) => (pressed = type === "pointerdown" && event.button === 0));
+}
+
+function apply({ op, target, html }) {
+  const element = target && byId(target);
+  if (op === "problem") return banner(html);
+  if (op === "reload") return location.reload();
+  banner("");
+  if (op === "page" && !pressed) {
+    const page = new DOMParser().parseFromString(html, "text/html");
+    for (const live of all("[data-live][id]")) {
+      const fresh = page.getElementById(live.id);
+      if (fresh && live.isConnected) swap(live, fresh.innerHTML);
+    }
+  } else if (element && op === "replace") {
+    element.innerHTML = html;
+  } else if (element) {
+    element.insertAdjacentHTML(op === "prepend" ? "afterbegin" : "beforeend", html);
+    while (element.children.length > Number(element.dataset.keep ?? 1000)) {
+      (op === "prepend" ? element.lastElementChild : element.firstElementChild).remove();
+    }
+  }
+  reveal();
+}
+
+// An event stream that connects again until it ends or is stopped.
+function listen(address, onEnd = () => {}) {
+  let source, timer, cursor;
+  const stop = () => {
+    clearTimeout(timer);
+    source?.close();
+  };
+  const start = () => {
+    stop();
+    const url = new URL(address, location.href);
+    if (cursor) url.searchParams.set("last_event_id", cursor);
+    source = new EventSource(url);
+    source.onopen = () => byId("banner").shown === byId("offline").innerHTML && banner("");
+    source.onmessage = (event) => {
+      const update = JSON.parse(event.data);
+      cursor = event.lastEventId || cursor;
+      if (update.op !== "end") return apply(update);
+      stop();
+      onEnd();
+    };
+    source.onerror = () => {
+      stop();
+      timer = setTimeout(() => {
+        if (!byId("banner").shown && source.failedBefore) banner(byId("offline").innerHTML);
+        start();
+        source.failedBefore = true;
+        source.addEventListener("open", () => (source.failedBefore = false));
+      }, 1500);
+    };
+  };
+  addEventListener("pagehide", stop);
+  return { start, stop };
+}
+
+// A hidden tab gives its connection back: a browser has only six for each host.
+function followPage() {
+  const button = byId("live");
+  const stream = listen(location.pathname + location.search);
+  const wanted = () => button.getAttribute("aria-pressed") === "true";
+  const adjust = () => (wanted() && !document.hidden ? stream.start() : stream.stop());
+  button.hidden = false;
+  button.addEventListener("click", () => {
+    button.setAttribute("aria-pressed", String(!wanted()));
+    button.textContent = wanted() ? "Live" : "Paused";
+    adjust();
+  });
+  document.addEventListener("visibilitychange", adjust);
+  adjust();
+}
+
+function followEvents(element) {
+  const buttons = all("[data-stop]");
+  const running = (yes) => {
+    buttons.forEach((button) => (button.hidden = !yes));
+    element.dataset.state = yes ? "running" : "stopped";
+  };
+  const stream = listen(element.dataset.events, () => running(false));
+  for (const button of buttons) {
+    button.addEventListener("click", () => {
+      stream.stop();
+      running(false);
+    });
+  }
+  running(true);
+  stream.start();
+}
+
+document.addEventListener("click", async (event) => {
+  const copy = event.target.closest("[data-copy]");
+  if (copy) {
+    const copied = await navigator.clipboard.writeText(copy.previousElementSibling.textContent).then(
+      () => true,
+      () => false,
+    );
+    copy.classList.toggle("copied", copied);
+    setTimeout(() => copy.classList.remove("copied"), 1200);
+  } else if (event.target.closest("[data-search] [data-stop]")) {
+    // A search is one page that is still arriving.
+    window.stop();
+    event.target.closest("[data-search]").classList.add("stopped");
+  } else if (event.target.closest("[data-back]") && history.length > 1) {
+    // The browser still has what was typed into the form.
+    event.preventDefault();
+    history.back();
+  }
+});
+
+// "/" goes to the search field, and "g" with a section's first letter to that section.
+let lastKey = "";
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape") {
+    const drawer = event.target.closest("details.drawer[open]");
+    drawer?.removeAttribute("open");
+    drawer?.firstElementChild.focus();
+  }
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, textarea")) return;
+  const field = document.querySelector("input[type=search]");
+  if (event.key === "/" && field) {
+    event.preventDefault();
+    field.select();
+    field.focus();
+  } else if (lastKey === "g") {
+    all("[data-key]").find((link) => link.dataset.key === event.key)?.click();
+  }
+  lastKey = event.key;
+});
+
+document.documentElement.classList.add("js");
+document.addEventListener("readystatechange", () => {
+  reveal();
+  all("[data-events]").forEach(followEvents);
+  if ("follow" in document.body.dataset && document.querySelector("[data-live]")) followPage();
+}, { once: true });

@@ -1,0 +1,251 @@
+"""What a handler gets: the request, the visitor's clients, and the ways to answer."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import AbstractContextManager, aclosing
+from dataclasses import dataclass, field
+from typing import Any, Final, Generic, TypeVar, overload
+from urllib.parse import urlencode
+
+from logd_client.access_values import Identity
+from logd_client.aio import Admin
+from logd_wire.errors import LogdError
+from markupsafe import Markup
+from starlette.datastructures import QueryParams
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, RedirectResponse, Response
+
+from logd.console import formats, guard, paths
+from logd.console.problems import Problem, problem_of
+from logd.console.rendering import environment
+from logd.console.sessions import Sessions, new_cookie
+from logd.console.streaming import EVENTS, Slots, Stream, Update, attachment
+
+T = TypeVar("T")
+_COOKIE: Final = re.compile(r"[\w-]{43}", re.ASCII)
+_FLASHES_MAX: Final = 256
+_FLASH_LENGTH_MAX: Final = 8_192
+
+
+@dataclass(slots=True)
+class Site:
+    """The settings of a console, and what its requests share."""
+
+    sessions: Sessions
+    hosts: frozenset[str]
+    prefix: str
+    read_only: bool
+    require_login: bool
+    slots: Slots = field(
+        default_factory=lambda: Slots(64, "searches, tails, downloads and live pages")
+    )
+    logins: Slots = field(default_factory=lambda: Slots(8, "logins"))
+    #: By cookie: what the next page says was done, and the command that does the same.
+    flashes: dict[str, tuple[str, str]] = field(default_factory=dict)
+    stopping: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Paged(Generic[T]):
+    """Page `number`, counted from 1, of a list of `total` items."""
+
+    items: Sequence[T]
+    number: int
+    pages: int
+    total: int
+
+
+class Visit:
+    """One request of one visitor."""
+
+    #: Who the cluster takes the visitor for. Every handler but those of public routes has it.
+    identity: Identity
+
+    def __init__(self, site: Site, request: Request) -> None:
+        self.site = site
+        self.request = request
+        self.prefix = site.prefix or request.scope.get("root_path", "").rstrip("/")
+        self.segments = paths.split(request.scope, self.prefix)
+        self.path: dict[str, str] = {}
+        self.form = QueryParams()
+        #: Whether the page follows the cluster by itself.
+        self.live = False
+        # Browsers share cookies between the ports of a host, and each port may be a console.
+        port = guard.host_and_port(request.headers.get("host", ""))[1]
+        self.cookie_name = f"logd_console_{port}".rstrip("_")
+        sent = request.cookies.get(self.cookie_name, "")
+        self.cookie = sent if _COOKIE.fullmatch(sent) else new_cookie()
+        self.session = site.sessions.find(self.cookie)
+        self.clients = self.session.clients if self.session else site.sessions.anonymous
+
+    @property
+    def admin(self) -> Admin:
+        """The admin client with the visitor's rights. It is shared: do not close it."""
+        return self.clients.admin
+
+    @property
+    def token(self) -> str:
+        """What each form must send as `token`."""
+        return guard.token_of(self.cookie)
+
+    @property
+    def wants_events(self) -> bool:
+        """Whether an EventSource asks."""
+        return EVENTS in self.request.headers.get("accept", "")
+
+    def texts(self, name: str) -> list[str]:
+        """Every value of a field of the form, or else of the query."""
+        return self.form.getlist(name) or self.request.query_params.getlist(name)
+
+    def text(self, name: str, default: str = "") -> str:
+        """The last value of a field."""
+        return (self.texts(name) or [default])[-1]
+
+    def required(self, name: str) -> str:
+        """The value of a field that must not be empty."""
+        if value := self.text(name):
+            return value
+        raise Problem(400, f"The field `{name}` is empty.")
+
+    @overload
+    def integer(self, name: str, default: int, *, low: int = ..., high: int = ...) -> int: ...
+    @overload
+    def integer(
+        self, name: str, default: None = None, *, low: int = ..., high: int = ...
+    ) -> int | None: ...
+    def integer(
+        self, name: str, default: int | None = None, *, low: int = 0, high: int = 2**63 - 1
+    ) -> int | None:
+        """The whole number in a field, or `default` if it is empty."""
+        if not (value := self.text(name).strip()):
+            return default
+        if re.fullmatch(r"-?[0-9]{1,19}", value) and low <= int(value) <= high:
+            return int(value)
+        bounds = f"from {low:,}" + f" to {high:,}" * (high < 2**63 - 1)
+        raise Problem(400, f"`{name}` is {value[:40]!r}.", hint=f"Give a whole number {bounds}.")
+
+    def paged(self, items: Sequence[T], size: int = 100) -> Paged[T]:
+        """The part of `items` that `?page=` asks for, or the last."""
+        pages = max(1, -(-len(items) // size))
+        number = min(self.integer("page", 1, low=1), pages)
+        return Paged(items[(number - 1) * size : number * size], number, pages, len(items))
+
+    def url(self, /, *segments: object, **query: object) -> str:
+        """The URL of a page. Each segment may be any name."""
+        return paths.build(self.prefix, segments, query)
+
+    def here(self, /, **changes: object) -> str:
+        """This URL with another query."""
+        query = self.request.query_params
+        kept = {name: query.getlist(name) for name in query}
+        return paths.build(self.prefix, self.segments, {**kept, **changes})
+
+    def render(self, template: str, /, **context: Any) -> Markup:
+        """The text of a template."""
+        own = {"visit": self, "url": self.url, "here": self.here, "read_only": self.site.read_only}
+        return Markup(environment().get_template(template).render(own | context))
+
+    def page(self, template: str, /, *, status: int = 200, **context: Any) -> Response:
+        """A page from a template that extends base.html."""
+        return HTMLResponse(self.render(template, **context), status)
+
+    def confirm(self, question: str, text: str, *, command: str, button: str) -> Response | None:
+        """The page that asks before data is destroyed, or None if the visitor has agreed."""
+        if self.form.get("confirm") == "yes":
+            return None
+        fields = [each for each in self.form.multi_items() if each[0] not in ("token", "confirm")]
+        asked = {"question": question, "text": text, "line": command, "button": button}
+        return self.page("confirm.html", fields=urlencode(fields), **asked)
+
+    def done(self, message: str, *, to: str, command: str | None = None) -> Response:
+        """Go to a page that says what was done."""
+        flashes, line = self.site.flashes, command or ""
+        # A command that is cut short would do something else.
+        line = line if len(line) <= _FLASH_LENGTH_MAX else ""
+        flashes[self.cookie] = (formats.clip(message, _FLASH_LENGTH_MAX), line)
+        if len(flashes) > _FLASHES_MAX:
+            del flashes[next(iter(flashes))]
+        return RedirectResponse(to, 303)
+
+    def take_flash(self) -> tuple[str, str] | None:
+        """What `done` has left for this browser, once."""
+        return None if self.wants_events else self.site.flashes.pop(self.cookie, None)
+
+    def back(self) -> str:
+        """The page of this console from which the visitor came, or else the first of a section."""
+        _, _, path = self.request.headers.get("referer", "").partition(
+            f"://{self.request.headers.get('host')}"
+        )
+        if self.is_own(path) and path != self.here():
+            return path
+        return self.url(*self.segments[:1]) if len(self.segments) > 1 else self.url()
+
+    def is_own(self, url: str) -> bool:
+        """Whether a browser that follows `url` stays in this console."""
+        return url.startswith(self.url()) and bool(re.fullmatch(r"/(?!/)[!-\[\]-~]*", url))
+
+    def slot(self) -> AbstractContextManager[None]:
+        """Count long work against the console's limit. Raises Problem beyond it."""
+        return self.site.slots.take()
+
+    def stream(
+        self, chunks: AsyncGenerator[bytes, None], media_type: str, filename: str | None = None
+    ) -> Response:
+        """An answer that is made while it is read."""
+        headers = attachment(filename) if filename else {}
+        slots = self.site.slots
+        return Stream(chunks, media_type, slots=slots, wanted=self._wanted, headers=headers)
+
+    def events(self, updates: AsyncGenerator[Update, None]) -> Response:
+        """Server-sent events that change a page."""
+        return self.stream(self._encoded(updates), EVENTS)
+
+    def banner(self, problem: Problem) -> Update:
+        """The event that shows a problem above a page."""
+        return Update("problem", html=self.render("banner.html", problem=problem))
+
+    async def _encoded(self, updates: AsyncGenerator[Update, None]) -> AsyncGenerator[bytes, None]:
+        yield b"retry: 2000\n\n"
+        try:
+            async with aclosing(updates):
+                async for update in updates:
+                    yield update.encode()
+        except (LogdError, Problem) as error:
+            problem = problem_of(error)
+            yield self.banner(problem).encode()
+            if problem.status == 503:
+                # Without an end, the browser connects again.
+                return
+        yield Update("end").encode()
+
+    def _wanted(self) -> bool:
+        ended = self.session is not None and self.site.sessions.find(self.cookie) is None
+        return not (ended or self.site.stopping)
+
+
+Handler = Callable[[Visit], Awaitable[Response]]
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """A handler and its path, in which `{name}` stands for one segment."""
+
+    method: str
+    pattern: str
+    handler: Handler
+    #: The pause between two updates of the open page; 0: it has none.
+    live_s: float = 0
+    #: Whether it needs no login and changes nothing in the cluster.
+    public: bool = False
+
+
+def get(pattern: str, handler: Handler, *, live_s: float = 0) -> Route:
+    """A page. With `live_s`, its elements that have `id` and `data-live` follow the cluster."""
+    return Route("GET", pattern, handler, live_s)
+
+
+def post(pattern: str, handler: Handler) -> Route:
+    """A change."""
+    return Route("POST", pattern, handler)
