@@ -404,6 +404,12 @@ PROOFS: tuple[Proof, ...] = (
         "test_transaction_upgrade.py",
     ),
     of_nodes(
+        "transaction-failover",
+        "the coordinator of 100 000 transactional ids killed six times: an open transaction is "
+        "committed within 3 s of each kill",
+        "test_transaction_failover.py",
+    ),
+    of_nodes(
         "queue-burst",
         "10 000 jobs a second for 10 s into a queue limited to 500: no send fails, and each job "
         "runs once",
