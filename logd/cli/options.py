@@ -72,6 +72,17 @@ _META_KEY = "logd.cli.invocation"
 
 
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Check everything, change nothing.")]
+ConsolePort = Annotated[
+    int | None,
+    typer.Option(
+        "--console-port",
+        min=0,
+        max=65535,
+        metavar="N",
+        help="Port of the web console, 7188 by default; a free one if it is taken, or for 0.",
+    ),
+]
+NoConsole = Annotated[bool, typer.Option("--no-console", help="Without the web console.")]
 VhostFilter = Annotated[
     str | None, typer.Option("--vhost", metavar="HOST", help="Only those of this virtual host.")
 ]

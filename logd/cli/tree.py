@@ -15,6 +15,7 @@ from typer.models import CommandInfo
 #: Where each command is made: module and name in it.
 _PLACES: Final = {
     "serve": "logd.cli.commands.serve:serve",
+    "console": "logd.cli.commands.console:console",
     "produce": "logd.cli.commands.produce:produce",
     "consume": "logd.cli.commands.consume:consume",
     "get": "logd.cli.commands.get:get",

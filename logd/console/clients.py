@@ -51,7 +51,7 @@ class Clients:
 
     def producer(self, **options: Any) -> Producer[Any, Any]:
         """A new producer, which the caller closes."""
-        return cast("Producer[Any, Any]", Producer(**self.options | options))
+        return Producer(**self.options | options)
 
     def app(self, **options: Any) -> App:
         """A new App, which the caller closes."""

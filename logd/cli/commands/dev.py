@@ -8,7 +8,15 @@ import typer
 from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Command, Invocation, confirm, group, invocation_of
+from logd.cli.options import (
+    Command,
+    ConsolePort,
+    Invocation,
+    NoConsole,
+    confirm,
+    group,
+    invocation_of,
+)
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -27,6 +35,8 @@ $XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). What was written is there ag
 --base-port on, the nodes find each other at the ports after these, and health and metrics are at
 the ports after those. Kafka clients use the ports from 9092 on and AMQP clients those from 5672
 on, which move with --base-port and give way to other programs; logd dev status shows them.
+
+The web console is at port 7188, or at a free one, until the last node has ended.
 
 --secure makes certificates, the super user admin and the profile dev, which is in use until `down`.
 The cluster stays secured until it is deleted.
@@ -63,9 +73,11 @@ def up(
     secure: Annotated[
         bool, typer.Option("--secure", help="With TLS and logins; needs the extra logd[tls].")
     ] = False,
+    console_port: ConsolePort = None,
+    no_console: NoConsole = False,
 ) -> None:
     from logd.cli.connection.connect import start_time_limit
-    from logd.cli.local import cluster, layout
+    from logd.cli.local import cluster, console, layout
 
     invocation = invocation_of(ctx)
     start_time_limit(invocation)
@@ -73,6 +85,10 @@ def up(
     with layout.locked(folder):
         chosen = _chosen(layout.load(folder), nodes, base_port, invocation, secure=secure)
         cluster.up(chosen, invocation.environ, invocation.say)
+        if no_console:
+            console.stop(chosen)
+        else:
+            console.start(chosen, console_port, invocation.environ, invocation.say)
     addresses = ",".join(node.address for node in chosen.nodes)
     if chosen.base_port != layout.BASE_PORT_DEFAULT:
         invocation.say(f"export LOGD_BOOTSTRAP={addresses}")
@@ -142,7 +158,7 @@ def down(
     ] = False,
 ) -> None:
     from logd.cli.connection.connect import start_time_limit
-    from logd.cli.local import cluster, credentials, layout
+    from logd.cli.local import cluster, console, credentials, layout
 
     invocation = invocation_of(ctx)
     folder = layout.state_folder(invocation.environ)
@@ -157,6 +173,7 @@ def down(
         if existing is None:
             invocation.say("no node runs")
         else:
+            console.stop(existing)
             cluster.down(existing, invocation.say)
             credentials.leave_profile(existing, invocation.environ, invocation.say, delete=delete)
         if delete:
@@ -250,10 +267,13 @@ def _existing(invocation: Invocation) -> LocalCluster:
 
 
 def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
-    from logd.cli.local import cluster
+    from logd.cli.local import cluster, console
     from logd.cli.terminal.output import add_terminal_column, emit
 
     found = cluster.status(existing) if existing is not None else []
+    url = console.url_of(existing) if existing is not None else None
+    if url:
+        invocation.say(f"the console is at {url}")
     document = [
         {
             "id": each.node.id,
@@ -275,7 +295,7 @@ def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
     add_terminal_column(header, rows, "AMQP", [each.node.amqp_address for each in found])
     emit(
         invocation,
-        document={"nodes": document},
+        document={"nodes": document} | ({"console": url} if url else {}),
         tables=[("nodes", header, rows)],
         names=[each.node.address for each in found],
     )

@@ -14,7 +14,8 @@ from logd_wire.errors import InvalidConfigError
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.text_files import NotText, read_text
-from logd.cli.options import Invocation, command, invocation_of
+from logd.cli.local.console_socket import PORT_DEFAULT, NodeConsole
+from logd.cli.options import ConsolePort, Invocation, NoConsole, command, invocation_of
 
 if TYPE_CHECKING:
     from logd.model.listeners import ListenersSection
@@ -52,8 +53,8 @@ def serve(
         typer.Option(
             "--dev",
             help="For development: a temporary folder unless --data-dir is given, topics are "
-            "created by producing to them, Kafka clients are served at 127.0.0.1:9092 and AMQP "
-            "clients at 127.0.0.1:5672.",
+            "created by producing to them, Kafka clients are served at 127.0.0.1:9092, AMQP "
+            "clients at 127.0.0.1:5672, and the web console at http://127.0.0.1:7188.",
         ),
     ] = False,
     port: Annotated[
@@ -65,9 +66,15 @@ def serve(
     print_config: Annotated[
         bool, typer.Option("--print-config", help="Print every setting with its source and stop.")
     ] = False,
+    console_port: ConsolePort = None,
+    no_console: NoConsole = False,
 ) -> None:
     """Run a node until Ctrl-C or SIGTERM."""
     invocation = invocation_of(ctx)
+    if console_port is not None and not dev:
+        raise UsageProblem("--console-port needs --dev (beside any other node, run `logd console`)")
+    if console_port is None:
+        console_port = 0 if port == 0 else PORT_DEFAULT
     flags = _flags(node_id=node_id, data_dir=data_dir, dev=dev)
     load = partial(_load, config, _read(config), invocation.environ, dev=dev)
     node_config, entries = load(flags)
@@ -80,7 +87,7 @@ def serve(
         if print_config:
             _print_config(invocation, entries)
         else:
-            _run(invocation, node_config, entries)
+            _run(invocation, node_config, entries, console_port if dev and not no_console else None)
 
 
 def _flags(*, node_id: int | None, data_dir: str | None, dev: bool) -> dict[str, str]:
@@ -160,23 +167,42 @@ def _print_config(invocation: Invocation, entries: Sequence[NodeConfigEntry]) ->
     )
 
 
-def _run(invocation: Invocation, config: NodeConfig, entries: Sequence[NodeConfigEntry]) -> None:
+def _run(
+    invocation: Invocation,
+    config: NodeConfig,
+    entries: Sequence[NodeConfigEntry],
+    console_port: int | None,
+) -> None:
     from logd.cli.actions.start_notes import note_codec, note_free_space
     from logd.cli.terminal.log_format import log_to_stderr
     from logd.node.sockets import reserved_ports
 
     def ready(listeners: ListenersSection) -> None:
         note_free_space(config)
+        if console_port is not None:
+            _offer_console(stack, config, listeners.advertised, console_port)
         _print_address(listeners.advertised)
 
     log_to_stderr(invocation, node_id=config.node.id)
     note_codec(invocation.environ)
     # Imports take most of the start, and Kafka clients can connect meanwhile.
-    with reserved_ports(config) as reserved:
+    with reserved_ports(config) as reserved, contextlib.ExitStack() as stack:
         gc.disable()
         from logd.app import run
 
         run(reserved, entries, ready)
+
+
+def _offer_console(
+    stack: contextlib.ExitStack, config: NodeConfig, address: str, port: int
+) -> None:
+    import logging
+
+    logger = logging.getLogger("logd.serve")
+    console = stack.enter_context(contextlib.closing(NodeConsole()))
+    ca = config.tls.ca if "grpc" in config.tls.listeners else None
+    if url := console.offer(port, address, ca, logger.warning):
+        logger.info("the console is at %s", url)
 
 
 def _print_address(address: str) -> None:

@@ -65,14 +65,21 @@ class Process:
         self.close()
 
 
-def start(config: Path, log: Path, environ: Mapping[str, str]) -> None:
-    """Start a node that goes on when this command has ended; what it says goes to `log`. Returns
-    once `find` sees it, or it has ended."""
+def start(
+    config: Path,
+    log: Path,
+    environ: Mapping[str, str],
+    arguments: Sequence[str] = _ARGUMENTS,
+    *,
+    stdin: int = subprocess.DEVNULL,
+) -> None:
+    """Start a node, or what `arguments` name, that goes on when this command has ended; what it
+    says goes to `log`. Returns once `find` sees it, or it has ended."""
     kept = {name: text for name, text in environ.items() if not name.startswith(_SETTINGS_PREFIX)}
     with log.open("ab") as stream:
         child = subprocess.Popen(
-            [sys.executable, "-P", *_ARGUMENTS, str(config)],
-            stdin=subprocess.DEVNULL,
+            [sys.executable, "-P", *arguments, str(config)],
+            stdin=stdin,
             stdout=stream,
             stderr=stream,
             # Nothing of the folder where the command was typed is imported, or held.
@@ -83,22 +90,22 @@ def start(config: Path, log: Path, environ: Mapping[str, str]) -> None:
     # Popen returns in the middle of the exec, while /proc shows an empty command line.
     deadline = time.monotonic() + _EXEC_SECONDS
     while child.poll() is None and time.monotonic() < deadline:
-        if _runs_with(child.pid, config):
+        if _runs_with(child.pid, config, arguments):
             return
         time.sleep(_EXEC_LOOK_SECONDS)
 
 
-def find(config: Path) -> Process | None:
+def find(config: Path, arguments: Sequence[str] = _ARGUMENTS) -> Process | None:
     """The process that runs with this file; None: there is none. The caller closes it."""
     for pid in _numbers():
-        if not _runs_with(pid, config):
+        if not _runs_with(pid, config, arguments):
             continue
         try:
             descriptor = _pidfd_open(pid)
         except ProcessLookupError:
             continue
         # It may have ended, and its number gone to another, between the look and the hold.
-        if _runs_with(pid, config):
+        if _runs_with(pid, config, arguments):
             return Process(pid, descriptor)
         os.close(descriptor)
     return None
@@ -122,9 +129,9 @@ def _numbers() -> list[int]:
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]
 
 
-def _runs_with(pid: int, config: Path) -> bool:
-    """Whether this is a node with that file, of this user and not in a container."""
-    wanted = b"\0".join(map(os.fsencode, (*_ARGUMENTS, str(config)))) + b"\0"
+def _runs_with(pid: int, config: Path, arguments: Sequence[str]) -> bool:
+    """Whether this runs with that file, of this user and not in a container."""
+    wanted = b"\0".join(map(os.fsencode, (*arguments, str(config)))) + b"\0"
     process = Path("/proc") / str(pid)
     try:
         if not (process / "cmdline").read_bytes().endswith(b"\0" + wanted):

@@ -16,8 +16,8 @@ from collections.abc import Iterable, Iterator
 
 from logd.cli.process import imports
 
-#: Commands that run a node, or run or measure applications, keep an ordinary interpreter.
-_LONG_RUNNING = frozenset({"serve", "bench", "worker"})
+#: Commands that run a node or a console, or applications, keep an ordinary interpreter.
+_LONG_RUNNING = frozenset({"serve", "console", "bench", "worker"})
 #: The modules of `logd_client` that each command imports before it runs.
 _CLIENT_MODULES = {
     "produce": ("producer",),

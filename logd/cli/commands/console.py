@@ -1,0 +1,132 @@
+"""`logd console`."""
+
+from __future__ import annotations
+
+import os
+from typing import Annotated, Any
+
+import typer
+from logd_wire.errors import LogdError
+from logd_wire.security_names import FILES
+
+from logd.cli.exits import UsageProblem
+from logd.cli.local.console_socket import PORT_DEFAULT, listen
+from logd.cli.options import Invocation, command, invocation_of
+
+HELP = """Serve the web console until Ctrl-C or SIGTERM, and print its address.
+
+The console has no rights of its own. On a secured cluster each visitor logs in, and no login or
+certificate of a profile or the environment is used. Beyond loopback it needs TLS and a cluster
+that enforces logins, or --insecure. GET /healthz answers probes.
+
+\b
+Examples:
+  logd console
+  logd console -b node-1:7171 --port 8080 --read-only
+  logd console --host 0.0.0.0 --allow-host logd.example.com --tls-cert c.pem --tls-key c.key
+"""
+_WILDCARDS = ("0.0.0.0", "::")
+
+
+@command("console", HELP)
+def console(
+    ctx: typer.Context,
+    host: Annotated[
+        str, typer.Option("--host", metavar="ADDRESS", help="Address to listen on.")
+    ] = "127.0.0.1",
+    port: Annotated[
+        int, typer.Option("--port", min=0, max=65535, metavar="N", help="Port; 0: a free one.")
+    ] = PORT_DEFAULT,
+    read_only: Annotated[bool, typer.Option("--read-only", help="Refuse every change.")] = False,
+    allow_host: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--allow-host",
+            metavar="NAME",
+            help="A name that browsers use for it, beside localhost and --host; repeatable.",
+        ),
+    ] = None,
+    tls_cert: Annotated[
+        str | None, typer.Option("--tls-cert", metavar="FILE", help="Certificate for HTTPS, PEM.")
+    ] = None,
+    tls_key: Annotated[
+        str | None, typer.Option("--tls-key", metavar="FILE", help="Its key, PEM.")
+    ] = None,
+    insecure: Annotated[
+        bool, typer.Option("--insecure", help="Listen beyond loopback without TLS or logins.")
+    ] = False,
+) -> None:
+    from logd.cli.terminal.log_format import log_to_stderr
+    from logd.console.app import create_app
+    from logd.console.server import serve
+    from logd.model.addresses import is_loopback
+
+    invocation = invocation_of(ctx)
+    host = host.strip("[]")
+    guarded = not (insecure or is_loopback(f"{host}:0"))
+    _check_flags(host, tls_cert, tls_key, guarded=guarded)
+    cluster = _cluster_options(invocation)
+    hosts = [*(allow_host or ()), *([] if host in _WILDCARDS else [host])]
+    app = create_app(**cluster, read_only=read_only, hosts=hosts, require_login=guarded)
+    if guarded:
+        _check_logins(host, cluster)
+    try:
+        listener = listen(host, port)
+    except OSError as error:
+        reason = os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
+        raise UsageProblem(
+            f"cannot listen on port {port} of {host}: {reason} (choose with --host and --port)"
+        ) from None
+    name = "localhost" if host in _WILDCARDS else f"[{host}]" if ":" in host else host
+    url = f"{'https' if tls_cert else 'http'}://{name}:{listener.getsockname()[1]}"
+    log_to_stderr(invocation)
+    with listener:
+        serve(app, listener, cert=tls_cert, key=tls_key, ready=lambda: print(url, flush=True))
+
+
+def _check_flags(host: str, cert: str | None, key: str | None, *, guarded: bool) -> None:
+    if not host:
+        raise UsageProblem("--host is empty (give an address such as 127.0.0.1 or 0.0.0.0)")
+    if bool(cert) != bool(key):
+        raise UsageProblem("--tls-cert and --tls-key go together")
+    if guarded and not cert:
+        raise UsageProblem(
+            f"--host {host}: beyond loopback the console needs TLS and logins "
+            "(give --tls-cert and --tls-key, or on a trusted network --insecure)"
+        )
+
+
+def _cluster_options(invocation: Invocation) -> dict[str, Any]:
+    """Where the cluster is and how to trust it, without the credentials of this run."""
+    from logd.cli.connection.settings import client_settings
+
+    settings = client_settings(invocation)
+    given = {name: str(value) for name, (value, _) in settings.properties.items() if value != ""}
+    for name in ("sasl_plain_username", "ssl_certfile"):
+        if name in given:
+            source = settings.properties[name][1]
+            invocation.say_once(f"the credentials of {source} are not used: each visitor logs in")
+    by_files = "SSL" if given.keys() & FILES else None
+    return {
+        "bootstrap_servers": settings.bootstrap,
+        "ssl_cafile": given.get("ssl_cafile"),
+        "security_protocol": given.get("security_protocol", by_files),
+    }
+
+
+def _check_logins(host: str, cluster: dict[str, Any]) -> None:
+    """Refuse a cluster that is known to be open. One that does not answer may yet start."""
+    from logd_client import Admin
+
+    protocol = cluster["security_protocol"]
+    options = cluster | {"security_protocol": protocol and protocol.upper().removeprefix("SASL_")}
+    try:
+        with Admin(**options, inherit_credentials=False, request_timeout_ms=5_000) as admin:
+            mode = admin.whoami().mode
+    except LogdError:
+        return
+    if mode != "enforced":
+        raise UsageProblem(
+            f"--host {host}: beyond loopback the console needs logins, and the cluster's mode is "
+            f"{mode} (run `logd security enforce`, or on a trusted network give --insecure)"
+        )
