@@ -4,13 +4,15 @@ Each partition keeps its replicas but the one on the node. Its place is taken by
 that has none yet: one in a rack where the partition is not, then the one with the fewest replicas,
 then the one with the fewest preferred leaderships. Partitions that are on their way already are
 planned from where they go.
+
+A handover moves only the leaderships, each to the in-sync replica that leads the fewest.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from logd_wire.errors import ErrorCode, InvalidRequestError
 from logd_wire.words import counted
@@ -22,6 +24,16 @@ if TYPE_CHECKING:
 
 #: By topic and partition: the nodes to be, preferred leader first.
 Plan = dict[tuple[str, int], tuple[int, ...]]
+
+
+class Handover(NamedTuple):
+    """A plan for the leaderships of a node that is about to stop, by topic and partition."""
+
+    successors: dict[tuple[str, int], int]
+    #: No other replica can lead these.
+    kept: list[tuple[str, int]]
+    #: The node is in sync in these, and another one in service is not: a stop should wait.
+    catching_up: list[tuple[str, int]]
 
 
 def goes_to(part: PartitionInfo) -> tuple[int, ...]:
@@ -65,6 +77,39 @@ def plan_document(number: int, plan: Plan, *, dry_run: bool) -> dict[str, Any]:
         for (name, partition), target in plan.items()
     ]
     return {"node": number, "dry_run": dry_run, "moves": moves}
+
+
+def plan_handover(
+    topics: Sequence[TopicInfo], members: Iterable[MemberInfo], number: int
+) -> Handover:
+    """Return who should lead in the place of node `number`."""
+    others = {each.id for each in members if each.id != number and state_of(each) == IN_SERVICE}
+    parts = {(topic.name, part.partition): part for topic in topics for part in topic.partitions}
+    led = Counter(part.leader for part in parts.values())
+    plan = Handover({}, [], [])
+    for key, part in parts.items():
+        # A replica that a reassignment adds may copy for hours, and the partition does without it.
+        behind = others.intersection(part.replicas).difference(part.isr, part.adding)
+        if behind and number in part.isr:
+            plan.catching_up.append(key)
+        if part.leader != number:
+            continue
+        if candidates := sorted(others.intersection(part.isr)):
+            successor = plan.successors[key] = min(candidates, key=led.__getitem__)
+            led[successor] += 1
+        else:
+            plan.kept.append(key)
+    return plan
+
+
+def handover_document(number: int, plan: Handover, *, dry_run: bool) -> dict[str, Any]:
+    """The leaderships that node `number` hands over, and those that it keeps."""
+    moves = [
+        {"topic": name, "partition": partition, "leader": successor}
+        for (name, partition), successor in plan.successors.items()
+    ]
+    kept = [{"topic": name, "partition": partition} for name, partition in plan.kept]
+    return {"node": number, "dry_run": dry_run, "moves": moves, "kept": kept}
 
 
 def _without(

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from logd.cli.connection.node_socket import BARE, LocalCommand
+from logd.cli.connection.node_socket import BARE, Local, LocalCommand, admin_for
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, confirm, group, invocation_of
 from logd.cli.terminal.completion import (
@@ -285,15 +285,19 @@ nothing; Ctrl-C ends the waiting, not the moving, and the same command goes on w
 refused where the other nodes are too few for the replicas. The node still votes: remove it next,
 or give it replicas again.
 
+--leaders prepares a restart, and moves no replica. It waits while replicas on other nodes in
+service catch up, and then lets in-sync replicas lead in the node's place.
+
 \b
 Examples:
   logd cluster drain 3
   logd cluster drain 3 --dry-run          what would move where
+  logd cluster drain 3 --leaders          before a restart
   logd node remove 3 --drain              drain and remove
 """
 
 
-@app.command("drain", cls=Command, help=DRAIN_HELP)
+@app.command("drain", cls=LocalCommand, help=DRAIN_HELP)
 def drain(
     ctx: typer.Context,
     number: Annotated[
@@ -302,14 +306,20 @@ def drain(
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Say what would happen, and change nothing.")
     ] = False,
+    leaders: Annotated[
+        bool, typer.Option("--leaders", help="Move only the leaderships, before a restart.")
+    ] = False,
+    local: Local = None,
 ) -> None:
-    from logd.cli.actions import replica_moves
+    from logd.cli.actions import leader_moves, replica_moves
     from logd.cli.actions.voter_changes import member_of
-    from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    with open_admin(invocation) as admin:
+    with admin_for(invocation, local) as admin:
         member_of(admin.describe_cluster(), number)
+        if leaders:
+            leader_moves.drain_leaders(invocation, admin, number, dry_run=dry_run)
+            return
         if dry_run:
             plan = replica_moves.plan_now(admin, number)
             replica_moves.tell_plan(invocation, plan)

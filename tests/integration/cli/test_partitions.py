@@ -6,12 +6,15 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from logd_client.values import MemberInfo, PartitionInfo, TopicInfo
 
+from logd.cli.actions import leader_moves
 from logd.reports.diagnosis import problems_of
+from logd.reports.drain import plan_handover
 from logd.reports.nodes import states_of
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.integration.cli.test_quorum import Cluster
@@ -274,6 +277,7 @@ def test_another_order_is_done_at_once_and_waited_for(logd: Shell) -> None:
         ("reassign t:0", 2, "write either --to"),
         ("reassign t:0 --to 1 --cancel", 2, "write either --to"),
         ("drain 9", 1, "the cluster has no node 9"),
+        ("drain 9 --leaders", 1, "the cluster has no node 9"),
         ("drain 3", 1, "t-0 has 3 replicas, and without node 3 there are 2 nodes in service"),
     ],
 )
@@ -298,3 +302,51 @@ def test_a_plan_of_a_drain_changes_nothing(cluster: Cluster, logd: Shell) -> Non
     done = logd.run("cluster", "drain", str(leader))
     assert done.returncode == 1
     assert f"node {leader} is the last one in service" in done.stderr.decode()
+
+
+def leaders(logd: Shell) -> dict[str, int]:
+    return {part["topic"]: part["leader"] for part in document(logd, "cluster", "partitions")}
+
+
+def test_a_drain_of_leaders_moves_no_replica(logd: Shell) -> None:
+    logd.out("topic", "delete", "s", "-y")
+    logd.out("cluster", "transfer-leader", "t:0", "1")
+    moves = [{"topic": "t", "partition": 0, "leader": 2}]
+    for flags, leader in ((["--dry-run"], 1), ([], 2)):
+        found = document(logd, "cluster", "drain", "1", "--leaders", *flags)
+        assert found == {"node": 1, "dry_run": bool(flags), "moves": moves, "kept": []}
+        (after,) = document(logd, "cluster", "partitions")
+        assert (after["leader"], sorted(after["replicas"])) == (leader, [1, 2, 3])
+
+
+def test_a_drain_of_leaders_waits_while_a_replica_catches_up(
+    cluster: Cluster, logd: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def sleep(seconds: float) -> None:
+        waits.append(seconds)
+        if len(waits) == 2:
+            cluster.do(lambda: cluster.controller.fence(2))
+
+    waits: list[float] = []
+    monkeypatch.setattr(leader_moves, "time", SimpleNamespace(sleep=sleep))
+    logd.out("topic", "delete", "s", "-y")
+    logd.out("cluster", "transfer-leader", "t:0", "1")
+    cluster.do(lambda: cluster.controller.fence(2))
+    cluster.do(lambda: cluster.controller.register(2, f"127.0.0.1:{cluster.nodes[1].port}"))
+    done = logd.run("cluster", "drain", "1", "--leaders")
+    assert (done.returncode, len(waits), leaders(logd)) == (0, 2, {"t": 1})
+    assert "it keeps 1 partition that no other replica can lead" in done.stderr.decode()
+
+
+def test_a_drain_of_leaders_goes_on_when_a_successor_has_failed(
+    cluster: Cluster, logd: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def plan_and_fail(*arguments: Any) -> Any:
+        cluster.do(lambda: cluster.controller.fence(2))
+        return plan_handover(*arguments)
+
+    monkeypatch.setattr(leader_moves, "plan_handover", plan_and_fail)
+    logd.out("topic", "delete", "s", "-y")
+    logd.out("cluster", "transfer-leader", "t:0", "1")
+    found = document(logd, "cluster", "drain", "1", "--leaders")
+    assert (found["moves"], found["kept"]) == ([], [{"topic": "t", "partition": 0}])

@@ -9,7 +9,7 @@ from logd_client.values import MemberInfo, PartitionInfo, ReplicaProgress, Topic
 from logd_wire.errors import ErrorCode, InvalidRequestError
 
 from logd.reports.diagnosis import is_under_replicated, problems_of
-from logd.reports.drain import plan_drain
+from logd.reports.drain import plan_drain, plan_handover
 from logd.reports.partitions import moving_in_words
 
 
@@ -110,3 +110,30 @@ def test_how_far_it_is_in_words() -> None:
         "node 4 has 1,234 records (3.0 MiB) still to copy"
     )
     assert moving_in_words(part(0, 1, 2)) == ""
+
+
+def test_leaderships_go_to_the_in_sync_replica_that_leads_the_fewest() -> None:
+    members = [member(1), member(2), member(3), member(4, fenced=True)]
+    parts = [part(0, 2, 1, 3), part(1, 2, 1, 3), *(part(number, 1, 2, 3) for number in range(2, 6))]
+    parts += [part(6, 1, 3, 2, isr=(1, 2)), part(7, 1, 4), part(8, 1)]
+    plan = plan_handover([topic(*parts)], members, 1)
+    assert plan.successors == {("t", 2): 3, ("t", 3): 3, ("t", 4): 2, ("t", 5): 3, ("t", 6): 2}
+    assert plan.kept == [("t", 7), ("t", 8)]
+
+
+@pytest.mark.parametrize(
+    ("found", "waits"),
+    [
+        (part(0, 2, 1, 3), False),
+        (part(0, 2, 1, 3, isr=(2, 1)), True),
+        (part(0, 2, 1, 3, isr=(2,)), False),
+        (part(0, 2, 3, isr=(2,)), False),
+        (part(0, 2, 1, 4, isr=(2, 1)), False),
+        (part(0, 2, 1, 3, isr=(2, 1), adding=(3,)), False),
+    ],
+)
+def test_a_stop_waits_only_for_a_replica_that_will_take_the_nodes_place(
+    found: PartitionInfo, waits: bool
+) -> None:
+    members = [member(1), member(2), member(3), member(4, fenced=True)]
+    assert plan_handover([topic(found)], members, 1).catching_up == [("t", 0)] * waits
