@@ -15,3 +15,12 @@ groups:
           severity: critical
         annotations:
           summary: "Failed jobs: {{ $value }}. See `logd queue jobs {{ $labels.queue }} --state failed`."
+      - alert: LogdQueueHasNoWorkers
+        expr: >-
+          sum by (queue) (logd_queue_jobs{state="waiting"}) > 0
+          and sum by (queue) (logd_queue_sessions) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Waiting jobs: {{ $value }}, and no worker is connected."

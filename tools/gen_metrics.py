@@ -72,28 +72,40 @@ prometheus-client adds `process_*` and `python_gc_*`.
 
 ## Alerts
 
-| When | Expression |
-| --- | --- |
-| a node is not ready | `logd_node_up == 0 or up{job="logd"} == 0 or \
-(max_over_time(logd_node_up[1h]) unless logd_node_up) or absent(logd_node_up)` |
-| there are partitions without a leader | `max(logd_cluster_leaderless_partitions) > 0` |
-| acks=all is refused for want of replicas | `max(logd_cluster_under_min_isr_partitions) > 0` |
-| replicas are behind for five minutes | \
-`min_over_time(max(logd_cluster_under_replicated_partitions)[5m:15s]) > 0` |
-| the disk fills up | `logd_disk_free_bytes <= 4 * logd_disk_free_min_bytes` |
-| data are damaged | `logd_damaged_partitions > 0` |
-| a certificate expires within two weeks | `logd_tls_certificate_expires_seconds < 14 * 86400` |
-| renewed certificates are refused | `increase(logd_tls_reload_failures_total[5m]) > 3` |
-| a transaction holds readers back | `max(logd_transaction_oldest_open_seconds) > 120` |
-| a queue has dead letters | `sum by (queue) (logd_queue_jobs{state="failed"}) > 0` |
-| syncs are slow | `histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1` |
+List the three rule files under `rule_files`, and scrape each cluster as one job whose name begins
+with `logd` ([example](deploying.md#monitor)). The rules for queues and transactions add up all
+clusters that a Prometheus scrapes.
 
-A dead node exports nothing, so the first alert also looks at Prometheus's own `up` (replace `logd`
-by the name of your scrape job) and at series that ended within the last hour. The latter finds a
-node that service discovery has dropped, and fires for an hour after a node is removed on purpose.
-[queue-alerts.yml](../cluster/queue-alerts.yml) is a rule file for queues, and
-[transaction-alerts.yml](../cluster/transaction-alerts.yml) one for
-[transactions](operations.md#when-a-transaction-holds-readers-back).
+[cluster-alerts.yml](../cluster/cluster-alerts.yml):
+
+| Alert | Severity | When | For |
+| --- | --- | --- | --- |
+| `LogdNodeIsNotReady` | critical | a node is not ready, cannot be scraped, or has vanished | 2m |
+| `LogdClusterHasNoController` | critical | no scraped node is the controller | 1m |
+| `LogdPartitionsHaveNoLeader` | critical | a partition has no leader | 1m |
+| `LogdPartitionsRefuseWrites` | critical | acks=all is refused for want of replicas | 1m |
+| `LogdReplicasAreBehind` | warning | a replica is not in sync | 5m |
+| `LogdDiskIsNearlyFull` | critical | at most four times `disk.free_bytes_min` is free | |
+| `LogdDiskFillsUp` | warning | the last hour's growth fills the disk within six hours | 30m |
+| `LogdDataAreDamaged` | critical | a replica has known damage | |
+| `LogdSyncsAreSlow` | warning | the 99th percentile of syncs is above 100 ms | 5m |
+| `LogdCertificateExpires` | warning | a node's certificate expires within two weeks | |
+| `LogdCertificateIsRefused` | warning | a node cannot use its renewed TLS files | |
+| `LogdGroupFallsBehind` | warning | a group's lag is above five minutes | 5m |
+
+The first alert finds a node that service discovery has dropped by its series of the last hour. It
+therefore fires for an hour after a node is removed on purpose, or is scraped at a new address.
+
+[queue-alerts.yml](../cluster/queue-alerts.yml) and
+[transaction-alerts.yml](../cluster/transaction-alerts.yml):
+
+| Alert | Severity | When | For |
+| --- | --- | --- | --- |
+| `LogdQueueHasFailedJobs` | warning | a queue keeps a failed job | |
+| `LogdQueueHasManyFailedJobs` | critical | a queue keeps more than ten | |
+| `LogdQueueHasNoWorkers` | warning | jobs wait, and no worker is connected | 10m |
+| `LogdTransactionHoldsReadersBack` | warning | a transaction \
+[holds readers back](operations.md#when-a-transaction-holds-readers-back) for over two minutes | |
 """
 
 

@@ -465,6 +465,11 @@ PROOFS: tuple[Proof, ...] = (
         (sys.executable, "-m", "tools.cluster_test", "--must-run"),
     ),
     Proof(
+        "kubernetes",
+        "the pods of cluster/kubernetes, as plain processes, lose no write in a rolling update",
+        tests("tests/integration/deploy/test_kubernetes.py"),
+    ),
+    Proof(
         "install",
         "pip, pipx and uv install a working node and client from a Git URL and from wheels; an "
         "earlier installation is upgraded in place",

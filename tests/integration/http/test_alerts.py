@@ -1,95 +1,203 @@
-"""The alerts of docs/metrics.md, evaluated by Prometheus: silent before a fault, firing after."""
+"""The rule files in cluster/, evaluated by Prometheus: silent before a fault, firing after."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 import re
-import shutil
-import subprocess
 from pathlib import Path
 
-import pytest
+import yaml
 
 from logd.testing import run
 from tests.architecture.sources import ROOT
 from tests.support.open_transactions import OLDEST, completed, left_open, transaction_samples
+from tests.support.promtool import evaluate, promtool
 from tests.support.queue_metrics import add_failed, queue_lines
 from tools import gen_metrics
 
-_ONE, _TWO = '{job="logd",instance="one"}', '{job="logd",instance="two"}'
-_SYNCS = "logd_fsync_duration_seconds_bucket"
-#: Series with a sample a minute. All is well until minute 10.
-FAULTS: list[tuple[str, dict[str, str]]] = [
-    ("a node is not ready", {"logd_node_up": "1x10 0x10"}),
-    ("a node is not ready", {f"logd_node_up{_ONE}": "1x20", f"logd_node_up{_TWO}": "1x10 stale"}),
-    ("a node is not ready", {f"logd_node_up{_ONE}": "1x20", f"up{_TWO}": "_x11 0x10"}),
-    ("there are partitions without a leader", {"logd_cluster_leaderless_partitions": "0x10 1x10"}),
+FILES = sorted(str(path) for path in ROOT.glob("cluster/*-alerts.yml"))
+RULES = {
+    rule["alert"]: rule
+    for path in FILES
+    for group in yaml.safe_load(Path(path).read_text())["groups"]
+    for rule in group["rules"]
+}
+
+_ONE, _TWO = 'job="logd",instance="one"', 'job="logd",instance="two"'
+_JOB, _NODE = {"job": "logd"}, {"job": "logd", "instance": "two"}
+_WELL = {f"logd_node_up{{{_ONE}}}": "1x60"}
+_QUEUE = 'queue="emails"'
+
+
+def _of_two(**values: str) -> dict[str, str]:
+    return {f"logd_{name}{{{_TWO}}}": text for name, text in values.items()}
+
+
+#: The alert; series with a sample a minute; the minute in which it fires, and not before; its
+#: labels; and the value in its summary.
+FAULTS = [
+    ("LogdNodeIsNotReady", _of_two(node_up="1x4 0 1x4 0x9"), 13, _NODE, ""),
+    ("LogdNodeIsNotReady", _WELL | _of_two(node_up="1x10 stale"), 13, _NODE, ""),
+    ("LogdNodeIsNotReady", _WELL | {f"up{{{_TWO}}}": "_x11 0x9"}, 13, _NODE, ""),
+    ("LogdNodeIsNotReady", {'up{job="other"}': "0x9"}, 2, {}, ""),
     (
-        "acks=all is refused for want of replicas",
-        {"logd_cluster_under_min_isr_partitions": "0x10 1x10"},
-    ),
-    (
-        "replicas are behind for five minutes",
-        {"logd_cluster_under_replicated_partitions": "0x7 1x13"},
-    ),
-    (
-        "the disk fills up",
-        {"logd_disk_free_bytes": "50x10 30x10", "logd_disk_free_min_bytes": "10x20"},
-    ),
-    (
-        "the disk fills up",
-        {"logd_disk_free_bytes": "50x10 0x10", "logd_disk_free_min_bytes": "0x20"},
-    ),
-    (
-        "a queue has dead letters",
-        {'logd_queue_jobs{state="failed"}': "0x10 1x10", 'logd_queue_jobs{state="done"}': "9x20"},
-    ),
-    ("a transaction holds readers back", {"logd_transaction_oldest_open_seconds": "0x8 60+60x11"}),
-    ("data are damaged", {"logd_damaged_partitions": "0x10 1x10"}),
-    (
-        "a certificate expires within two weeks",
-        {"logd_tls_certificate_expires_seconds": "1210230-60x20"},
-    ),
-    ("renewed certificates are refused", {"logd_tls_reload_failures_total": "0x7 1x2 7+6x10"}),
-    (
-        "syncs are slow",
+        "LogdClusterHasNoController",
         {
-            _SYNCS + '{le="0.1"}': "0+9x10 90x10",
-            _SYNCS + '{le="1"}': "0+9x20",
-            _SYNCS + '{le="+Inf"}': "0+9x20",
+            f'logd_raft_role{{{_ONE},role="leader"}}': "1x10 0x9",
+            f'logd_raft_role{{{_TWO},role="leader"}}': "0x20",
+            f'logd_raft_role{{{_TWO},role="follower"}}': "1x20",
         },
+        12,
+        _JOB,
+        "",
     ),
+    ("LogdPartitionsHaveNoLeader", _of_two(cluster_leaderless_partitions="0x10 1x9"), 12, _JOB, 1),
+    (
+        "LogdPartitionsRefuseWrites",
+        _of_two(cluster_under_min_isr_partitions="0x10 1x9"),
+        12,
+        _JOB,
+        1,
+    ),
+    (
+        "LogdReplicasAreBehind",
+        _of_two(cluster_under_replicated_partitions="0 9x3 0x5 1x9"),
+        16,
+        _JOB,
+        1,
+    ),
+    (
+        "LogdDiskIsNearlyFull",
+        _of_two(disk_free_bytes="2049x10 2048x9", disk_free_min_bytes="512x20"),
+        11,
+        _NODE,
+        "2ki",
+    ),
+    (
+        "LogdDiskIsNearlyFull",
+        _of_two(disk_free_bytes="50x10 0x9", disk_free_min_bytes="0x20"),
+        11,
+        _NODE,
+        0,
+    ),
+    (
+        "LogdDiskFillsUp",
+        _of_two(disk_free_bytes="3808-10x60", disk_free_min_bytes="100x60"),
+        41,
+        _NODE,
+        "",
+    ),
+    ("LogdDataAreDamaged", _of_two(damaged_partitions="0x10 1x9"), 11, _NODE, 1),
+    (
+        "LogdSyncsAreSlow",
+        {
+            f'logd_fsync_duration_seconds_bucket{{{_TWO},le="0.1"}}': "0+100x10 1090+90x9",
+            f'logd_fsync_duration_seconds_bucket{{{_TWO},le="1"}}': "0+100x20",
+            f'logd_fsync_duration_seconds_bucket{{{_TWO},le="+Inf"}}': "0+100x20",
+        },
+        16,
+        _NODE,
+        "",
+    ),
+    (
+        "LogdCertificateExpires",
+        _of_two(tls_certificate_expires_seconds="1210230-60x20"),
+        11,
+        _NODE,
+        "",
+    ),
+    (
+        "LogdCertificateIsRefused",
+        _of_two(tls_reload_failures_total="0x7 1x2 7+6x9"),
+        11,
+        _NODE,
+        "",
+    ),
+    (
+        "LogdGroupFallsBehind",
+        {
+            f'logd_group_lag_seconds{{{_ONE},group="billing",partition="0"}}': "300x10 301x9",
+            f'logd_group_lag_seconds{{{_ONE},group="billing",partition="1"}}': "-1x20",
+            f'logd_group_lag_seconds{{{_ONE},group="audit",partition="0"}}': "5x20",
+        },
+        16,
+        _JOB | {"group": "billing"},
+        "5m 1s",
+    ),
+    *(
+        (
+            name,
+            {
+                f'logd_queue_jobs{{{_QUEUE},state="failed"}}': f"{most}x10 {most + 1}x9",
+                f'logd_queue_jobs{{{_QUEUE},state="done"}}': "99x20",
+            },
+            11,
+            {"queue": "emails"},
+            most + 1,
+        )
+        for name, most in (("LogdQueueHasFailedJobs", 0), ("LogdQueueHasManyFailedJobs", 10))
+    ),
+    (
+        "LogdQueueHasNoWorkers",
+        {
+            f'logd_queue_jobs{{{_QUEUE},state="waiting"}}': "3x30",
+            f"logd_queue_sessions{{{_QUEUE}}}": "1x10 0x19",
+            'logd_queue_jobs{queue="idle",state="waiting"}': "0x30",
+            'logd_queue_jobs{queue="idle",state="done"}': "5x30",
+            'logd_queue_sessions{queue="idle"}': "0x30",
+        },
+        21,
+        {"queue": "emails"},
+        3,
+    ),
+    ("LogdTransactionHoldsReadersBack", {OLDEST: "0x8 60+60x11"}, 11, {}, ""),
 ]
-ALERTS = dict(re.findall(r"^\| ([^`|]+) \| `(.+)` \|$", gen_metrics.render(), re.MULTILINE))
 
 
 def test_every_alert_has_a_fault() -> None:
-    assert set(ALERTS) == {name for name, _ in FAULTS}
+    assert set(RULES) == {name for name, *_ in FAULTS}
 
 
-needs_promtool = pytest.mark.skipif(
-    not shutil.which("promtool"), reason="needs promtool (package prometheus)"
-)
+def test_the_page_lists_every_alert() -> None:
+    rows = re.findall(r"^\| `(Logd\w+)` \| (\w+) \| .+ \| (\w*) ?\|$", gen_metrics.render(), re.M)
+    assert rows == [
+        (name, rule["labels"]["severity"], rule.get("for", "")) for name, rule in RULES.items()
+    ]
 
 
-@needs_promtool
 def test_each_fault_raises_its_alert(tmp_path: Path) -> None:
+    def alert(name, labels, value):
+        summary = RULES[name]["annotations"]["summary"].replace("{{ $labels.queue }}", "emails")
+        return {
+            "exp_labels": labels | RULES[name]["labels"],
+            "exp_annotations": {"summary": re.sub(r"{{ \$value.*?}}", str(value), summary)},
+        }
+
     tests = [
         {
             "interval": "1m",
             "input_series": [{"series": key, "values": values} for key, values in series.items()],
-            "promql_expr_test": [
-                {"expr": f"count({ALERTS[name]})", "eval_time": when, "exp_samples": firing}
-                for when, firing in (("10m", []), ("20m", [{"labels": "{}", "value": 1}]))
+            "alert_rule_test": [
+                {"alertname": name, "eval_time": f"{when}m", "exp_alerts": alerts}
+                for when, alerts in ((minute - 1, []), (minute, [alert(name, labels, value)]))
             ],
         }
-        for name, series in FAULTS
+        for name, series, minute, labels, value in FAULTS
     ]
-    evaluate(tmp_path, tests=tests)
+    evaluate(tmp_path, rule_files=FILES, tests=tests)
 
 
-@needs_promtool
+def test_prometheus_accepts_the_documented_configuration(tmp_path: Path) -> None:
+    [text] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/deploying.md").read_text(), re.DOTALL)
+    assert yaml.safe_load(text)["rule_files"] == [Path(path).name for path in FILES]
+    for path in map(Path, FILES):
+        (tmp_path / path.name).symlink_to(path)
+    (tmp_path / "ca.pem").touch()
+    (tmp_path / "prometheus.password").touch()
+    (tmp_path / "prometheus.yml").write_text(text)
+    promtool("check", "config", tmp_path / "prometheus.yml")
+
+
 def test_the_shipped_rules_fire_on_the_failed_jobs_of_a_node(tmp_path: Path) -> None:
     """S-70. The node is scraped once a minute, with 0, 1, 10, 11 and 0 failed jobs."""
 
@@ -120,7 +228,6 @@ def test_the_shipped_rules_fire_on_the_failed_jobs_of_a_node(tmp_path: Path) -> 
     evaluate(tmp_path, rule_files=[str(ROOT / "cluster/queue-alerts.yml")], tests=[test])
 
 
-@needs_promtool
 def test_the_shipped_rule_fires_while_a_transaction_holds_readers_back(tmp_path: Path) -> None:
     """The node is scraped once a minute; an operator aborts the transaction after three."""
 
@@ -147,12 +254,3 @@ def test_the_shipped_rule_fires_while_a_transaction_holds_readers_back(tmp_path:
         ],
     }
     evaluate(tmp_path, rule_files=[str(ROOT / "cluster/transaction-alerts.yml")], tests=[test])
-
-
-def evaluate(folder: Path, **document: object) -> None:
-    path = folder / "alerts.json"
-    path.write_text(json.dumps(document))
-    done = subprocess.run(
-        ["promtool", "test", "rules", path], capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr

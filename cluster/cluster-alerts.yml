@@ -1,0 +1,92 @@
+# Alerts on logd's nodes, partitions and groups. List this file under `rule_files` in prometheus.yml.
+# Scrape each cluster as one job, whose name begins with `logd`.
+groups:
+  - name: logd-cluster
+    interval: 30s
+    rules:
+      - alert: LogdNodeIsNotReady
+        # A dead node exports nothing. The third term finds one that service discovery has dropped.
+        expr: >-
+          logd_node_up == 0
+          or up{job=~"logd.*"} == 0
+          or (max_over_time(logd_node_up[1h]) unless logd_node_up)
+          or absent(logd_node_up)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A node is down or not ready. `logd cluster health` names it, and the cause."
+      - alert: LogdClusterHasNoController
+        expr: max by (job) (logd_raft_role{role="leader"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node is the controller. Start a majority of the voters."
+      - alert: LogdPartitionsHaveNoLeader
+        expr: max by (job) (logd_cluster_leaderless_partitions) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions without a leader: {{ $value }}. See `logd cluster partitions`."
+      - alert: LogdPartitionsRefuseWrites
+        expr: max by (job) (logd_cluster_under_min_isr_partitions) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions below min.insync.replicas: {{ $value }}. See `logd cluster partitions --under-replicated`."
+      - alert: LogdReplicasAreBehind
+        expr: max by (job) (logd_cluster_under_replicated_partitions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Under-replicated partitions: {{ $value }}. See `logd cluster partitions --under-replicated`."
+      - alert: LogdDiskIsNearlyFull
+        expr: logd_disk_free_bytes <= 4 * logd_disk_free_min_bytes
+        labels:
+          severity: critical
+        annotations:
+          summary: "Free space: {{ $value | humanize1024 }}B. Shorten retention, trim a topic or grow the disk."
+      - alert: LogdDiskFillsUp
+        expr: predict_linear(logd_disk_free_bytes[1h], 6 * 3600) < logd_disk_free_min_bytes
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "At the rate of the last hour, the disk is full within six hours."
+      - alert: LogdDataAreDamaged
+        expr: logd_damaged_partitions > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Damaged partitions: {{ $value }}. Check the disk, and see `logd cluster health`."
+      - alert: LogdSyncsAreSlow
+        expr: histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than one sync in a hundred takes over 100 ms. Check the disk."
+      - alert: LogdCertificateExpires
+        expr: logd_tls_certificate_expires_seconds < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate has less than two weeks left. See `logd tls issue NAME --renew`."
+      - alert: LogdCertificateIsRefused
+        expr: increase(logd_tls_reload_failures_total[5m]) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node cannot use its renewed TLS files. Its log says why."
+      - alert: LogdGroupFallsBehind
+        # Raise it, or leave groups out, where they are meant to read only now and then.
+        expr: max by (job, group) (logd_group_lag_seconds) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The group is {{ $value | humanizeDuration }} behind. See `logd group lag`."
