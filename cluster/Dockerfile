@@ -33,8 +33,9 @@ LABEL org.opencontainers.image.title="logd" \
       org.opencontainers.image.licenses="Apache-2.0"
 USER 65532:65532
 VOLUME /var/lib/logd
-# Clients, other nodes, clients from outside; where configured, Kafka inside and outside, and AMQP.
-EXPOSE 7171 7172 17171 9092 19092 5672
+# Clients, other nodes, clients from outside; where configured, Kafka inside and outside, and AMQP;
+# and `logd console`.
+EXPOSE 7171 7172 17171 9092 19092 5672 7188
 STOPSIGNAL SIGTERM
 # The node answers, and so has found its cluster.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \

@@ -1,10 +1,10 @@
 # Three nodes with TLS and logins, for `docker compose`. docs/securing.md explains the steps:
 #
-#   logd tls init --nodes node1,node2,node3 --out cluster/secrets
+#   logd tls init --nodes node1,node2,node3,console --out cluster/secrets
 #   (umask 077; openssl rand -hex 16 > cluster/secrets/admin-password)
 #   docker compose -f cluster/docker-compose.secure.yml up -d --build
 #
-# The addresses are those of docker-compose.yml.
+# The addresses are those of docker-compose.yml. The console is at https://localhost:17188.
 
 # Keeps the volumes apart from those of docker-compose.yml, whose cluster is open.
 name: logd-secure
@@ -50,7 +50,7 @@ x-environment: &environment
 
 services:
   # A secret keeps its owner and mode from the host, so the nodes' user cannot read it. This copies
-  # each node's files into a volume of that node. Run it again after renewing a certificate.
+  # each service's files into its own volume. Run it again after renewing a certificate.
   keys:
     <<: *node
     user: "0:0"
@@ -70,12 +70,17 @@ services:
           give $$node.key $$node/node.key
           give $$node.pem $$node/node.pem
         done
-    secrets: [admin-password, ca.pem, node1.pem, node1.key, node2.pem, node2.key, node3.pem, node3.key]
+        for file in ca.pem console.pem console.key; do
+          give $$file console/$$file
+        done
+    secrets: [admin-password, ca.pem, node1.pem, node1.key, node2.pem, node2.key, node3.pem, node3.key,
+      console.pem, console.key]
     volumes:
       - node1-keys:/keys/node1
       - node2-keys:/keys/node2
       - node3-keys:/keys/node3
       - init-keys:/keys/init
+      - console-keys:/keys/console
 
   node1:
     <<: *node
@@ -133,6 +138,38 @@ services:
       node2: {condition: service_healthy}
       node3: {condition: service_healthy}
 
+  # Visitors log in as users of logd. The console has no password, and its key is not a node's.
+  console:
+    <<: *node
+    command:
+      - console
+      - --host=0.0.0.0
+      - --port=7188
+      - --allow-host=${LOGD_HOST:-localhost}
+      - --tls-cert=/etc/logd/console.pem
+      - --tls-key=/etc/logd/console.key
+    environment:
+      LOGD_BOOTSTRAP: node1:7171,node2:7171,node3:7171
+      LOGD_SSL_CAFILE: /etc/logd/ca.pem
+    volumes: ["console-keys:/etc/logd:ro"]
+    ports:
+      - ${LOGD_BIND:-127.0.0.1}:${LOGD_CONSOLE_PORT:-17188}:7188
+    healthcheck:
+      test:
+        - CMD
+        - python3
+        - -c
+        - |
+          import http.client, ssl, sys
+          trust = ssl.create_default_context(cafile="/etc/logd/ca.pem")
+          console = http.client.HTTPSConnection("127.0.0.1:7188", context=trust)
+          console.request("GET", "/healthz")
+          sys.exit(console.getresponse().status != 200)
+    depends_on:
+      node1: {condition: service_healthy}
+      node2: {condition: service_healthy}
+      node3: {condition: service_healthy}
+
 volumes:
   node1:
   node2:
@@ -141,6 +178,7 @@ volumes:
   node2-keys:
   node3-keys:
   init-keys:
+  console-keys:
 
 secrets:
   admin-password: {file: secrets/admin-password}
@@ -151,3 +189,5 @@ secrets:
   node2.key: {file: secrets/node2.key}
   node3.pem: {file: secrets/node3.pem}
   node3.key: {file: secrets/node3.key}
+  console.pem: {file: secrets/console.pem}
+  console.key: {file: secrets/console.key}

@@ -6,6 +6,7 @@
 # the network to node1:7171,node2:7171,node3:7171. Kafka clients use localhost:19092 to 19094, or
 # node1:9092 to node3:9092. AMQP clients use node1:5672 to node3:5672; on this machine, the ports
 # that LOGD_AMQP_PORT_1 to _3 choose, or free ones: `docker compose port node1 5672`.
+# The console is at http://localhost:17188.
 # The cluster is open, so its ports are published on loopback only.
 # docker-compose.secure.yml has TLS and logins.
 
@@ -90,6 +91,28 @@ services:
     environment:
       LOGD_BOOTSTRAP: node1:7171,node2:7171,node3:7171
     healthcheck: {disable: true}
+    depends_on:
+      node1: {condition: service_healthy}
+      node2: {condition: service_healthy}
+      node3: {condition: service_healthy}
+
+  console:
+    <<: *node
+    command: [console, --host=0.0.0.0, --port=7188, --insecure]
+    environment:
+      LOGD_BOOTSTRAP: node1:7171,node2:7171,node3:7171
+    ports:
+      - 127.0.0.1:${LOGD_CONSOLE_PORT:-17188}:7188
+    healthcheck:
+      test:
+        - CMD
+        - python3
+        - -c
+        - |
+          import http.client, sys
+          console = http.client.HTTPConnection("127.0.0.1:7188")
+          console.request("GET", "/healthz")
+          sys.exit(console.getresponse().status != 200)
     depends_on:
       node1: {condition: service_healthy}
       node2: {condition: service_healthy}

@@ -1,16 +1,18 @@
 """`make cluster-test`: cluster/docker-compose.yml, run for real.
 
 Builds the image from a copy of this source tree, brings three containers up, repeats the demo from
-outside through the published ports, kills one container, shows that the others go on, starts it
-again, stops all and starts all, and checks after each that every acknowledged record is there. Ends
-what it started and removes what it made, the packages aside that it had to install. Where no
-containers can run it says SKIPPED and why, with exit code 0; with --must-run the code is 3.
+outside through the published ports, opens the console, kills one container, shows that the others
+go on, starts it again, stops all and starts all, and checks after each that every acknowledged
+record is there. Ends what it started and removes what it made, the packages aside that it had to
+install. Where no containers can run it says SKIPPED and why, with exit code 0; with --must-run the
+code is 3.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import http.client
 import json
 import os
 import shutil
@@ -57,13 +59,15 @@ class Cluster:
     def __init__(self, chosen: Engine, source: Path, base: str, wheels: bool) -> None:
         self._engine = chosen
         self._project = f"logd-test-{os.getpid()}"
-        ports = iter(free_ports(2 * len(NODES)))
+        ports = iter(free_ports(2 * len(NODES) + 1))
+        self.console_port = next(ports)
         self._ports = {number: next(ports) for number in NODES}
         self.image = f"{self._project}:test"
         self._environment = {
             **chosen.environment,
             "LOGD_IMAGE": self.image,
             "LOGD_BASE": base,
+            "LOGD_CONSOLE_PORT": str(self.console_port),
             **{f"LOGD_PORT_{number}": str(port) for number, port in self._ports.items()},
             **{f"LOGD_KAFKA_PORT_{number}": str(next(ports)) for number in NODES},
         }
@@ -177,6 +181,20 @@ def repeat_demo(cluster: Cluster, logd: demo.Logd) -> None:
     check(leaders == set(NODES), "the three partitions are led by three containers")
 
 
+def open_console(cluster: Cluster) -> None:
+    """The console's container becomes healthy, and shows the topic that `init` made."""
+
+    def is_healthy() -> bool:
+        name = cluster.container("console")
+        return cluster.docker("inspect", "-f", "{{.State.Health.Status}}", name) == "healthy"
+
+    wait_for("the console is healthy", is_healthy)
+    console = http.client.HTTPConnection("localhost", cluster.console_port, timeout=PATIENCE_S)
+    with contextlib.closing(console):
+        console.request("GET", "/topics")
+        check(b"greetings" in console.getresponse().read(), "the console lists the topics")
+
+
 def write(addresses: str, partitions: Sequence[int], text: str) -> list[tuple[int, int, str]]:
     """Acknowledged records: partition, offset, value."""
     with Producer(addresses, delivery_timeout_ms=int(GAP_S_MAX * 1000)) as producer:
@@ -275,6 +293,7 @@ def run(scratch: Path) -> None:
             say(f"three containers serve after {time.monotonic() - begun:.0f} s")
             logd = demo.Logd(demo.Terminal(), scratch, cluster.port)
             repeat_demo(cluster, logd)
+            open_console(cluster)
             written = kill_one(cluster, logd)
             stop_and_start(cluster, logd, written)
         except BaseException:

@@ -9,6 +9,7 @@ import json
 import os
 import re
 import shutil
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -16,6 +17,7 @@ from collections import defaultdict
 from contextlib import ExitStack
 from pathlib import Path
 
+import httpx
 import pytest
 
 from tests.integration.cli.conftest import clean_environ
@@ -51,7 +53,7 @@ class Machine:
         self.file = json.loads(self.run([*compose(), "-f", FILE, "config", "--format", "json"]))
         self.published = {
             f"localhost:{port['published']}": f"localhost:{self.ports[name, str(port['target'])]}"
-            for name in NODES
+            for name in (*NODES, "console")
             for port in self.file["services"][name]["ports"]
             if port.get("published")
         }
@@ -71,7 +73,11 @@ class Machine:
     def inside(self, name, text):
         """`text` of a service, with its paths, addresses and user translated."""
         text = re.sub(r"(0\.0\.0\.0|127\.0\.0\.1):", f"{name}:", self.on_host(text))
-        text = re.sub(r"(node\d):(\d+)", lambda at: f"127.0.0.1:{self.ports[at.groups()]}", text)
+        text = re.sub(
+            r"(node\d|console):(\d+)", lambda at: f"127.0.0.1:{self.ports[at.groups()]}", text
+        )
+        text = re.sub(r"(?<=--port=)\d+", lambda at: str(self.ports[name, at[0]]), text)
+        text = text.replace("--host=0.0.0.0", "--host=127.0.0.1")
         text = re.sub(r"/(etc/logd|var/lib|keys|run/secrets)", rf"{self.home}/{name}/\1", text)
         user = re.search(r"^USER (\d+)", IMAGE, re.MULTILINE)[1]
         return text.replace("$$", "$").replace(f"-o {user}", f"-o {os.getuid()}")
@@ -95,18 +101,39 @@ class Machine:
         return [self.inside(name, word) for word in words], environ
 
     def is_healthy(self, name):
-        command, environ = self.container(name, json.loads(re.search(r" CMD (.*)", IMAGE)[1]))
+        own = self.file["services"][name].get("healthcheck")
+        words = own["test"][1:] if own else json.loads(re.search(r" CMD (.*)", IMAGE)[1])
+        command, environ = self.container(name, words)
         return subprocess.call(command, env=environ) == 0
+
+    def start(self, name, arguments):
+        command, environ = self.container(name, ["logd", *arguments])
+        self.stack.callback(self.stack.enter_context(subprocess.Popen(command, env=environ)).kill)
 
     def up(self):
         self.run(*self.container("keys"))
         for name in NODES:
-            command, environ = self.container(name, ["logd", "serve"])
-            self.stack.callback(
-                self.stack.enter_context(subprocess.Popen(command, env=environ)).kill
-            )
+            self.start(name, ["serve"])
         wait_for("all are healthy", lambda: all(map(self.is_healthy, NODES)))
         self.run(*self.container("init"))
+        self.start("console", self.file["services"]["console"]["command"])
+        wait_for("the console is healthy", lambda: self.is_healthy("console"))
+
+
+def check_console(machine):
+    """It holds no secret of the cluster, and shows the topics only after a login."""
+    files = {path.name for path in (machine.home / "volumes/console-keys").iterdir()}
+    assert files == {"ca.pem", "console.pem", "console.key"}
+    secrets = machine.home / "cluster/secrets"
+    trust = ssl.create_default_context(cafile=secrets / "ca.pem")
+    url = machine.on_host("https://localhost:17188")
+    with httpx.Client(base_url=url, verify=trust, trust_env=False, timeout=PATIENCE_S) as browser:
+        page = browser.get("/topics", follow_redirects=True).text
+        assert "greetings" not in page
+        form = dict(re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', page))
+        form |= {"username": "admin", "password": (secrets / "admin-password").read_text().strip()}
+        browser.post("/login", data=form, headers={"Origin": url})
+        assert "greetings" in browser.get("/topics").text
 
 
 def test_the_page_leads_to_a_secured_cluster():
@@ -122,7 +149,8 @@ def test_the_page_leads_to_a_secured_cluster():
         assert machine.type("logd security status -F name") == "enforced\n"
         assert "greetings" in machine.type("logd topic list")
         keys = [path.stat() for path in Path(home).glob("volumes/*/*.key")]
-        assert [(key.st_uid, key.st_mode & 0o777) for key in keys] == [(os.getuid(), 0o400)] * 3
+        assert [(key.st_uid, key.st_mode & 0o777) for key in keys] == [(os.getuid(), 0o400)] * 4
+        check_console(machine)
 
         users, variables, program = blocks("Applications")
         machine.type(f"{users}{variables}python - <<'END'\n{program}END")
