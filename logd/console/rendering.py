@@ -10,8 +10,8 @@ from typing import Final
 import jinja2
 from markupsafe import Markup
 
-from logd.console import formats, values
-from logd.reports.commands import command
+from logd.console import charts, formats, values
+from logd.reports.commands import command, command_on
 
 _HERE: Final = Path(__file__).parent
 _MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
@@ -41,7 +41,8 @@ def environment() -> jinja2.Environment:
     for name in ("ago", "clip", "duration", "number", "prose", "rate", "size", "text", "time"):
         made.filters[name] = getattr(formats, name)
     made.filters["shown"] = values.shown
-    made.globals["command"] = command
+    made.globals.update(command=command, command_on=command_on)
+    made.globals.update(chart=charts.chart, sparkline=charts.sparkline)
     made.globals["static_version"] = _static_version()
     return made
 

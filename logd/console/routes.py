@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.console import logins
+from logd.console import groups, logins, topics
 
 ROUTES: Final = [
     *logins.ROUTES,
+    *topics.ROUTES,
+    *groups.ROUTES,
 ]

@@ -8,7 +8,7 @@ from logd.console.clients import Clients
 from logd.console.problems import Problem
 from logd.console.streaming import Update
 from logd.console.visit import Paged, Route, Visit, get, post
-from logd.reports.commands import command
+from logd.reports.commands import command, command_on, quoted
 
 __all__ = [
     "Clients",
@@ -19,6 +19,8 @@ __all__ = [
     "Update",
     "Visit",
     "command",
+    "command_on",
     "get",
     "post",
+    "quoted",
 ]

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 
 
-def _word(word: str | bytes | int) -> str:
+def quoted(word: str | bytes | int) -> str:
+    """`word` as one argument in a shell."""
     decoded = word.decode(errors="surrogateescape") if isinstance(word, bytes) else str(word)
     if decoded.isprintable():
         return shlex.quote(decoded)
@@ -21,4 +23,11 @@ def _in_dollar_quotes(character: str) -> str:
 
 def command(*words: str | bytes | int | None) -> str:
     """The line that gives `logd` these arguments in a shell. None is left out."""
-    return " ".join(["logd", *(_word(word) for word in words if word is not None)])
+    return " ".join(["logd", *(quoted(word) for word in words if word is not None)])
+
+
+def command_on(words: Sequence[str], name: str, *options: str | bytes | int | None) -> str:
+    """The command `words` on `name`. A name that looks like an option goes last, behind `--`."""
+    if name.startswith("-"):
+        return command(*words, *options, "--", name)
+    return command(*words, name, *options)

@@ -1,0 +1,131 @@
+"""The move of a group to an offset or a time, and its preview."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from logd_client import OffsetChange, TopicPartition
+from logd_wire.words import counted
+
+from logd.console.places import now_ms, partition_numbers, spelled
+from logd.console.web import Problem, Response, Visit, command_on, quoted
+from logd.reports.places import parse_group_place
+from logd.reports.times import format_time
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """The move in one partition. `again` records come again, and `skipped` ones never come."""
+
+    change: OffsetChange
+    again: int
+    skipped: int
+    lag: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The moves of a seek. `to` is its place, with a relative time made absolute."""
+
+    group: str
+    to: str
+    moves: list[Move]
+    command: str
+
+    @property
+    def again(self) -> int:
+        return sum(each.again for each in self.moves)
+
+    @property
+    def skipped(self) -> int:
+        return sum(each.skipped for each in self.moves)
+
+    @property
+    def topics(self) -> list[str]:
+        return sorted({each.change.partition.topic for each in self.moves})
+
+    @property
+    def effect(self) -> str:
+        again = f"{counted(self.again, 'record')} will come again"
+        return f"{again}, and {self.skipped:,} will be skipped." if self.skipped else f"{again}."
+
+
+async def preview(visit: Visit) -> Response:
+    """`/groups/NAME/seek?to=PLACE`, which changes nothing."""
+    plan = await _plan(visit)
+    return visit.page("groups/seek.html", plan=plan, paged=visit.paged(plan.moves))
+
+
+async def seek(visit: Visit) -> Response:
+    plan = await _plan(visit)
+    title = f"Move group {plan.group}?"
+    if ask := visit.confirm(title, plan.effect, command=plan.command, button="Move group"):
+        return ask
+    offsets = {each.change.partition: each.change.after for each in plan.moves}
+    await visit.admin.alter_group_offsets(plan.group, offsets, dry_run=False)
+    to = visit.url("groups", plan.group)
+    return visit.done(f"Moved group {plan.group}. {plan.effect}", to=to, command=plan.command)
+
+
+async def _plan(visit: Visit) -> Plan:
+    admin, group = visit.admin, visit.path["name"]
+    lags = {each.partition: each for each in await admin.group_lag(group)}
+    to, topic = spelled(visit.required("to")), visit.text("topic")
+    chosen = await _chosen(visit, topic, [each for each in lags if each.topic])
+    is_offset = bool(re.fullmatch(r"[0-9]{1,18}", to))
+    place = {"to": dict.fromkeys(chosen, int(to))} if is_offset else _place(to)
+    if isinstance(moment := place.get("to"), datetime):
+        to = f"@{format_time(max(round(moment.timestamp() * 1000), 0))}"
+        place = _place(to)
+    moves = []
+    for change in await admin.alter_group_offsets(group, **place, topics=[topic] if topic else ()):
+        if change.partition in chosen:
+            known = lags.get(change.partition)
+            start, end = (known.start_offset, known.end_offset) if known else (None, None)
+            # What retention has removed is not skipped by this move.
+            before = change.after if change.before is None else max(change.before, start or 0)
+            ahead = change.after - before
+            lag = None if end is None else max(end - change.after, 0)
+            moves.append(Move(change, max(-ahead, 0), max(ahead, 0), lag))
+    if not moves:
+        hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
+        raise Problem(400, "There is nothing to move", hint=hint)
+    if is_offset or visit.text("partition").strip():
+        return Plan(group, to, moves, _command_with_offsets(group, moves))
+    options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")
+    return Plan(group, to, moves, command_on(("group", "seek"), group, *options))
+
+
+async def _chosen(visit: Visit, topic: str, read: list[TopicPartition]) -> set[TopicPartition]:
+    """The partitions that the form names, of `topic` or else among those that were `read`."""
+    if topic:
+        count = len((await visit.admin.describe_topic(topic)).partitions)
+        read = [TopicPartition(topic, number) for number in range(count)]
+    count = max((each.partition for each in read), default=0) + 1
+    numbers = set(partition_numbers(visit.text("partition"), count) or range(count))
+    return {each for each in read if each.partition in numbers}
+
+
+def _place(text: str) -> dict[str, Any]:
+    try:
+        return parse_group_place(text, now_ms())
+    except (ValueError, OverflowError):
+        raise Problem(
+            400,
+            f"{text[:80]} is no place for a group",
+            hint="Give start, end, an offset, a time such as -1h or 2026-11-01 10:00, or a number "
+            "of records such as -100 or +5.",
+        ) from None
+
+
+def _command_with_offsets(group: str, moves: list[Move]) -> str:
+    """Only a file gives the command line the offsets of single partitions."""
+    if len(moves) > 20:
+        return command_on(("group", "seek"), group, "--to-file", "offsets.txt", "-y")
+    rows = [(*each.change.partition, each.change.after) for each in moves]
+    lines = " ".join(quoted(" ".join(map(str, row))) for row in rows)
+    seek_to = command_on(("group", "seek"), group, "--to-file", "/dev/stdin", "-y")
+    return f"printf '%s\\n' {lines} | {seek_to}"

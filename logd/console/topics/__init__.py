@@ -1,0 +1,34 @@
+"""The pages of topics.
+
+listing    `/topics`
+records    `/topics/NAME`, with its search
+tail       the live tail
+whole      one record, and downloads
+actions    the changes
+view       the records that a URL asks for
+reading    ranges of partitions, in either direction
+matching   the search in a record, and what a list keeps of one
+"""
+
+from __future__ import annotations
+
+from logd.console.topics import actions, listing, records, tail, whole
+from logd.console.web import get, post
+
+_RECORD = "/topics/{name}/records/{partition}/{offset}"
+
+ROUTES = [
+    get("/topics", listing.topics_page, live_s=5),
+    post("/topics", actions.create),
+    get("/topics/{name}", records.topic_page),
+    get("/topics/{name}/tail", tail.tail),
+    get("/topics/{name}/download", whole.download),
+    post("/topics/{name}/produce", actions.produce),
+    post("/topics/{name}/trim", actions.trim),
+    post("/topics/{name}/settings", actions.change_setting),
+    post("/topics/{name}/partitions", actions.add_partitions),
+    post("/topics/{name}/delete", actions.delete),
+    get(_RECORD, whole.record_page),
+    get(f"{_RECORD}/value", whole.record_value),
+    post(f"{_RECORD}/produce", actions.produce_again),
+]

@@ -1,0 +1,205 @@
+"""The changes to topics: create, produce, trim, alter and delete."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Final
+
+from logd_client import Record, TopicPartition
+from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
+from logd_wire.words import counted
+
+from logd.console.places import partition_numbers, partition_options, selection_of, spelled
+from logd.console.topics.matching import RawRecord
+from logd.console.topics.reading import Reader
+from logd.console.topics.view import offsets_at
+from logd.console.topics.whole import consume_command, record_at
+from logd.console.web import Problem, Response, Visit, command_on, quoted
+from logd.reports.records import envelope
+from logd.reports.topics import summary_document
+from logd.reports.trim import chosen_partitions, trim_points
+
+_SEND_S: Final = 10
+_COMMAND_CHARACTERS_MAX: Final = 1_000
+#: A change of a setting whose name has one of these words may remove records.
+_REMOVING: Final = r"retention|cleanup|compaction|ttl|keep|length|expires|auto_delete|overflow"
+
+
+async def create(visit: Visit) -> Response:
+    name = visit.required("name").strip()
+    partitions = visit.integer("partitions", None, low=1, high=PARTITIONS_PER_TOPIC_MAX)
+    replicas = visit.integer("replicas", None, low=1, high=2**15 - 1)
+    config = dict(_pairs(visit.text("config"), "retention.ms=3600000"))
+    await visit.admin.create_topic(
+        name, partitions=partitions, replication_factor=replicas or -1, config=config
+    )
+    options = [*(("-p", partitions) if partitions else ()), *(("-r", replicas) if replicas else ())]
+    options += [word for pair in config.items() for word in ("-c", "=".join(pair))]
+    shown = command_on(("topic", "create"), name, *options)
+    return visit.done(f"Created topic {name}.", to=visit.url("topics", name), command=shown)
+
+
+def _pairs(text: str, example: str) -> list[tuple[str, str]]:
+    """The lines `NAME=VALUE` of a field. Raises Problem."""
+    pairs = []
+    for line in filter(str.strip, text.replace("\r\n", "\n").split("\n")):
+        name, equals, value = line.partition("=")
+        if not name.strip() or not equals:
+            hint = f"Write one on each line, as in {example}."
+            raise Problem(400, f"{line[:80]} is not NAME=VALUE", hint=hint)
+        pairs.append((name.strip(), value.strip()))
+    return pairs
+
+
+async def produce(visit: Visit) -> Response:
+    # A producer would create a topic that does not exist.
+    topic = await visit.admin.describe_topic(visit.path["name"])
+    partition = visit.integer("partition", None, low=0, high=len(topic.partitions) - 1)
+    pairs = _pairs(visit.text("headers"), "source=shop")
+    headers = tuple((name, _encoded(value)) for name, value in pairs)
+    key = _encoded(visit.text("key")) or None
+    record = Record(topic.name, -1, -1, key, _value(visit), headers, -1)
+    return await _send(visit, record, partition, _produce_command(record, partition))
+
+
+def _encoded(text: str) -> bytes:
+    return text.encode("utf-8", "surrogateescape")
+
+
+def _value(visit: Visit) -> bytes | None:
+    text, form = visit.text("value"), visit.text("format")
+    if form == "null":
+        return None
+    if form != "hex":
+        # Browsers send every line break of a form as CR LF.
+        return _encoded(text.replace("\r\n", "\n"))
+    try:
+        return bytes.fromhex(text)
+    except ValueError:
+        hint = "Write two hexadecimal digits for each byte, as in 00 ff 1a."
+        raise Problem(400, "The value is not hexadecimal", hint=hint) from None
+
+
+def _produce_command(record: RawRecord, partition: int | None) -> str:
+    options: list[str | int] = [] if partition is None else ["-p", partition]
+    document = envelope(record)
+    texts = [document["payload"], *document["headers"], *[document["key"]] * bool(record.key)]
+    if "headers_base64" not in document and all(text and text.isprintable() for text in texts):
+        line = document["payload"]
+        options += ["-k", document["key"]] if record.key else []
+        for name, value in zip(document["headers"][::2], document["headers"][1::2], strict=True):
+            options += ["-H", f"{name}={value}"]
+    else:
+        fields = ("key", "headers", "payload")
+        line = json.dumps(
+            {name: part for name, part in document.items() if name.startswith(fields)}
+        )
+        options.append("-J")
+    shown = f"printf '%s\\n' {quoted(line)} | {command_on(('produce',), record.topic, *options)}"
+    if len(shown) > _COMMAND_CHARACTERS_MAX:
+        return f"{command_on(('produce',), record.topic, '-J')} < record.json"
+    return shown
+
+
+async def produce_again(visit: Visit) -> Response:
+    """Append a copy of a record to its partition, with the present time."""
+    topic, record = await record_at(visit)
+    sent = command_on(("produce",), topic.name, "-p", record.partition, "-J")
+    return await _send(visit, record, record.partition, f"{consume_command(record)} | {sent}")
+
+
+async def _send(visit: Visit, record: RawRecord, partition: int | None, shown: str) -> Response:
+    limit_ms = _SEND_S * 1000
+    async with visit.clients.producer(
+        max_block_ms=limit_ms, delivery_timeout_ms=limit_ms
+    ) as sender:
+        sent = await sender.send_and_wait(
+            record.topic, record.value, key=record.key, headers=record.headers, partition=partition
+        )
+    return visit.done(
+        f"Produced a record at offset {sent.offset} of partition {sent.partition}.",
+        to=visit.url("topics", record.topic),
+        command=shown,
+    )
+
+
+async def trim(visit: Visit) -> Response:
+    topic = await visit.admin.describe_topic(visit.path["name"])
+    before = spelled(visit.required("before"))
+    selection = selection_of(before)
+    if selection.until is not None:
+        raise Problem(400, f"{before} is a range", hint="Give the first record to keep.")
+    numbers = partition_numbers(visit.text("partition"), len(topic.partitions))
+    chosen = chosen_partitions(topic, numbers)
+    # The ends in `chosen` are high watermarks, so the search for a time must reach them too.
+    async with visit.clients.consumer(isolation_level="read_uncommitted") as consumer:
+        partitions = [TopicPartition(topic.name, each.partition) for each in chosen]
+        times = await offsets_at(Reader(consumer, topic.name), partitions, selection.since)
+    points = trim_points(topic.name, chosen, selection.since, times)
+    count = sum(max(points[each.partition] - each.start_offset, 0) for each in chosen)
+    records = counted(count, "record")
+    options = ("--before", before, *partition_options(numbers))
+    shown = command_on(("topic", "trim"), topic.name, *options)
+    if ask := visit.confirm(
+        f"Trim {topic.shown_name}?",
+        f"This removes {records} for good, from {counted(len(chosen), 'partition')}.",
+        command=shown,
+        button="Remove records",
+    ):
+        return ask
+    await visit.admin.delete_records(topic.name, points)
+    return visit.done(f"Removed {records}.", to=visit.url("topics", topic.name), command=shown)
+
+
+async def change_setting(visit: Visit) -> Response:
+    """Set one setting. An empty value restores its default."""
+    name, setting = visit.path["name"], visit.required("setting")
+    value = visit.text("value").strip() or None
+    options = ("--delete-config", setting) if value is None else ("-c", f"{setting}={value}")
+    shown = command_on(("topic", "alter"), name, *options)
+    change = f"{setting} to {value or 'its default'}"
+    if re.search(_REMOVING, setting):
+        await visit.admin.alter_topic_config(name, {setting: value}, validate_only=True)
+        if ask := visit.confirm(
+            f"Set {change}?",
+            f"Records of {name} that the new value does not keep are removed for good.",
+            command=shown,
+            button="Change setting",
+        ):
+            return ask
+    await visit.admin.alter_topic_config(name, {setting: value})
+    return visit.done(f"Set {change}.", to=visit.url("topics", name), command=shown)
+
+
+async def add_partitions(visit: Visit) -> Response:
+    topic = await visit.admin.describe_topic(visit.path["name"])
+    visit.required("partitions")
+    least = len(topic.partitions) + 1
+    total = visit.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
+    shown = command_on(("topic", "alter"), topic.name, "-p", total)
+    if ask := visit.confirm(
+        f"Grow {topic.shown_name} to {total:,} partitions?",
+        "Keys may go to other partitions from then on, and partitions cannot be removed.",
+        command=shown,
+        button="Add partitions",
+    ):
+        return ask
+    await visit.admin.add_partitions(topic.name, total)
+    to = visit.url("topics", topic.name)
+    return visit.done(f"{topic.shown_name} has {total:,} partitions.", to=to, command=shown)
+
+
+async def delete(visit: Visit) -> Response:
+    topic = await visit.admin.describe_topic(visit.path["name"])
+    count = summary_document(topic)["records"]
+    shown = command_on(("topic", "delete"), topic.name)
+    if ask := visit.confirm(
+        f"Delete topic {topic.shown_name}?",
+        f"This removes {'its records' if count is None else counted(count, 'record')} for good.",
+        command=shown,
+        button="Delete topic",
+    ):
+        return ask
+    await visit.admin.delete_topic(topic.name)
+    return visit.done(f"Deleted topic {topic.shown_name}.", to=visit.url("topics"), command=shown)

@@ -1,0 +1,139 @@
+"""A topic's page with its records, and the search that streams into it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from logd_client.read_errors import ReadError
+from logd_wire.errors import AuthenticationError, AuthError, LogdError, TimeoutError
+
+from logd.console.sampling import activity
+from logd.console.topics.matching import Excerpt
+from logd.console.topics.reading import Scan
+from logd.console.topics.view import PARTITIONS_MAX, View, reader_of
+from logd.console.web import Response, Visit
+from logd.reports.topics import summary_document
+
+#: A search that takes longer sends its page first, and its matches as it finds them.
+FIRST_LOOK_S: Final = 0.2
+#: A search stops after so long, and offers to continue.
+SEARCH_S: Final = 60.0
+#: How long a page looks for records among offsets that hold none.
+_BROWSE_S: Final = 5.0
+PROGRESS_S: Final = 0.25
+#: Where the template leaves room for later matches. Escaping keeps it out of users' text.
+_GAP: Final = "<!--matches-->"
+
+
+@dataclass(slots=True)
+class _Found:
+    """What a page knows of its records when it starts to answer."""
+
+    scan: Scan | None = None
+    records: list[Excerpt] = field(default_factory=list)
+    ends: dict[int, int] = field(default_factory=dict)
+    error: LogdError | None = None
+
+
+async def topic_page(visit: Visit) -> Response:
+    """`/topics/NAME`. A visitor who may not read its records still sees the rest."""
+    view = await View.of(visit)
+    is_tail = view.backward and bool(visit.text("tail"))
+    with visit.slot():
+        found = await _first_look(visit, view)
+    scan = found.scan
+    goes_on = bool(view.text and scan and not (scan.is_done or found.error or is_tail))
+    context = {
+        **await _about(visit, view),
+        **_progress(view, scan, running=goes_on, error=found.error),
+        "records": found.records,
+        "is_tail": is_tail,
+        "ends": view.cursor(found.ends),
+        "held_back": sum(
+            max(each.end_offset - found.ends.get(each.partition, each.end_offset), 0)
+            for each in view.partitions
+        ),
+    }
+    if scan is None or not goes_on:
+        return visit.page("topics/topic.html", status=_status_of(found.error), **context)
+    head, tail = str(visit.render("topics/topic.html", **context)).split(_GAP)
+    return visit.stream(_search_on(visit, view, scan, head, tail), "text/html")
+
+
+async def _first_look(visit: Visit, view: View) -> _Found:
+    found = _Found()
+    try:
+        async with reader_of(visit, view.topic.name) as reader:
+            found.ends = await view.ends(reader)
+            spans = view.behind(visit.text("cursor"), await view.spans(reader, found.ends))
+            found.scan = view.scan(spans)
+            await found.scan.run(reader, FIRST_LOOK_S if view.text else _BROWSE_S)
+    except AuthenticationError:
+        raise
+    except (AuthError, ReadError, TimeoutError) as error:
+        found.error = error
+    if found.scan is not None:
+        found.records = found.scan.take()
+    return found
+
+
+async def _search_on(
+    visit: Visit, view: View, scan: Scan, head: str, tail: str
+) -> AsyncGenerator[bytes, None]:
+    """The page in parts. Each has the new matches and the progress, with a link to continue."""
+    yield head.encode()
+    deadline = time.monotonic() + SEARCH_S
+    running = True
+    async with reader_of(visit, view.topic.name) as reader:
+        while running:
+            error = None
+            try:
+                await scan.run(reader, PROGRESS_S)
+            except LogdError as failure:
+                error = failure
+            records = scan.take()
+            running = not (scan.is_done or error) and time.monotonic() < deadline
+            progress = _progress(view, scan, running=running, error=error)
+            yield visit.render("topics/part.html", records=records, **progress).encode()
+    yield tail.encode()
+
+
+def _progress(
+    view: View, scan: Scan | None, *, running: bool, error: LogdError | None
+) -> dict[str, Any]:
+    rest = {} if scan is None else scan.rest()
+    total = 0 if scan is None else scan.total
+    return {
+        "view": view,
+        "running": running,
+        "error": error,
+        "taken": 0 if scan is None else scan.taken,
+        "total": total,
+        "covered": total - sum(map(len, rest.values())),
+        "cursor": view.cursor_of(rest),
+    }
+
+
+def _status_of(error: LogdError | None) -> int:
+    if error is None:
+        return 200
+    return 403 if isinstance(error, AuthError) else 503
+
+
+async def _about(visit: Visit, view: View) -> dict[str, Any]:
+    topic = view.topic
+    seen = await activity(visit)
+    figures = seen.topics.get(topic.name)
+    groups = [each for each in seen.groups.values() if topic.name in each.topics]
+    further = view.left_out[:PARTITIONS_MAX]
+    return {
+        "topic": topic,
+        "summary": summary_document(topic),
+        "rate": None if figures is None else figures.rate,
+        "series": seen.series("records", topic.name),
+        "groups": sorted(groups, key=lambda each: (-(each.lag or 0), each.name)),
+        "further": f"{further[0]}-{further[-1]}" if further else None,
+    }

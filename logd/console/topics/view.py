@@ -1,0 +1,169 @@
+"""The records that a URL asks for: partitions, a place, a search and a cursor."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from logd_client import PartitionInfo, TopicInfo, TopicPartition
+
+from logd.console.places import partition_numbers, partition_options, selection_of, spelled
+from logd.console.topics.matching import Search
+from logd.console.topics.reading import BUFFER_BYTES, Reader, Scan, Spans
+from logd.console.web import Problem, Visit, command_on
+from logd.reports.places import START, Bound, BoundKind, Selection, place
+
+#: A cursor has a number for each partition, and must fit into a URL.
+PARTITIONS_MAX: Final = 500
+SEARCH_CHARACTERS_MAX: Final = 1_000
+RECORDS_PER_PAGE: Final = 50
+RECORDS_PER_PAGE_MAX: Final = 500
+
+
+@asynccontextmanager
+async def reader_of(visit: Visit, topic: str) -> AsyncIterator[Reader]:
+    """A reader with the visitor's rights. It has no group, so it cannot commit."""
+    consumer = visit.clients.consumer(
+        # Retention may remove the start of a range while it is read.
+        auto_offset_reset="earliest",
+        fetch_max_bytes=BUFFER_BYTES,
+    )
+    async with consumer:
+        yield Reader(consumer, topic)
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A choice of a topic's records. Without an `offset`, it runs from the newest to the oldest."""
+
+    topic: TopicInfo
+    #: The partitions that the URL names; None: all.
+    numbers: list[int] | None
+    partitions: Sequence[PartitionInfo]
+    offset: str
+    selection: Selection
+    text: str
+    limit: int
+
+    @classmethod
+    async def of(cls, visit: Visit, *, partitions_max: int | None = PARTITIONS_MAX) -> View:
+        """Raises UnknownTopicError, and Problem for a query that cannot be understood."""
+        topic = await visit.admin.describe_topic(visit.path["name"])
+        numbers = partition_numbers(visit.text("partition"), len(topic.partitions))
+        known = {each.partition: each for each in topic.partitions}
+        chosen = [known[number] for number in numbers or sorted(known)]
+        offset, text = spelled(visit.text("offset")), visit.text("search")
+        if len(text) > SEARCH_CHARACTERS_MAX:
+            raise Problem(
+                400,
+                "The text to find is too long",
+                hint=f"Give at most {SEARCH_CHARACTERS_MAX:,} characters.",
+            )
+        selection = selection_of(offset) if offset else Selection(START)
+        limit = visit.integer("limit", RECORDS_PER_PAGE, low=1, high=RECORDS_PER_PAGE_MAX)
+        return cls(topic, numbers, chosen[:partitions_max], offset, selection, text, limit)
+
+    @property
+    def backward(self) -> bool:
+        return not self.offset
+
+    @property
+    def search(self) -> Search | None:
+        return Search(self.text) if self.text else None
+
+    @property
+    def silent(self) -> list[int]:
+        """The partitions whose leader has not answered, which are left out."""
+        return [each.partition for each in self.partitions if each.end_offset < 0]
+
+    @property
+    def left_out(self) -> list[int]:
+        """The chosen partitions beyond those that one page reads."""
+        return list(self.numbers or range(len(self.topic.partitions)))[len(self.partitions) :]
+
+    async def ends(self, reader: Reader) -> dict[int, int]:
+        """Where committed records end in each partition that has a leader."""
+        found = await reader.consumer.end_offsets(self._answering())
+        return {partition.partition: offset for partition, offset in found.items()}
+
+    async def spans(self, reader: Reader, ends: Mapping[int, int]) -> dict[int, range]:
+        """The offsets that the view covers."""
+        since = await self._offsets(reader, self.selection.since, ends)
+        bound = self.selection.until
+        until = ends if bound is None else await self._offsets(reader, bound, ends)
+        return {number: range(since[number], max(since[number], until[number])) for number in ends}
+
+    def scan(self, spans: Spans) -> Scan:
+        records = sum(each.end_offset - each.start_offset for each in self.partitions)
+        return Scan(
+            spans,
+            limit=self.limit,
+            backward=self.backward,
+            search=self.search,
+            record_bytes=sum(each.size_bytes for each in self.partitions) // max(records, 1),
+        )
+
+    def cursor(self, offsets: Mapping[int, int]) -> str:
+        """The offset of each partition in turn; nothing for one that is not known."""
+        return ".".join(str(offsets.get(each.partition, "")) for each in self.partitions)
+
+    def offsets_in(self, cursor: str) -> dict[int, int]:
+        """The reverse of `cursor`. Raises Problem."""
+        if not re.fullmatch(r"[0-9]{0,18}(\.[0-9]{0,18})*", cursor):
+            raise Problem(400, "The cursor in this address is damaged", hint="Leave it out.")
+        pairs = zip(self.partitions, cursor.split("."), strict=False)
+        return {each.partition: int(offset) for each, offset in pairs if offset}
+
+    def cursor_of(self, rest: Spans) -> str | None:
+        """The cursor of the page that reads `rest`; None: nothing is left."""
+        edges = {
+            number: span.stop if self.backward else span.start for number, span in rest.items()
+        }
+        return self.cursor(edges) if any(rest.values()) else None
+
+    def behind(self, cursor: str, spans: Spans) -> dict[int, range]:
+        """What is left of `spans` at a cursor."""
+        left = dict(spans)
+        for number, offset in self.offsets_in(cursor).items():
+            if span := spans.get(number):
+                at = max(offset - span.start, 0)
+                left[number] = span[:at] if self.backward else span[at:]
+        return left
+
+    def command(self, *, tail: bool = False) -> str:
+        """The command that prints these records. Its search covers only values."""
+        where = ("-o", "end") if tail else ("-o", self.offset or "start", "-e")
+        grep = ("--grep", f"(?i){re.escape(self.text)}") if self.text else ()
+        options = (*partition_options(self.numbers), *where, *grep, "-J")
+        return command_on(("consume",), self.topic.name, *options)
+
+    def _answering(self) -> list[TopicPartition]:
+        name = self.topic.name
+        return [
+            TopicPartition(name, each.partition) for each in self.partitions if each.end_offset >= 0
+        ]
+
+    async def _offsets(
+        self, reader: Reader, bound: Bound, ends: Mapping[int, int]
+    ) -> dict[int, int]:
+        times = await offsets_at(reader, self._answering(), bound)
+        offsets = {}
+        for each in self.partitions:
+            if (end := ends.get(each.partition)) is not None:
+                start, at = min(each.start_offset, end), times.get(each.partition)
+                offset = place(bound, start_offset=start, end_offset=end, time_offset=at)
+                offsets[each.partition] = min(max(offset, start), end)
+        return offsets
+
+
+async def offsets_at(
+    reader: Reader, partitions: Sequence[TopicPartition], bound: Bound
+) -> dict[int, int]:
+    """For a bound that is a time: the first offset at or after it, where there is one."""
+    if bound.kind is not BoundKind.TIME:
+        return {}
+    found = await reader.consumer.offsets_for_times(dict.fromkeys(partitions, max(bound.value, 0)))
+    return {partition.partition: at.offset for partition, at in found.items() if at is not None}

@@ -1,0 +1,107 @@
+"""Records without cuts: the page of one, its value as a file, and many as JSON lines."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+from logd_client import TopicInfo, TopicPartition
+
+from logd.console.topics.matching import RawRecord, head
+from logd.console.topics.reading import Spans
+from logd.console.topics.view import View, reader_of
+from logd.console.web import Problem, Response, Visit, command_on
+from logd.reports.records import envelope, timestamp_type
+
+#: What the page of a record shows of its value.
+PAGE_BYTES: Final = 256 * 1024
+_PART_BYTES: Final = 256 * 1024
+
+
+async def record_at(visit: Visit) -> tuple[TopicInfo, RawRecord]:
+    """The record that the path names. Raises Problem if there is none."""
+    topic = await visit.admin.describe_topic(visit.path["name"])
+    partition, offset = (_number(visit.path[part]) for part in ("partition", "offset"))
+    if 0 <= partition < len(topic.partitions):
+        with visit.slot():
+            async with reader_of(visit, topic.name) as reader:
+                where = TopicPartition(topic.name, partition)
+                ends = await reader.consumer.end_offsets([where])
+                span = range(offset, offset + 1) if 0 <= offset < ends[where] else range(0)
+                async with aclosing(reader.read({partition: span})) as found:
+                    async for records in found:
+                        return topic, records[0]
+    raise Problem(
+        404,
+        f"There is no record at offset {visit.path['offset']} of partition "
+        f"{visit.path['partition']}",
+        hint="Retention or compaction may have removed it, or its transaction is not committed.",
+    )
+
+
+def _number(text: str) -> int:
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 19 else -1
+
+
+def consume_command(record: RawRecord) -> str:
+    """The command that prints this record."""
+    span = f"{record.offset}:{record.offset + 1}"
+    return command_on(("consume",), record.topic, "-p", record.partition, "-o", span, "-J")
+
+
+async def record_page(visit: Visit) -> Response:
+    """`/topics/NAME/records/PARTITION/OFFSET`."""
+    topic, record = await record_at(visit)
+    return visit.page(
+        "topics/record.html",
+        topic=topic,
+        record=record,
+        value=record.value and head(record.value, PAGE_BYTES),
+        page_bytes=PAGE_BYTES,
+        consume=consume_command(record),
+        produce=command_on(("produce",), topic.name, "-p", record.partition, "-J"),
+    )
+
+
+async def record_value(visit: Visit) -> Response:
+    """The bytes of a record's value, as a file."""
+    topic, record = await record_at(visit)
+
+    async def parts() -> AsyncGenerator[bytes, None]:
+        value = record.value or b""
+        for first in range(0, len(value), _PART_BYTES):
+            yield value[first : first + _PART_BYTES]
+
+    name = f"{topic.name}-{record.partition}-{record.offset}.bin"
+    return visit.stream(parts(), "application/octet-stream", filename=name)
+
+
+async def download(visit: Visit) -> Response:
+    """`/topics/NAME/download`: every record of the view, as `logd consume -J` prints it."""
+    view = await View.of(visit, partitions_max=None)
+    if view.silent:
+        raise Problem(
+            503,
+            f"The leader of partition {view.silent[0]} does not answer",
+            hint="The download would be incomplete. Try again, or choose other partitions.",
+        )
+    with visit.slot():
+        async with reader_of(visit, view.topic.name) as reader:
+            spans = await view.spans(reader, await view.ends(reader))
+            # A refusal must come as a page, before the file begins.
+            sample = next(({number: span[:1]} for number, span in spans.items() if span), {})
+            async for _ in reader.read(sample):
+                pass
+    lines = _lines(visit, view, spans)
+    return visit.stream(lines, "application/x-ndjson", filename=f"{view.topic.name}.jsonl")
+
+
+async def _lines(visit: Visit, view: View, spans: Spans) -> AsyncGenerator[bytes, None]:
+    search, tstype = view.search, {"tstype": timestamp_type(view.topic.config)}
+    encode = json.JSONEncoder(ensure_ascii=False).encode
+    async with reader_of(visit, view.topic.name) as reader, aclosing(reader.read(spans)) as found:
+        async for records in found:
+            if wanted := records if search is None else search.matching(records):
+                yield "".join(f"{encode(envelope(each) | tstype)}\n" for each in wanted).encode()
