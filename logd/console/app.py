@@ -194,12 +194,22 @@ async def _handle(visit: Visit) -> Response:
 async def _page(visit: Visit, route: Route) -> Response:
     try:
         async with asyncio.timeout(_PAGE_TIMEOUT_S) as limit:
-            await admit(visit)
+            await _admit_reader(visit, route)
             return await route.handler(visit)
     except TimeoutError:
         if not limit.expired():
             raise
         raise Problem(503, f"This page was not ready within {_PAGE_TIMEOUT_S} s.") from None
+
+
+async def _admit_reader(visit: Visit, route: Route) -> None:
+    visit.outage = None
+    try:
+        await admit(visit)
+    except LogdError as error:
+        visit.outage = problem_of(error, reading=True)
+        if not route.in_outage or visit.outage.status != 503:
+            raise
 
 
 async def _follow(visit: Visit, route: Route) -> AsyncGenerator[Update, None]:

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
+from logd_wire.words import printable
 from markupsafe import Markup
 
 from logd.reports.history import Series
@@ -32,14 +33,14 @@ def chart(title: str, lines: Mapping[str, Series], unit: str = "") -> Markup:
     known = {name: [v for _, v in line if v is not None] for name, line in lines.items()}
     legend = Markup().join(
         Markup('<li class="chart-{}"><span>{}</span> <b>{}</b></li>').format(
-            number, name, _newest(line, unit)
+            number, printable(name), _newest(line, unit)
         )
         for number, (name, line) in enumerate(lines.items(), 1)
     )
     caption = Markup(
         '<figcaption><span class="chart-title">{}</span><ul class="chart-legend">{}</ul>'
         "</figcaption>"
-    ).format(title, legend)
+    ).format(printable(title), legend)
     if all(len(values) < 2 for values in known.values()):
         words = "Collecting samples. The chart begins in a few seconds."
         if any(len(line) > 2 for line in lines.values()):
@@ -48,7 +49,7 @@ def chart(title: str, lines: Mapping[str, Series], unit: str = "") -> Markup:
     else:
         summary = " ".join(_in_words(name, values, unit) for name, values in known.items())
         top = max(max(values, default=0) for values in known.values())
-        body = _plot(f"{title}. {summary}", list(lines.values()), top)
+        body = _plot(printable(f"{title}. {summary}"), list(lines.values()), top)
     return Markup('<figure class="chart">{}{}</figure>').format(caption, body)
 
 

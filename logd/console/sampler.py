@@ -43,6 +43,10 @@ _QUEUES_S_MAX: Final = 20.0
 _ERROR_CHARACTERS_MAX: Final = 200
 
 
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
 class _Part:
     """One thing that is sampled at its own pace, so that a slow one delays no other."""
 
@@ -70,7 +74,8 @@ class Sampler:
     of that.
     """
 
-    def __init__(self, admin: Admin) -> None:
+    def __init__(self, admin: Admin, wall_ms: Callable[[], int] = _now_ms) -> None:
+        self._wall_ms = wall_ms
         self._admin = admin
         self._seen = Activity()
         self._parts = {
@@ -159,7 +164,7 @@ class Sampler:
             seen.failures[name] = Failure(LogdError("an internal error; see the console's log"))
             return REST_S_MAX
         seen.failures.pop(name, None)
-        seen.at_ms = _wall_ms()
+        seen.sampled[name] = self._wall_ms()
         if name in ("cluster", "nodes"):
             # These are slow when a node is silent, which is when they matter.
             return part.every_s
@@ -198,7 +203,7 @@ class Sampler:
         # Only the full list has min.insync.replicas, and shows whose settings the user may not see.
         brief = (who.super_user or who.mode != "enforced") and not self._seen.troubled
         topics = await self._admin.list_topics(include_internal=True, brief=brief)
-        self._seen.take_topics(topics, _wall_ms(), _steady_ms())
+        self._seen.take_topics(topics, self._wall_ms(), _steady_ms())
         listed = {
             each.shown_name: _queue_of(each)
             for each in topics
@@ -211,16 +216,18 @@ class Sampler:
     async def _groups(self) -> None:
         groups = await self._admin.list_groups()
         lags = await self._admin.group_lags() if groups else {}
-        self._seen.take_groups(groups, lags, _wall_ms(), _steady_ms())
+        self._seen.take_groups(groups, lags, self._wall_ms(), _steady_ms())
 
     async def _transactions(self) -> None:
         self._seen.transactions = await self._admin.list_transactions(only_open=True)
 
     async def _queues(self) -> None:
-        now_s, at_ms, steady_ms = _steady_s(), _wall_ms(), _steady_ms()
+        now_s, at_ms, steady_ms = _steady_s(), self._wall_ms(), _steady_ms()
         self._skipped = {key: until for key, until in self._skipped.items() if until > now_s}
         listed = {n: q for n, q in self._listed.items() if q.topic_id not in self._skipped}
-        found = {name: QueueSample(queue.topic, None) for name, queue in listed.items()}
+        # A queue that does not answer keeps its next tick, which is late once it has passed.
+        ticks = {name: each.next_schedule for name, each in self._seen.queues.items()}
+        found = {n: QueueSample(q.topic, None, "", ticks.get(n)) for n, q in listed.items()}
         # Each call to a leader that is gone would take its whole timeout.
         gone = {None, *(n for n, said in self._seen.answers.items() if said is None)}
         waiting = (name for name, queue in listed.items() if not queue.leaders & gone)
@@ -274,7 +281,3 @@ def _steady_s() -> float:
 
 def _steady_ms() -> int:
     return round(_steady_s() * 1000)
-
-
-def _wall_ms() -> int:
-    return time.time_ns() // 1_000_000

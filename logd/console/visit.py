@@ -72,6 +72,8 @@ class Visit:
         self.form = QueryParams()
         #: Whether the page follows the cluster by itself.
         self.live = False
+        #: Why the cluster could not be asked for `identity`, on a route with `in_outage`.
+        self.outage: Problem | None = None
         # Browsers share cookies between the ports of a host, and each port may be a console.
         port = guard.host_and_port(request.headers.get("host", ""))[1]
         self.cookie_name = f"logd_console_{port}".rstrip("_")
@@ -239,11 +241,13 @@ class Route:
     live_s: float = 0
     #: Whether it needs no login and changes nothing in the cluster.
     public: bool = False
+    #: Whether it runs while the cluster cannot confirm the visitor; see `Visit.outage`.
+    in_outage: bool = False
 
 
-def get(pattern: str, handler: Handler, *, live_s: float = 0) -> Route:
+def get(pattern: str, handler: Handler, *, live_s: float = 0, in_outage: bool = False) -> Route:
     """A page. With `live_s`, its elements that have `id` and `data-live` follow the cluster."""
-    return Route("GET", pattern, handler, live_s)
+    return Route("GET", pattern, handler, live_s, in_outage=in_outage)
 
 
 def post(pattern: str, handler: Handler) -> Route:

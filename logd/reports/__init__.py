@@ -4,6 +4,9 @@ Each function takes values of the client, such as `ClusterInfo`, and returns dat
 makes the calls and prints. The documents are a stable interface: keys are only added.
 
 health       the problems of a cluster or a node
+activity     the figures and rates that samples of a cluster show
+history      rates from counters, and the ring of one hour
+attention    what needs attention in those samples, and the command for each
 no_quorum    the explanation of a cluster that cannot decide
 diagnosis    the problems of a partition's replicas
 drain        the plan that empties a node

@@ -138,8 +138,8 @@ class Placement(NamedTuple):
 class Activity:
     """The newest sample of each part of a cluster, and the hour before it."""
 
-    #: When the newest sample was taken, since the epoch.
-    at_ms: int = 0
+    #: When each part was last sampled, since the epoch.
+    sampled: dict[str, int] = field(default_factory=dict)
     cluster: ClusterInfo | None = None
     #: What each node that was asked says of itself; None: it does not answer.
     answers: Mapping[int, QuorumInfo | None] = field(default_factory=dict)
@@ -149,7 +149,7 @@ class Activity:
     placement: Placement = field(default_factory=lambda: Placement(Counter(), Counter(), Counter()))
     groups: Mapping[str, GroupFigures] = field(default_factory=dict)
     queues: Mapping[str, QueueFigures] = field(default_factory=dict)
-    #: When the queues were read: a schedule is late if it was so then.
+    #: When the reading of the queues began: a schedule is late if it was so then.
     queues_at_ms: int = 0
     #: The open ones.
     transactions: Sequence[TransactionInfo] = ()
@@ -161,6 +161,19 @@ class Activity:
         """The last hour of one of the measures in `PARTS`."""
         ring = self._rings.get(measure)
         return ring.series(name) if ring else []
+
+    @property
+    def at_ms(self) -> int:
+        """When the topics were last sampled; 0: never."""
+        return self.sampled.get("topics", 0)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the last sample of each part was taken, or refused."""
+        return all(
+            self.failures[part].refused if part in self.failures else part in self.sampled
+            for part in PARTS
+        )
 
     @property
     def unreachable(self) -> str:

@@ -96,9 +96,14 @@ def node_problems(node: QuorumInfo) -> Problems:
     return (*node.problems, (TRANSACTION_OPEN, words))
 
 
+def is_hanging(transaction: TransactionInfo, now_ms: int) -> bool:
+    """Whether it has been open for longer than a dead producer explains."""
+    return (age_ms(transaction, now_ms) or 0) > _TRANSACTION_MS_MAX
+
+
 def with_transactions(health: Health, listed: Sequence[TransactionInfo], now_ms: int) -> Health:
     """Name the transactions that the nodes report, as far as their coordinators list them."""
-    old = [each for each in listed if (age_ms(each, now_ms) or 0) > _TRANSACTION_MS_MAX]
+    old = [each for each in listed if is_hanging(each, now_ms)]
     if not old:
         return health
     old.sort(key=lambda each: each.start_time_ms or 0)

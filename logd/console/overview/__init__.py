@@ -1,0 +1,14 @@
+"""The pages about the cluster as a whole: `/` and `/cluster`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd.console.overview.cluster import cluster
+from logd.console.overview.home import home
+from logd.console.web import get
+
+ROUTES: Final = [
+    get("/", home, live_s=1, in_outage=True),
+    get("/cluster", cluster, live_s=2),
+]

@@ -1,0 +1,72 @@
+"""`/`: what needs attention, and the busiest topics, groups and queues."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Final
+
+from logd_wire.words import counted
+
+from logd.console.charts import chart, sparkline
+from logd.console.sampling import activity
+from logd.console.web import Response, Visit
+from logd.reports.activity import Activity, QueueFigures, TopicFigures
+from logd.reports.attention import findings, first_of_each_kind
+from logd.reports.history import Series
+from logd.reports.nodes import IN_SERVICE
+
+_OF_A_KIND: Final = 3
+_ROWS: Final = 5
+_LINES: Final = 4
+
+
+async def home(visit: Visit) -> Response:
+    """The overview. `?attention=all` lists every finding, a page at a time."""
+    seen = await activity(visit)
+    if visit.outage is not None and not (seen.unreachable and seen.at_ms):
+        raise visit.outage
+    found = findings(seen, time.time_ns() // 1_000_000)
+    is_whole = visit.text("attention") == "all"
+    paged = visit.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
+    nodes, topics = seen.nodes(), seen.busiest_topics()
+    groups, queues = seen.groups_by_lag(), seen.busiest_queues()
+    counts = [each.counts for each in queues if each.counts]
+    response = visit.page(
+        "overview/home.html",
+        status=503 if seen.unreachable else 200,
+        seen=seen,
+        counted=counted,
+        findings=paged,
+        found=len(found),
+        nodes=len(nodes),
+        serving=sum(each.state == IN_SERVICE for each in nodes),
+        topics=topics[:_ROWS],
+        topic_count=len(topics),
+        groups=groups[:_ROWS],
+        queues=queues[:_ROWS],
+        records_rate=_total([each.rate for each in topics]),
+        done_rate=_total([each.done for each in queues]),
+        lag=sum(each.lag or 0 for each in groups),
+        waiting=sum(each.waiting for each in counts),
+        failed=sum(each.failed for each in counts),
+        topics_chart=chart("Records per second", _lines(seen, "records", topics), "/s"),
+        queues_chart=chart("Jobs done per second", _lines(seen, "done", queues), "/s"),
+        sparkline=sparkline,
+    )
+    if seen.unreachable:
+        response.headers["refresh"] = response.headers["retry-after"] = "3"
+    return response
+
+
+def _total(rates: Sequence[float | None]) -> float | None:
+    known = [each for each in rates if each is not None]
+    return sum(known) if known or not rates else None
+
+
+def _lines(
+    seen: Activity, measure: str, busiest: Sequence[TopicFigures | QueueFigures]
+) -> dict[str, Series]:
+    """By name, so that a line keeps its colour when two change places."""
+    names = sorted(each.name for each in busiest[:_LINES])
+    return {name: seen.series(measure, name) for name in names}

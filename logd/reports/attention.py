@@ -1,0 +1,252 @@
+"""What needs attention in a cluster, each finding with its cause and the command to mend it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from logd_wire.words import counted
+
+from logd.model.units import rough_duration, rough_size
+from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
+from logd.reports.commands import command
+from logd.reports.groups import partition_name
+from logd.reports.health import cluster_health, is_hanging
+from logd.reports.no_quorum import no_quorum
+from logd.reports.nodes import FENCED, NOT_REGISTERED, SILENT
+from logd.reports.times import format_figure, format_time
+from logd.reports.transactions import age_ms
+
+if TYPE_CHECKING:
+    from logd_client import TransactionInfo
+
+CRITICAL: Final = "critical"
+WARNING: Final = "warning"
+
+#: A group with members falls behind when its oldest unread record is so old, and its lag stays.
+LAG_MS_MAX: Final = 30_000
+SCHEDULE_LATE_MS: Final = 10_000
+#: As the node's own warning.
+CERTIFICATE_MS_MIN: Final = 14 * 86_400_000
+
+_UNDER_REPLICATED: Final = ("cluster", "partitions", "--under-replicated")
+#: The problems of `cluster_health` that concern partitions: severity, title and command.
+_OF_PARTITIONS: Final = {
+    "leaderless": (CRITICAL, "Partitions have no leader", _UNDER_REPLICATED),
+    "leaderless_damaged": (CRITICAL, "Partitions wait for a repair", _UNDER_REPLICATED),
+    "under_min_isr": (CRITICAL, "Partitions refuse writes", _UNDER_REPLICATED),
+    "under_replicated": (WARNING, "Replicas are behind", _UNDER_REPLICATED),
+    "damaged": (CRITICAL, "Logs are damaged", ("cluster", "partitions")),
+}
+_SERVE: Final = ("serve", "--config", "FILE")
+
+
+class Finding(NamedTuple):
+    """One thing that needs attention. `kind` is a stable name for scripts. `subject` is `cluster`,
+    `group` or `queue`, and `name` says which. `remedy` leads up to `command`."""
+
+    kind: str
+    severity: str
+    title: str
+    cause: str
+    remedy: str
+    command: str
+    subject: str = "cluster"
+    name: str = ""
+
+
+def findings(seen: Activity, now_ms: int) -> list[Finding]:
+    """Everything that needs attention, the critical first."""
+    found = [each for node in seen.nodes() for each in _of_node(seen, node, now_ms)]
+    if seen.unreachable:
+        # The other samples are old.
+        title, remedy = "The cluster does not answer", "Start a node, and wait for it"
+        waits = command("cluster", "health", "--exit-when-healthy")
+        return [Finding("unreachable", CRITICAL, title, seen.unreachable, remedy, waits), *found]
+    found += _of_cluster(seen)
+    found += (_of_transaction(t, now_ms) for t in seen.transactions if is_hanging(t, now_ms))
+    for queue in seen.busiest_queues():
+        found += (*_of_queue(queue), *_of_schedule(queue, seen.queues_at_ms))
+    for group in seen.groups_by_lag():
+        found += _of_group(group)
+    return sorted(found, key=lambda each: each.severity != CRITICAL)
+
+
+def first_of_each_kind(found: Sequence[Finding], most: int) -> list[Finding]:
+    """At most `most` of one kind, so that a thousand idle groups hide nothing else."""
+    counts: Counter[str] = Counter()
+    shown = []
+    for each in found:
+        counts[each.kind] += 1
+        if counts[each.kind] <= most:
+            shown.append(each)
+    return shown
+
+
+def finding_document(finding: Finding) -> dict[str, Any]:
+    return finding._asdict()
+
+
+def is_disk_low(node: NodeFigures) -> bool:
+    """Whether less than twice the space is free at which the node stops writing."""
+    return node.free_bytes is not None and node.free_bytes < 2 * (node.free_bytes_min or 0)
+
+
+def _about(verb: str, name: str, *options: str) -> str:
+    """The command `verb` for a name, which may look like an option."""
+    words = (*options, "--", name) if name.startswith("-") else (name, *options)
+    return command(*verb.split(), *words)
+
+
+def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding]:
+    who, name = f"Node {node.id}", str(node.id)
+    if node.state in (DOWN, NOT_REGISTERED):
+        cause = f"It does not answer at {node.address}."
+        if node.state == NOT_REGISTERED:
+            cause = "It has not joined the cluster."
+        remedy = f"If its disk is lost, run `logd node replace {node.id}` first. Start it again"
+        title = f"{who} is down"
+        yield Finding("node_down", CRITICAL, title, cause, remedy, command(*_SERVE), name=name)
+    elif node.state in (FENCED, SILENT):
+        cause = "It answers, but has not caught up, or the controller does not hear of it."
+        remedy = "Check the network between the nodes, and see how far it is"
+        title, nodes = f"{who} is {node.state}", command("cluster", "nodes")
+        yield Finding("node_fenced", WARNING, title, cause, remedy, nodes, name=name)
+    yield from _of_disk(seen, node)
+    end_ms = node.certificate_end_ms
+    if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
+        is_over = end_ms <= now_ms
+        when = "has expired" if is_over else f"expires in {rough_duration(end_ms - now_ms)}"
+        yield Finding(
+            "certificate_expiring",
+            CRITICAL if is_over else WARNING,
+            f"The certificate of node {node.id} {when}",
+            f"From {format_time(end_ms)[:19]}Z on, clients and other nodes refuse to connect.",
+            "Renew it; the node reads the new files without a restart",
+            command("tls", "issue", "NAME", "--renew"),
+            name=name,
+        )
+
+
+def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
+    said = seen.answers.get(node.id)
+    problems = dict(said.problems) if said else {}
+    disk, name = f"The disk of node {node.id}", str(node.id)
+    free, kept = node.free_bytes, node.free_bytes_min
+    if (full := problems.pop("disk_full", "")) or is_disk_low(node):
+        stored = (each for each in seen.topics.values() if not each.internal and not each.queue)
+        largest = max(stored, key=lambda each: each.size_bytes or 0, default=None)
+        cause = f"{rough_size(free or 0)} are free, and writing stops at {rough_size(kept or 0)}."
+        yield Finding(
+            "disk_full" if full else "disk_low",
+            CRITICAL if full else WARNING,
+            f"{disk} is {'full' if full else 'nearly full'}",
+            _sentence(full) if full and (free or 0) >= (kept or 1) else cause,
+            "Add space, or delete old records of the largest topic",
+            _about("topic trim", largest.name if largest else "TOPIC", "--before", "@-1d"),
+            name=name,
+        )
+    for kind, words in problems.items():
+        remedy, health = "Check the device, and then the cluster", command("cluster", "health")
+        yield Finding(kind, CRITICAL, f"{disk} fails", _sentence(words), remedy, health, name=name)
+
+
+def _of_cluster(seen: Activity) -> Iterator[Finding]:
+    cluster = seen.cluster
+    if cluster is None:
+        return
+    if cluster.controller_id is None:
+        answering = [node_id for node_id, said in seen.answers.items() if said]
+        cause = no_quorum(cluster, answering) or "no leader of the metadata quorum is known"
+        title, remedy = "The cluster has no controller", "See which voters are missing"
+        nodes = command("cluster", "nodes")
+        yield Finding("no_controller", CRITICAL, title, _sentence(cause), remedy, nodes)
+    for kind, words in cluster_health(cluster, seen.troubled, (), {}).problems:
+        if kind in _OF_PARTITIONS:
+            severity, title, shows = _OF_PARTITIONS[kind]
+            remedy = "Replicas catch up by themselves once their nodes run. See what each waits for"
+            yield Finding(kind, severity, title, _sentence(words), remedy, command(*shows))
+
+
+def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:
+    name, age = found.transactional_id, rough_duration(age_ms(found, now_ms) or 0)
+    where = ", ".join(map(partition_name, found.partitions[:3])) or "its partitions"
+    if len(found.partitions) > 3:
+        where += f" and {len(found.partitions) - 3} more"
+    remedy, mends = "Abort it", _about("transaction abort", name)
+    if found.state != "Ongoing":
+        remedy, mends = "It is decided, and waits for a partition", command(*_UNDER_REPLICATED)
+    cause = f"It has been open for {age}. Readers of committed records wait for it in {where}."
+    title = f"Transaction {name} hangs"
+    return Finding("transaction_open", WARNING, title, cause, remedy, mends, name=name)
+
+
+def _of_group(group: GroupFigures) -> Iterator[Finding]:
+    if not group.lag:
+        return
+    name, age = group.name, rough_duration(group.lag_ms or 0)
+    behind = f"It is {counted(group.lag, 'record')} behind, the oldest from {age} ago"
+    if not group.members:
+        title, cause = f"Group {name} is behind and has no members", f"{behind}."
+        remedy = "Start its consumers, or `logd group delete` it. See what it reads"
+        mends = _about("group describe", name)
+        yield Finding("group_idle", WARNING, title, cause, remedy, mends, "group", name)
+    elif (group.lag_ms or 0) >= LAG_MS_MAX and group.catch_up_s is None:
+        trend = f", and its lag grows by {format_figure(group.growth)}/s" if group.growth else ""
+        if group.rate == 0:
+            trend += ", while its members commit nothing"
+        title, cause = f"Group {name} falls behind", f"{behind}{trend}."
+        remedy = "Add consumers, or find the one that is stuck"
+        mends = _about("group describe", name)
+        yield Finding("group_behind", WARNING, title, cause, remedy, mends, "group", name)
+
+
+def _of_queue(queue: QueueFigures) -> Iterator[Finding]:
+    name, counts = queue.name, queue.counts
+    if counts is None:
+        return
+
+    def finding(kind: str, title: str, cause: str, remedy: str, mends: str) -> Finding:
+        return Finding(kind, WARNING, title, cause, remedy, mends, "queue", name)
+
+    if counts.waiting and (counts.paused or not counts.sessions):
+        cause = (
+            f"{counted(counts.waiting, 'job waits', 'jobs wait')}, "
+            f"the oldest for {rough_duration(counts.oldest_waiting_ms)}."
+        )
+        if counts.paused:
+            resume = _about("queue resume", name)
+            yield finding("queue_paused", f"Queue {name} is paused", cause, "Resume it", resume)
+        else:
+            run = command("worker", "run", "MODULE:APP", "--queue", name)
+            yield finding("no_workers", f"Queue {name} has no workers", cause, "Start one", run)
+    if counts.failed:
+        yield finding(
+            "failed_jobs",
+            f"Queue {name} has {counted(counts.failed, 'failed job')}",
+            f"The newest error: {queue.error}" if queue.error else "They will not run again.",
+            "Remove the cause, and retry them",
+            _about("queue retry", name),
+        )
+
+
+def _of_schedule(queue: QueueFigures, at_ms: int) -> Iterator[Finding]:
+    schedule = queue.next_schedule
+    late_ms = at_ms - round(schedule.next.timestamp() * 1000) if schedule and schedule.next else 0
+    if schedule and late_ms > SCHEDULE_LATE_MS:
+        why = "cannot write, or its clock is behind" if queue.counts else "does not answer"
+        yield Finding(
+            "schedule_late",
+            WARNING,
+            f"Schedule {schedule.name} of queue {queue.name} is late",
+            f"Its tick was due {rough_duration(late_ms)} ago. The queue's leader {why}.",
+            "Ticks go on when the leader does. See what it lacks",
+            command("cluster", "health"),
+            "queue",
+            queue.name,
+        )
+
+
+def _sentence(words: str) -> str:
+    return f"{words[:1].upper()}{words[1:]}."
