@@ -19,6 +19,7 @@ _PLACES: Final = {
     "produce": "logd.cli.commands.produce:produce",
     "consume": "logd.cli.commands.consume:consume",
     "get": "logd.cli.commands.get:get",
+    "top": "logd.cli.commands.top:app",
     "whoami": "logd.cli.commands.security:whoami",
     "version": "logd.cli.commands.version:version",
     "help": "logd.cli.commands.help:show_help",

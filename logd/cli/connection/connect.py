@@ -19,7 +19,7 @@ from logd.cli.input.profile_file import Scalar
 from logd.cli.options import Invocation
 
 if TYPE_CHECKING:
-    from logd_client import Admin, App, Consumer, Producer
+    from logd_client import Admin, App, Consumer, Producer, aio
 
 _CLIENT_ID = "logd-cli"
 _CLIENTS = ("Producer", "Consumer", "Admin")
@@ -33,6 +33,13 @@ _FALSE = frozenset({"false", "no", "off", "0"})
 def open_admin(invocation: Invocation, **chosen: Any) -> Admin:
     """An Admin of the cluster this run talks to; `chosen` as of `open_consumer`."""
     from logd_client import Admin
+
+    return Admin(**_prepare(invocation, Admin, chosen))
+
+
+def open_async_admin(invocation: Invocation, **chosen: Any) -> aio.Admin:
+    """As `open_admin`, for asyncio."""
+    from logd_client.aio import Admin
 
     return Admin(**_prepare(invocation, Admin, chosen))
 
