@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.console import groups, logins, topics
+from logd.console import groups, logins, overview, topics
 
 ROUTES: Final = [
     *logins.ROUTES,
+    *overview.ROUTES,
     *topics.ROUTES,
     *groups.ROUTES,
 ]
