@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.console import groups, logins, overview, topics
+from logd.console import exchanges, groups, logins, overview, queues, topics
 
 ROUTES: Final = [
     *logins.ROUTES,
+    *queues.ROUTES,
+    *exchanges.ROUTES,
     *overview.ROUTES,
     *topics.ROUTES,
     *groups.ROUTES,

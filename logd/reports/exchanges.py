@@ -7,7 +7,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from logd.model.queue_config import DEFAULT_EXCHANGE
-from logd.model.vhosts import plain_name
+from logd.model.vhosts import beside, plain_name
 
 if TYPE_CHECKING:
     from logd_client import ExchangeDescription, ExchangeInfo, MessageRoute
@@ -15,7 +15,17 @@ if TYPE_CHECKING:
 
 def shown_name(exchange: str) -> str:
     """The name that people type: the default exchange of each host is `amq.default`."""
-    return exchange if plain_name(exchange) else exchange + DEFAULT_EXCHANGE
+    return exchange + DEFAULT_EXCHANGE if is_default(exchange) else exchange
+
+
+def is_default(exchange: str) -> bool:
+    """Whether it is the default exchange of a host, which has a binding for each queue."""
+    return not plain_name(exchange)
+
+
+def alternate_of(info: ExchangeInfo) -> str | None:
+    """The full name of its alternate exchange."""
+    return beside(info.name, info.alternate_exchange) if info.alternate_exchange else None
 
 
 def features(info: ExchangeInfo) -> list[str]:

@@ -1,0 +1,118 @@
+"""The changes to a whole queue and to single jobs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from logd_client.queue_values import JobStateError
+from logd_wire.words import counted
+
+from logd.console.queues.links import TONES, NamedQueue
+from logd.console.web import Problem, Response, Visit
+from logd.reports.queues import job_arguments
+from logd.reports.times import parse_option_duration_ms
+
+IDS_MAX: Final = 100
+#: A job whose queue does not answer is given up after so long.
+_ADDING_MS: Final = 10_000
+_DID: Final = {"retry": "Retried", "cancel": "Cancelled", "discard": "Discarded"}
+_LOST: Final = "The data and the outcome are lost, and the id is free again."
+
+
+async def pause(visit: Visit) -> Response:
+    queue = NamedQueue(visit)
+    await queue.counts()
+    await queue.admin.pause()
+    return visit.done(f"Paused {queue.name}.", to=queue.url(), command=queue.line("pause"))
+
+
+async def resume(visit: Visit) -> Response:
+    queue = NamedQueue(visit)
+    await queue.counts()
+    await queue.admin.resume()
+    return visit.done(f"Resumed {queue.name}.", to=queue.url(), command=queue.line("resume"))
+
+
+async def add(visit: Visit) -> Response:
+    queue, task = NamedQueue(visit), visit.required("task")
+    try:
+        arguments, exact = job_arguments(visit.text("data").strip() or "{}")
+    except ValueError as error:
+        raise Problem(400, f"The data {error}") from None
+    job_id, key = visit.text("id") or None, visit.text("key") or None
+    delay, ttl = _seconds(visit, "delay"), _seconds(visit, "ttl")
+    priority = visit.integer("priority", None)
+    # An App would create a missing queue.
+    await queue.counts()
+    async with visit.clients.app(delivery_timeout_ms=_ADDING_MS) as app:
+        target = app.queue(queue.name)
+        job = target.job(
+            task, arguments, id=job_id, key=key, delay=delay, ttl=ttl, priority=priority
+        )
+        (added,) = await target.add_many([job._replace(value=exact.encode(errors="replace"))])
+    given = {name: visit.text(name) for name in ("id", "key", "delay", "ttl", "priority")}
+    options = [word for name, text in given.items() if text for word in (f"--{name}", text)]
+    message = f"Added the job {added.id}."
+    if added.deduplicated:
+        message = f"Nothing was added: {queue.name} has a job {added.id} already."
+    to = queue.url("jobs", added.id, partition=added.partition or None)
+    return visit.done(message, to=to, command=queue.line("add", task, exact, options=options))
+
+
+def _seconds(visit: Visit, name: str) -> float | None:
+    try:
+        return parse_option_duration_ms(text) / 1000 if (text := visit.text(name)) else None
+    except ValueError as error:
+        raise Problem(400, f"`{name}`: {error}") from None
+
+
+async def run_schedule(visit: Visit) -> Response:
+    queue, name = NamedQueue(visit), visit.path["schedule"]
+    await queue.counts()
+    async with visit.clients.app(delivery_timeout_ms=_ADDING_MS) as app:
+        added = await app.queue(queue.name).run_schedule(name)
+    to = queue.url("jobs", added.id, partition=added.partition or None)
+    return visit.done(
+        f"Added a job of the schedule {name}.", to=to, command=queue.line("run", name)
+    )
+
+
+async def retry(visit: Visit) -> Response:
+    return await change_jobs(visit, "retry", [visit.path["id"]])
+
+
+async def cancel(visit: Visit) -> Response:
+    return await change_jobs(visit, "cancel", [visit.path["id"]])
+
+
+async def discard(visit: Visit) -> Response:
+    return await change_jobs(visit, "discard", [visit.path["id"]])
+
+
+async def change_jobs(visit: Visit, verb: str, ids: Sequence[str]) -> Response:
+    """Change the jobs in turn, if all exist. `?state=` names the list to go back to."""
+    if len(ids) > IDS_MAX:
+        raise Problem(400, f"There are more than {IDS_MAX} ids.", hint="Select jobs with `where`.")
+    queue = NamedQueue(visit)
+    jobs = [await queue.job(each) for each in dict.fromkeys(ids)]
+    line = queue.job_line(verb, *jobs)
+    what = f"the job {jobs[0].id}" if len(jobs) == 1 else counted(len(jobs), "job")
+    if verb == "discard" and (
+        ask := visit.confirm(f"Discard {what}?", _LOST, command=line, button="Discard")
+    ):
+        return ask
+    for number, job in enumerate(jobs):
+        before = f" {_DID[verb]} {counted(number, 'job')} before it." if number else ""
+        try:
+            changed = job.state != "gone" and await getattr(job, verb)() is not False
+        except JobStateError as error:
+            raise Problem(409, f"{error.message}.{before}", hint=error.hint) from None
+        if not changed:
+            raise Problem(409, f"The job {job.id} has ended already.{before}")
+    state = visit.text("state")
+    if state in TONES or verb == "discard" or len(jobs) > 1:
+        to = queue.url(state=state if state in TONES else None, where=visit.texts("shown"))
+    else:
+        to = queue.job_url(jobs[0])
+    return visit.done(f"{_DID[verb]} {what}.", to=to, command=line)

@@ -1,0 +1,167 @@
+"""Failed jobs in groups, and retrying or discarding many of them."""
+
+from __future__ import annotations
+
+import time
+from typing import Final, Literal
+
+from logd_client.queue_values import Failures, QueueCounts
+from logd_wire.words import counted
+
+from logd.console.queues.actions import change_jobs
+from logd.console.queues.links import NamedQueue
+from logd.console.queues.operations import Operation, Operations, Work
+from logd.console.web import Clients, Problem, Response, Visit
+
+#: A queue's page groups so many of the newest failures.
+NEWEST: Final = 1_000
+#: A change that takes longer gets a page with its progress.
+PATIENCE_S: Final = 3.0
+#: A count ends when no page has asked for it for so long.
+UNSEEN_S: Final = 30.0
+_COUNT_PATIENCE_S: Final = 0.1
+_CACHED_MAX: Final = 16
+_CACHED_S: Final = 30.0
+_DID: Final = {"retry": "Retried", "discard": "Discarded"}
+
+
+def grouped_by(visit: Visit) -> Literal["error", "type"]:
+    if (by := visit.text("by", "error")) not in ("error", "type"):
+        raise Problem(400, f"`by` is {by[:40]!r}.", hint="Use `error` or `type`.")
+    return "type" if by == "type" else "error"
+
+
+class _Newest:
+    """One user's recent groupings, so that a live page seldom reads the same failures again."""
+
+    def __init__(self, _clients: Clients) -> None:
+        self.found: dict[tuple[object, ...], Failures] = {}
+
+    async def close(self) -> None:
+        self.found.clear()
+
+
+async def newest_groups(visit: Visit, queue: NamedQueue, counts: QueueCounts) -> Failures:
+    """The groups of the newest failures. The caller has just read a job with the same rights."""
+    by, cache = grouped_by(visit), visit.clients.shared(_Newest).found
+    key = (queue.name, by, counts.failed, counts.totals.failed, time.monotonic() // _CACHED_S)
+    if visit.wants_events and key in cache:
+        return cache[key]
+    found = cache[key] = await queue.admin.failures(by=by, limit=NEWEST)
+    if len(cache) > _CACHED_MAX:
+        del cache[next(iter(cache))]
+    return found
+
+
+async def all_groups(visit: Visit) -> Response:
+    """Count every failed job. A new load of the page counts again, once it has shown a result."""
+    queue, by = NamedQueue(visit), grouped_by(visit)
+    counts = await queue.counts()
+    # An earlier result is only for one who may still read jobs.
+    await queue.admin.page("failed", limit=1)
+    line = queue.line("failures", options=("--by", by) if by == "type" else ())
+    operations = visit.clients.shared(Operations)
+    found = next((each for each in operations.of(queue.name) if each.line == line), None)
+
+    async def count(operation: Operation) -> None:
+        def advance(done: int) -> None:
+            operation.done = done
+            if time.monotonic() - operation.seen_s > UNSEEN_S:
+                operation.task.cancel()
+
+        operation.failures = await queue.admin.failures(by=by, on_progress=advance)
+
+    if found is None or found.state == "stopped" or _is_stale(visit, found):
+        found = operations.start(Operation(queue.name, "count", line, counts.failed), count)
+        await found.wait(_COUNT_PATIENCE_S)
+    found.seen_s, found.shown = time.monotonic(), found.task.done()
+    if found.error:
+        raise found.error
+    groups = visit.paged(found.failures.groups if found.failures else (), 50)
+    return visit.page("queues/failures.html", queue=queue, operation=found, groups=groups, by=by)
+
+
+def _is_stale(visit: Visit, count: Operation) -> bool:
+    is_new_load = not visit.wants_events and not visit.text("page")
+    is_old = time.monotonic() - count.seen_s > UNSEEN_S
+    return count.task.done() and (is_old or (count.shown and (is_new_load or bool(count.error))))
+
+
+async def retry(visit: Visit) -> Response:
+    """Retry the jobs of `id`, those that meet `where`, or all that have failed."""
+    if ids := visit.texts("id"):
+        return await change_jobs(visit, "retry", ids)
+    queue, where = NamedQueue(visit), visit.texts("where")
+    total = (await queue.counts()).failed
+
+    async def work(operation: Operation) -> None:
+        def advance(retried: int, selected: int) -> None:
+            operation.done = operation.changed = retried
+            operation.total, operation.selecting = selected, not retried
+
+        operation.selecting, operation.total = True, 0
+        await queue.admin.retry_failed(where=where, on_progress=advance)
+
+    line = queue.where_line("retry", where)
+    return await _run(visit, queue, Operation(queue.name, "retry", line, total), work)
+
+
+async def discard(visit: Visit) -> Response:
+    """As `retry`, after a question."""
+    if ids := visit.texts("id"):
+        return await change_jobs(visit, "discard", ids)
+    queue, where = NamedQueue(visit), visit.texts("where")
+    total, line = (await queue.counts()).failed, queue.where_line("discard", where)
+    question = f"Discard all {counted(total, 'failed job')} of {queue.name}?"
+    text = "Their data and errors are lost."
+    if where:
+        newest, _ = await queue.admin.page("failed", where=where, limit=1)
+        text += "".join(f" The newest has the error: {job.error or job.reason}" for job in newest)
+        question = f"Discard these failed jobs of {queue.name}?"
+        text = f"Every one of the {total:,} that meets {' and '.join(where)} goes. {text}"
+    if ask := visit.confirm(question, text, command=line, button="Discard"):
+        return ask
+
+    async def work(operation: Operation) -> None:
+        def advance(discarded: int, read: int) -> None:
+            operation.changed, operation.done = discarded, read
+
+        if where:
+            await queue.admin.discard_failed(where=where, on_progress=advance)
+        else:
+            operation.changed = await queue.admin.purge("failed")
+
+    return await _run(visit, queue, Operation(queue.name, "discard", line, total), work)
+
+
+async def _run(visit: Visit, queue: NamedQueue, operation: Operation, work: Work) -> Response:
+    operation = visit.clients.shared(Operations).start(operation, work)
+    await operation.wait(PATIENCE_S)
+    if operation.error and not operation.changed:
+        raise operation.error
+    if operation.state == "done":
+        message = f"{_DID[operation.kind]} {counted(operation.changed, 'job')}."
+        return visit.done(message, to=queue.url(), command=operation.line)
+    return Response(status_code=303, headers={"location": queue.url("operations", operation.id)})
+
+
+def _named(visit: Visit, queue: NamedQueue) -> Operation:
+    for each in visit.clients.shared(Operations).of(queue.name):
+        if each.id == visit.path["id"] and each.kind in _DID:
+            return each
+    raise Problem(404, "There is no such operation.", hint="The console keeps only the latest.")
+
+
+async def progress(visit: Visit) -> Response:
+    queue = NamedQueue(visit)
+    operation = _named(visit, queue)
+    did = _DID[operation.kind]
+    return visit.page("queues/operation.html", queue=queue, operation=operation, did=did)
+
+
+async def stop(visit: Visit) -> Response:
+    queue = NamedQueue(visit)
+    operation = _named(visit, queue)
+    operation.task.cancel()
+    await operation.wait(PATIENCE_S)
+    return Response(status_code=303, headers={"location": queue.url("operations", operation.id)})

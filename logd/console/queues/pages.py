@@ -1,0 +1,95 @@
+"""The list of queues, and the page of one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any, Final, cast
+
+from logd_client.queue_values import JobState, QueueCounts
+from logd_wire.errors import AuthError, LogdError
+
+from logd.console.charts import chart, sparkline
+from logd.console.queues.failures import grouped_by, newest_groups
+from logd.console.queues.links import TONES, NamedQueue
+from logd.console.queues.operations import Operations
+from logd.console.sampling import activity
+from logd.console.web import Problem, Response, Visit
+from logd.reports.activity import Activity, is_queue
+
+_QUEUES_A_PAGE: Final = 40
+_JOBS_A_PAGE: Final = 25
+#: How long the list waits for a leader before it shows that queue without numbers.
+_COUNTS_S: Final = 3.0
+
+
+async def queue_names(visit: Visit) -> tuple[list[str], Activity]:
+    """The queues that have a page, by name, and the samples."""
+    seen, topics = await asyncio.gather(activity(visit), visit.admin.list_topics(brief=True))
+    # The sampler also knows queues whose settings the visitor may not see.
+    return sorted(t.shown_name for t in topics if is_queue(t) or t.shown_name in seen.queues), seen
+
+
+async def queues(visit: Visit) -> Response:
+    every, seen = await queue_names(visit)
+    wanted = visit.text("q").casefold()
+    paged = visit.paged([name for name in every if wanted in name.casefold()], _QUEUES_A_PAGE)
+    counts = await _counts(visit, paged.items)
+    context = {"paged": paged, "total": len(every), "counts": counts, "seen": seen}
+    return visit.page("queues/list.html", sparkline=sparkline, **context)
+
+
+async def _counts(visit: Visit, names: Sequence[str]) -> dict[str, QueueCounts | None]:
+    async def one(name: str) -> QueueCounts | None:
+        try:
+            return await asyncio.wait_for(visit.admin.queue(name).counts(), _COUNTS_S)
+        except (LogdError, TimeoutError):
+            return None
+
+    return dict(zip(names, await asyncio.gather(*map(one, names)), strict=True))
+
+
+async def queue(visit: Visit) -> Response:
+    named, state = NamedQueue(visit), visit.text("state") or "waiting"
+    counts, seen = await asyncio.gather(named.counts(), activity(visit))
+    if state not in TONES:
+        raise Problem(400, f"`state` is {state[:40]!r}.", hint=f"Use {', '.join(TONES)}.")
+    context: dict[str, Any] = {"state": state, "where": list(filter(None, visit.texts("where")))}
+    try:
+        context |= await _contents(visit, named, counts, cast("JobState", state), context["where"])
+    except AuthError as refusal:
+        # Counts need only DESCRIBE, but whoever asks for jobs by state is refused.
+        if visit.text("state"):
+            raise
+        context["refusal"] = refusal
+    series = {key: seen.series(key, named.name) for key in ("added", "done", "failed", "waiting")}
+    backlog = {"waiting": series.pop("waiting")}
+    operations = visit.clients.shared(Operations).of(named.name)
+    return visit.page(
+        "queues/queue.html",
+        queue=named,
+        counts=counts,
+        rates=seen.queues.get(named.name),
+        charts=[chart("Jobs per second", series, unit="/s"), chart("Waiting jobs", backlog)],
+        running=[each for each in operations if each.state == "running" and each.kind != "count"],
+        tones=TONES,
+        by=grouped_by(visit),
+        **context,
+    )
+
+
+async def _contents(
+    visit: Visit, named: NamedQueue, counts: QueueCounts, state: JobState, where: list[str]
+) -> dict[str, Any]:
+    """What needs the right READ."""
+    jobs, cursor = await named.admin.page(
+        state, where=where, limit=_JOBS_A_PAGE, cursor=visit.text("cursor") or None
+    )
+    shows_groups = counts.failed and not where and not visit.text("cursor")
+    return {
+        "jobs": jobs,
+        "cursor": cursor,
+        "failures": await newest_groups(visit, named, counts) if shows_groups else None,
+        "workers": await named.admin.workers() if counts.sessions or counts.leased else [],
+        "schedules": visit.paged(await named.admin.schedules() if counts.schedules else [], 20),
+    }
