@@ -20,7 +20,7 @@ _RECORD = "/topics/{name}/records/{partition}/{offset}"
 ROUTES = [
     get("/topics", listing.topics_page, live_s=5),
     post("/topics", actions.create),
-    get("/topics/{name}", records.topic_page),
+    get("/topics/{name}", records.topic_page, live_s=3),
     get("/topics/{name}/tail", tail.tail),
     get("/topics/{name}/download", whole.download),
     post("/topics/{name}/produce", actions.produce),

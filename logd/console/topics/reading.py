@@ -27,7 +27,7 @@ STALL_S: Final = 5.0
 _POLL_S: Final = 0.02
 _RECORDS_PER_POLL: Final = 4_096
 #: A scan reads about so long between two positions that it can go on from.
-_STEP_S: Final = 0.5
+_STEP_S: Final = 1.0
 
 
 class Reader:

@@ -41,6 +41,9 @@ class _Found:
 async def topic_page(visit: Visit) -> Response:
     """`/topics/NAME`. A visitor who may not read its records still sees the rest."""
     view = await View.of(visit)
+    if visit.wants_events:
+        # Only the figures follow the cluster. Records stay where the visitor reads them.
+        return visit.page("topics/about.html", **await _about(visit, view))
     is_tail = view.backward and bool(visit.text("tail"))
     with visit.slot():
         found = await _first_look(visit, view)
