@@ -159,7 +159,7 @@ class Visit:
             return None
         fields = [each for each in self.form.multi_items() if each[0] not in ("token", "confirm")]
         asked = {"question": question, "text": text, "line": command, "button": button}
-        return self.page("confirm.html", fields=urlencode(fields), **asked)
+        return self.page("confirm.html", status=200, fields=urlencode(fields), **asked)
 
     def done(self, message: str, *, to: str, command: str | None = None) -> Response:
         """Go to a page that says what was done."""

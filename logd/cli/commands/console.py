@@ -10,7 +10,7 @@ from logd_wire.errors import LogdError
 from logd_wire.security_names import FILES
 
 from logd.cli.exits import UsageProblem
-from logd.cli.local.console_socket import PORT_DEFAULT, listen
+from logd.cli.local import CONSOLE_PORT_DEFAULT
 from logd.cli.options import Invocation, command, invocation_of
 
 HELP = """Serve the web console until Ctrl-C or SIGTERM, and print its address.
@@ -36,7 +36,7 @@ def console(
     ] = "127.0.0.1",
     port: Annotated[
         int, typer.Option("--port", min=0, max=65535, metavar="N", help="Port; 0: a free one.")
-    ] = PORT_DEFAULT,
+    ] = CONSOLE_PORT_DEFAULT,
     read_only: Annotated[bool, typer.Option("--read-only", help="Refuse every change.")] = False,
     allow_host: Annotated[
         list[str] | None,
@@ -56,6 +56,7 @@ def console(
         bool, typer.Option("--insecure", help="Listen beyond loopback without TLS or logins.")
     ] = False,
 ) -> None:
+    from logd.cli.local.console_socket import listen
     from logd.cli.terminal.log_format import log_to_stderr
     from logd.console.app import create_app
     from logd.console.server import serve

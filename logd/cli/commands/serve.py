@@ -14,7 +14,7 @@ from logd_wire.errors import InvalidConfigError
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.text_files import NotText, read_text
-from logd.cli.local.console_socket import PORT_DEFAULT, NodeConsole
+from logd.cli.local import CONSOLE_PORT_DEFAULT
 from logd.cli.options import ConsolePort, Invocation, NoConsole, command, invocation_of
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ def serve(
     if console_port is not None and not dev:
         raise UsageProblem("--console-port needs --dev (beside any other node, run `logd console`)")
     if console_port is None:
-        console_port = 0 if port == 0 else PORT_DEFAULT
+        console_port = 0 if port == 0 else CONSOLE_PORT_DEFAULT
     flags = _flags(node_id=node_id, data_dir=data_dir, dev=dev)
     load = partial(_load, config, _read(config), invocation.environ, dev=dev)
     node_config, entries = load(flags)
@@ -197,6 +197,8 @@ def _offer_console(
     stack: contextlib.ExitStack, config: NodeConfig, address: str, port: int
 ) -> None:
     import logging
+
+    from logd.cli.local.console_socket import NodeConsole
 
     logger = logging.getLogger("logd.serve")
     console = stack.enter_context(contextlib.closing(NodeConsole()))

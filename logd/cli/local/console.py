@@ -14,10 +14,9 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from logd.cli.local import layout, processes
+from logd.cli.local import CONSOLE_PORT_DEFAULT, layout, processes
 from logd.cli.local.console_socket import (
     MODULE,
-    PORT_DEFAULT,
     Say,
     listen_anywhere,
     url_at,
@@ -37,7 +36,7 @@ def start(cluster: layout.LocalCluster, port: int | None, env: Mapping[str, str]
         stop(cluster)
     if port is None:
         is_usual = cluster.base_port == layout.BASE_PORT_DEFAULT
-        port = PORT_DEFAULT if is_usual and cluster.last_port < PORT_DEFAULT else 0
+        port = CONSOLE_PORT_DEFAULT if is_usual and cluster.last_port < CONSOLE_PORT_DEFAULT else 0
     try:
         with listen_anywhere(port, say) as listener:
             _url_file(cluster).write_text(url_at(listener), encoding="utf-8")

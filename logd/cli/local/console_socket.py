@@ -14,7 +14,6 @@ import sys
 import threading
 from collections.abc import Callable
 
-PORT_DEFAULT = 7188
 MODULE = ("-m", "logd.cli.local.console")
 _HOST = "127.0.0.1"
 _STARTS_MAX = 5

@@ -39,17 +39,24 @@ for (const type of ["pointerdown", "pointerup", "pointercancel"]) {
   addEventListener(type, (event) => (pressed = type === "pointerdown" && event.button === 0));
 }
 
+// What a click, a selection or a field has held back is swapped at the next try.
+let newest;
+function showNewest() {
+  for (const live of newest && !pressed ? all("[data-live][id]") : []) {
+    const fresh = newest.getElementById(live.id);
+    if (fresh && live.isConnected) swap(live, fresh.innerHTML);
+  }
+  reveal();
+}
+
 function apply({ op, target, html }) {
   const element = target && byId(target);
   if (op === "problem") return banner(html);
   if (op === "reload") return location.reload();
   banner("");
-  if (op === "page" && !pressed) {
-    const page = new DOMParser().parseFromString(html, "text/html");
-    for (const live of all("[data-live][id]")) {
-      const fresh = page.getElementById(live.id);
-      if (fresh && live.isConnected) swap(live, fresh.innerHTML);
-    }
+  if (op === "page") {
+    newest = new DOMParser().parseFromString(html, "text/html");
+    showNewest();
   } else if (element && op === "replace") {
     element.innerHTML = html;
   } else if (element) {
@@ -63,7 +70,7 @@ function apply({ op, target, html }) {
 
 // An event stream that connects again until it ends or is stopped.
 function listen(address, onEnd = () => {}) {
-  let source, timer, cursor;
+  let source, timer, cursor, failures = 0;
   const stop = () => {
     clearTimeout(timer);
     source?.close();
@@ -73,7 +80,10 @@ function listen(address, onEnd = () => {}) {
     const url = new URL(address, location.href);
     if (cursor) url.searchParams.set("last_event_id", cursor);
     source = new EventSource(url);
-    source.onopen = () => byId("banner").shown === byId("offline").innerHTML && banner("");
+    source.onopen = () => {
+      failures = 0;
+      if (byId("banner").shown === byId("offline").innerHTML) banner("");
+    };
     source.onmessage = (event) => {
       const update = JSON.parse(event.data);
       cursor = event.lastEventId || cursor;
@@ -83,12 +93,8 @@ function listen(address, onEnd = () => {}) {
     };
     source.onerror = () => {
       stop();
-      timer = setTimeout(() => {
-        if (!byId("banner").shown && source.failedBefore) banner(byId("offline").innerHTML);
-        start();
-        source.failedBefore = true;
-        source.addEventListener("open", () => (source.failedBefore = false));
-      }, 1500);
+      if (++failures > 1 && !byId("banner").shown) banner(byId("offline").innerHTML);
+      timer = setTimeout(start, 1500);
     };
   };
   addEventListener("pagehide", stop);
@@ -107,6 +113,7 @@ function followPage() {
     button.textContent = wanted() ? "Live" : "Paused";
     adjust();
   });
+  setInterval(showNewest, 1000);
   document.addEventListener("visibilitychange", adjust);
   adjust();
 }
@@ -170,6 +177,7 @@ document.addEventListener("keydown", (event) => {
 
 document.documentElement.classList.add("js");
 document.addEventListener("readystatechange", () => {
+  all("[data-live]").forEach((each) => (each.shown = each.innerHTML));
   reveal();
   all("[data-events]").forEach(followEvents);
   if ("follow" in document.body.dataset && document.querySelector("[data-live]")) followPage();

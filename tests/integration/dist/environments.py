@@ -12,6 +12,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+_OPEN_THE_CONSOLE = """
+import http.client, subprocess, sys
+
+command = [sys.executable, "-m", "logd", "console", "--port", "0", "-b", sys.argv[1]]
+with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as console:
+    try:
+        server = http.client.HTTPConnection(console.stdout.readline().strip().split("//")[1])
+        server.request("GET", "/")
+        print(ascii(server.getresponse().read().decode()))
+    finally:
+        console.terminate()
+"""
 _READ_TWICE = """
 import itertools, sys
 from logd_client import Consumer, Producer
@@ -100,6 +112,10 @@ class Environment(NamedTuple):
             said = log.read()
         assert code == 0, said
         assert "cannot be guarded" not in said
+
+    def console_page(self, address: str) -> str:
+        """The overview, from a console of this environment."""
+        return self.run("python", "-c", _OPEN_THE_CONSOLE, address)
 
     def do_the_job(self) -> dict[str, str]:
         """Produce and consume from the shell and from Python; return the versions in use."""

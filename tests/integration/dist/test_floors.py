@@ -83,6 +83,11 @@ def test_the_node_works(oldest: Environment, record_figure: Callable[[str, str],
     record_figure("logd", " ".join(floors_of(ROOT)))
 
 
+def test_the_console_works(oldest: Environment) -> None:
+    with oldest.node() as address:
+        assert "<h1>Overview</h1>" in oldest.console_page(address)
+
+
 @pytest.mark.parametrize(("words", "code"), [("produce --help", 0), ("prodce", 2), ("get", 2)])
 def test_help_and_usage_errors_work(oldest: Environment, words: str, code: int) -> None:
     said = oldest.shell(f"set +e; logd {words} 2>&1; echo $?")

@@ -194,6 +194,15 @@ def test_the_readmes_group_and_commands_work_in_order(installed: Environment, ad
         assert line in said
 
 
+def test_the_wheel_holds_the_console(
+    wheels: dist.Wheels, installed: Environment, address: str
+) -> None:
+    paths = (ROOT / "logd" / "console").rglob("*.*")
+    files = {str(path.relative_to(ROOT)) for path in paths if path.suffix != ".pyc"}
+    assert files <= set(names_in(wheels.node))
+    assert "<h1>Overview</h1>" in installed.console_page(address)
+
+
 def test_the_version_is_that_of_the_wheel(wheels: dist.Wheels, installed: Environment) -> None:
     version = installed.run("logd", "--version").split()[-1]
     assert all(f"-{version}-" in wheel.name for wheel in wheels)
