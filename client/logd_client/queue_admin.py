@@ -74,7 +74,7 @@ class QueueAdmin:
     ) -> tuple[list[StoredJob], str | None]:
         """Up to `limit` of `jobs`, and the `cursor` of the next page; None after the last.
 
-        It looks at about 1 000 jobs, so with `where` a page before the last may be short or empty.
+        It reads about 1 000 jobs or 8 MiB, so a page before the last may be short or empty.
         """
         calls = self._calls()
         jobs, behind = self._life.run(one_page(calls, state, where, limit, cursor), "page")
@@ -86,13 +86,15 @@ class QueueAdmin:
         by: Literal["error", "type"] = "error",
         where: Where = None,
         limit: int | None = None,
+        max_bytes: int | None = None,
         on_progress: Callable[[int], object] | None = None,
     ) -> Failures:
         """Count the failed jobs, or the newest `limit`, by their error or by its class.
 
-        `on_progress` gets the number of jobs that are counted so far.
+        It stops early after about `max_bytes` of data and tracebacks. `on_progress` gets the
+        number of jobs that are counted so far.
         """
-        grouping = Grouping(self._calls(), by, where, limit)
+        grouping = Grouping(self._calls(), by, where, limit, max_bytes)
         while not grouping.finished:
             self._life.run(grouping.step(), "failures")
             if on_progress is not None:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from typing import Final
 
-from logd_client._config import choice
+from logd_client._config import choice, integer
 from logd_client._core.job_conditions import Where, digest_of, type_of
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._jobs.listing import Listing
@@ -21,8 +22,11 @@ _SPELLED_MAX: Final = 200
 class Grouping:
     """The groups of failed jobs, counted a page at a time from the newest failure back."""
 
-    def __init__(self, calls: QueueCalls, by: str, where: Where, limit: int | None) -> None:
+    def __init__(
+        self, calls: QueueCalls, by: str, where: Where, limit: int | None, max_bytes: int | None
+    ) -> None:
         choice("by", by, ("error", "type"))
+        self._max_bytes = math.inf if max_bytes is None else integer("max_bytes", max_bytes, 1)
         self._by_type = by == "type"
         self._listing = Listing(calls, "failed", where, limit)
         self._listing.spread(limit if not where else None)
@@ -31,7 +35,7 @@ class Grouping:
 
     @property
     def finished(self) -> bool:
-        return self._listing.finished
+        return self._listing.finished or self._listing.read_bytes >= self._max_bytes
 
     async def step(self) -> None:
         for job in await self._listing.step():

@@ -19,8 +19,9 @@ from logd_client.queue_values import JobInfo
 
 #: Jobs in one response, and in one change.
 PAGE_JOBS: Final = 500
-#: A page with a condition stops looking after so many jobs.
+#: A page with a condition stops looking after so many jobs, and any page after so many bytes.
 PAGE_READS_MAX: Final = 1_000
+PAGE_BYTES_MAX: Final = 8 * 2**20
 #: A listing that is spread over many partitions reads at least so many of each at once.
 _SPREAD_JOBS_MIN: Final = 10
 _PLACE: Final = r"([0-9]{1,9})(?:\.(-?[0-9]{1,18})\.(-?[0-9]{1,18}))?"
@@ -30,6 +31,11 @@ _STEP_MS: Final = 50
 
 def _added_ms(job: JobInfo) -> int:
     return job.record.timestamp_ms if job.record else 0
+
+
+def _size(job: JobInfo) -> int:
+    value = job.record.value if job.record else None
+    return len(value or b"") + len(job.traceback) + len(job.raw_result)
 
 
 #: How the partitions' lists of each state are interleaved.
@@ -64,8 +70,8 @@ class Listing:
         #: Partitions that an earlier listing has finished.
         self._passed: set[int] = set()
         self._spread: int | None = None
-        #: Jobs that were looked at, matching or not.
-        self.read = 0
+        #: Jobs that were looked at, matching or not, and about the size of those that arrived.
+        self.read = self.read_bytes = 0
 
     def spread(self, jobs: int | None) -> None:
         """Size the pages so that the first ones of all partitions have about twice `jobs`."""
@@ -140,6 +146,7 @@ class Listing:
                 break
         self._pages[partition], self._cursors[partition] = deque(jobs), cursor
         self._starts[partition] = start, len(jobs)
+        self.read_bytes += sum(map(_size, jobs))
         self._advance(partition)
 
     def _advance(self, partition: int) -> None:
@@ -160,6 +167,8 @@ async def one_page(
     jobs: list[JobInfo] = []
     while not listing.finished and listing.read < PAGE_READS_MAX:
         jobs += await listing.step()
+        if listing.read_bytes >= PAGE_BYTES_MAX:
+            break
     return jobs, await listing.cursor()
 
 

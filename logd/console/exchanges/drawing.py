@@ -35,7 +35,7 @@ class Edge(NamedTuple):
         """What a message needs to follow it."""
         routing = self.source.delayed_type or self.source.type
         if self.is_alternate:
-            return "no binding matches"
+            return "anything else"
         if routing == "fanout":
             return "any message"
         if routing == "headers":

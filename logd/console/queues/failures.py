@@ -13,8 +13,9 @@ from logd.console.queues.links import NamedQueue
 from logd.console.queues.operations import Operation, Operations, Work
 from logd.console.web import Clients, Problem, Response, Visit
 
-#: A queue's page groups so many of the newest failures.
+#: A queue's page groups so many of the newest failures, or fewer if they are large.
 NEWEST: Final = 1_000
+NEWEST_BYTES: Final = 8 * 2**20
 #: A change that takes longer gets a page with its progress.
 PATIENCE_S: Final = 3.0
 #: A count ends when no page has asked for it for so long.
@@ -47,7 +48,7 @@ async def newest_groups(visit: Visit, queue: NamedQueue, counts: QueueCounts) ->
     key = (queue.name, by, counts.failed, counts.totals.failed, time.monotonic() // _CACHED_S)
     if visit.wants_events and key in cache:
         return cache[key]
-    found = cache[key] = await queue.admin.failures(by=by, limit=NEWEST)
+    found = cache[key] = await queue.admin.failures(by=by, limit=NEWEST, max_bytes=NEWEST_BYTES)
     if len(cache) > _CACHED_MAX:
         del cache[next(iter(cache))]
     return found

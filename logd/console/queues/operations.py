@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import secrets
 import time
 from collections.abc import Callable, Coroutine
@@ -13,6 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd.console.web import Clients, Problem
 
+_log = logging.getLogger("logd.console")
 RUNNING_MAX: Final = 4
 KEPT_MAX: Final = 32
 
@@ -40,7 +42,7 @@ class Operation:
             return "running"
         if self.task.cancelled():
             return "stopped"
-        return "failed" if self.error or self.task.exception() else "done"
+        return "failed" if self.error else "done"
 
     async def wait(self, seconds: float) -> None:
         await asyncio.wait([self.task], timeout=seconds)
@@ -87,3 +89,6 @@ async def _noting_errors(operation: Operation, work: Work) -> None:
         await work(operation)
     except LogdError as error:
         operation.error = error
+    except Exception:
+        _log.exception("%s has failed", operation.line)
+        operation.error = LogdError("the console has failed", hint="its log has the traceback")

@@ -35,7 +35,7 @@ async def queues(visit: Visit) -> Response:
     wanted = visit.text("q").casefold()
     paged = visit.paged([name for name in every if wanted in name.casefold()], _QUEUES_A_PAGE)
     counts = await _counts(visit, paged.items)
-    context = {"paged": paged, "total": len(every), "counts": counts, "seen": seen}
+    context: dict[str, Any] = {"paged": paged, "total": len(every), "counts": counts, "seen": seen}
     return visit.page("queues/list.html", sparkline=sparkline, **context)
 
 

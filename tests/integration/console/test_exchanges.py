@@ -34,11 +34,9 @@ async def test_a_key_is_tried_and_published(console):
     page = await console.get("/exchanges")
     assert f"{NAME} *.paid {NAME} queue" in text_of(page)
     tried = await console.get("/exchanges", exchange=NAME, key="eu.paid")
-    assert f"It goes to 1 queue logd exchange route '{NAME[:20]}" in text_of(tried)
-    assert (text_of(tried).count("matches", text_of(tried).index("Route")), len(lit(tried))) == (
-        2,
-        3,
-    )
+    assert f"It goes to 1 queue {NAME} logd exchange route '{NAME[:20]}" in text_of(tried)
+    assert f"*.paid {NAME} queue matches" in text_of(tried)
+    assert (text_of(tried).count("matches"), len(lit(tried))) == (1, 3)
     other = await console.get("/exchanges", exchange=NAME, key="other")
     assert "exchanges-edge lit alternate" in lit(other)
     sent = await console.post("/exchanges/publish", exchange=NAME, key="eu.paid", body="a\r\nb")

@@ -136,7 +136,8 @@ async def test_a_flow_is_followed_down_and_up(console, app, monkeypatch):
     leaf = await console.get("/queues/q/jobs/leaf")
     assert "held total root in q · 0 of 2 ended held sum mid in other" in text_of(leaf)
     assert links(leaf, "/jobs/")[:2] == ["/queues/q/jobs/root", "/queues/other/jobs/mid"]
-    monkeypatch.setattr(job, "HISTORY_RECORDS_MAX", 0)
+    monkeypatch.setattr(job, "SMALL_BYTES", 0)
+    monkeypatch.setattr(job, "NEAR_RECORDS", 0)
     (history,) = links(await console.get("/queues/q/jobs/root"), "history=")
     assert "added" in text_of(await console.get(history))
 

@@ -53,6 +53,16 @@ async def test_jobs_beyond_the_most_groups_are_counted_together(cluster, monkeyp
 
 
 @in_memory
+async def test_large_jobs_end_a_count_and_a_page_early(cluster, monkeypatch):
+    monkeypatch.setattr("logd.runtime.queues.inspection.PAGE_BYTES", 1)
+    monkeypatch.setattr("logd_client._jobs.listing.PAGE_BYTES_MAX", 1_000)
+    queue = await failed_queue(cluster, ["x" * 600] * 5)
+    found = await queue.failures(max_bytes=1_000)
+    jobs, cursor = await queue.page("failed")
+    assert (found.complete, found.counted < 3, len(jobs) < 3, bool(cursor)) == (0, 1, 1, 1)
+
+
+@in_memory
 async def test_a_job_that_is_retried_after_its_selection_is_not_discarded(cluster, monkeypatch):
     queue = await failed_queue(cluster, ["E", "E"])
     first, second = await queue.failed()
