@@ -21,7 +21,10 @@ async def behind(console, group="g"):
 
 async def test_groups_show_their_lag_and_topics_their_groups(console):
     await behind(console)
-    assert "g empty 0 t 6 " in text_of(await console.get("/groups"))
+    async with console.events("/groups") as events:
+        # The lag comes with the first sample.
+        while "g empty 0 t 6 " not in text_of((await anext(events))["html"]):
+            pass
     assert "No group matches" in text_of(await console.get("/groups", topic="other"))
     text = text_of(await console.get("/groups/g"))
     assert "Lag 6 records" in text
