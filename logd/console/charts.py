@@ -22,7 +22,7 @@ _HEIGHT: Final = 200
 #: Points further apart are not joined: nothing is known of the time between them.
 _GAP_MS: Final = 90_000
 #: The lengths of the time axis in seconds, each with the distance of its labels.
-_SPANS: Final = ((60, 20), (180, 60), (360, 120), (900, 300), (1800, 600), (3600, 1200))
+_SPANS: Final = ((60, 20), (120, 30), (240, 60), (480, 120), (900, 300), (1800, 600), (3600, 900))
 _SPARK_POINTS: Final = 40
 
 _Run = list[tuple[float, float]]
@@ -85,9 +85,10 @@ def _plot(label: str, lines: list[Series], highest: float) -> Markup:
     span_s, every_s = next((each for each in _SPANS if each[0] >= covered_s), _SPANS[-1])
     step = _round_step(highest)
     steps = max(math.ceil(highest / step), 2)
+    largest = max(lines, key=lambda line: sum(value or 0 for _, value in line))
     drawn = Markup().join(
         Markup('<g class="chart-{}">{}</g>').format(
-            number, _paths(line, end_ms, span_s * 1000, step * steps, filled=number == 1)
+            number, _paths(line, end_ms, span_s * 1000, step * steps, filled=line is largest)
         )
         for number, line in reversed(list(enumerate(lines, 1)))
     )

@@ -53,6 +53,7 @@ class _Part:
     def __init__(self, take: Callable[[], Awaitable[None]], every_s: float) -> None:
         self.take = take
         self.every_s = every_s
+        self.took_s = 0.0
         self.due = asyncio.Event()
         self.fresh = asyncio.Event()
 
@@ -168,7 +169,9 @@ class Sampler:
         if name in ("cluster", "nodes"):
             # These are slow when a node is silent, which is when they matter.
             return part.every_s
-        return min(max(part.every_s, (_steady_s() - began_s) * REST_FACTOR), REST_S_MAX)
+        # One slow sample may have been a new connection or a failover.
+        before_s, part.took_s = part.took_s, _steady_s() - began_s
+        return min(max(part.every_s, min(before_s, part.took_s) * REST_FACTOR), REST_S_MAX)
 
     def _forget(self, name: str) -> None:
         self._seen.forget(name)

@@ -12,9 +12,9 @@ from logd.model.units import rough_duration, rough_size
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
-from logd.reports.health import cluster_health, is_hanging
+from logd.reports.health import is_hanging, partition_problems
 from logd.reports.no_quorum import no_quorum
-from logd.reports.nodes import FENCED, NOT_REGISTERED, SILENT
+from logd.reports.nodes import FENCED, NOT_REGISTERED, SILENT, states_of
 from logd.reports.times import format_figure, format_time
 from logd.reports.transactions import age_ms
 
@@ -31,7 +31,7 @@ SCHEDULE_LATE_MS: Final = 10_000
 CERTIFICATE_MS_MIN: Final = 14 * 86_400_000
 
 _UNDER_REPLICATED: Final = ("cluster", "partitions", "--under-replicated")
-#: The problems of `cluster_health` that concern partitions: severity, title and command.
+#: For each of `partition_problems`: severity, title and command.
 _OF_PARTITIONS: Final = {
     "leaderless": (CRITICAL, "Partitions have no leader", _UNDER_REPLICATED),
     "leaderless_damaged": (CRITICAL, "Partitions wait for a repair", _UNDER_REPLICATED),
@@ -105,7 +105,11 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
         cause = f"It does not answer at {node.address}."
         if node.state == NOT_REGISTERED:
             cause = "It has not joined the cluster."
-        remedy = f"If its disk is lost, run `logd node replace {node.id}` first. Start it again"
+        remedy = "Start it again"
+        if len(seen.answers) > 1 and node.address.startswith("127."):
+            remedy += f", with `logd dev start {node.id}` or"
+        elif len(seen.answers) > 1:
+            remedy += f", after `logd node replace {node.id}` if its disk is lost"
         title = f"{who} is down"
         yield Finding("node_down", CRITICAL, title, cause, remedy, command(*_SERVE), name=name)
     elif node.state in (FENCED, SILENT):
@@ -162,11 +166,11 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
         title, remedy = "The cluster has no controller", "See which voters are missing"
         nodes = command("cluster", "nodes")
         yield Finding("no_controller", CRITICAL, title, _sentence(cause), remedy, nodes)
-    for kind, words in cluster_health(cluster, seen.troubled, (), {}).problems:
-        if kind in _OF_PARTITIONS:
-            severity, title, shows = _OF_PARTITIONS[kind]
-            remedy = "Replicas catch up by themselves once their nodes run. See what each waits for"
-            yield Finding(kind, severity, title, _sentence(words), remedy, command(*shows))
+    users_first = sorted(seen.troubled, key=lambda topic: topic.internal)
+    for kind, words in partition_problems(users_first, states_of(cluster.members), named_max=3):
+        severity, title, shows = _OF_PARTITIONS[kind]
+        remedy = "Start the nodes that are down, and see what is left"
+        yield Finding(kind, severity, title, _sentence(words), remedy, command(*shows))
 
 
 def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:

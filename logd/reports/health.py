@@ -69,7 +69,7 @@ def cluster_health(
             for node_id, said in sorted({**answering, cluster.node_id: own}.items())
             for name, message in said
         ),
-        *_of_partitions(topics, states_of(cluster.members)),
+        *partition_problems(topics, states_of(cluster.members)),
     ]
     if any(topic.name == RESTORE_TOPIC for topic in topics):
         problems.append(Problem("restoring", "`logd backup restore` runs, or has to be run again"))
@@ -182,7 +182,10 @@ def _of_quorum(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Pro
         )
 
 
-def _of_partitions(topics: Sequence[TopicInfo], states: Mapping[int, str]) -> Iterator[Problem]:
+def partition_problems(
+    topics: Sequence[TopicInfo], states: Mapping[int, str], named_max: int = _NAMED_MAX
+) -> Iterator[Problem]:
+    """One problem of each kind, which names the first `named_max` partitions that have it."""
     leaderless, broken, refusing, behind, damaged = [], [], [], [], []
     why: dict[int, str] = {}
     for topic in topics:
@@ -217,6 +220,6 @@ def _of_partitions(topics: Sequence[TopicInfo], states: Mapping[int, str]) -> It
         ("damaged", "with damaged ranges (logd topic describe lists them)", damaged),
     ):
         if names:
-            more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
+            more = f" and {len(names) - named_max} more" if len(names) > named_max else ""
             count = counted(len(names), "partition")
-            yield Problem(kind, f"{count} {words}: {', '.join(names[:_NAMED_MAX])}{more}")
+            yield Problem(kind, f"{count} {words}: {', '.join(names[:named_max])}{more}")

@@ -35,9 +35,10 @@ class Slopes:
         while len(samples) > 1 and samples[1][0] <= at_ms - self._window_ms:
             samples.popleft()
         slopes = {name: self._slope(name, value, at_ms) for name, value in values.items()}
-        # Samples that come in quick succession would only take memory.
-        if not samples or at_ms - samples[-1][0] >= self._window_ms / 10:
-            samples.append((at_ms, values))
+        # Of samples in quick succession, the newest is enough.
+        if len(samples) > 1 and at_ms - samples[-2][0] < self._window_ms / 10:
+            samples.pop()
+        samples.append((at_ms, values))
         return slopes
 
     def _slope(self, name: str, value: int | None, at_ms: int) -> float | None:

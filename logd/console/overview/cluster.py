@@ -22,11 +22,11 @@ from logd.reports.security import security_document
 
 T = TypeVar("T")
 
-#: The lists of the page, each with the number of its rows. `?show=` pages through one.
+#: The lists of the page. `?show=` pages through one.
 _LISTS: Final = ("partitions", "transactions", "users", "rules")
 _FIRST_ROWS: Final = 10
 #: A list that waits for a lost node must not hold back the page that names that node.
-_LIST_S: Final = 2.0
+_LIST_S: Final = 3.0
 
 
 class _Listed(NamedTuple):

@@ -42,6 +42,7 @@ def test_once_as_json(filled):
     ]
     assert [each["group"] for each in found["groups"]] == [GROUP]
     assert [(each["name"], each["waiting"]) for each in found["queues"]] == [("emails", 1)]
+    assert found["queues"][0]["per_second"] == {"added": 0, "done": 0, "failed": 0}
     assert found["attention"][0]["command"] == "logd worker run MODULE:APP --queue emails"
 
 
@@ -118,7 +119,10 @@ def test_a_signal_restores_the_terminal(filled, number, code):
 
 
 def test_the_screen_survives_an_outage(shell, tmp_path):
-    with RealNode(tmp_path) as node, top_in_terminal(shell, "-b", node.address) as (terminal, top):
+    with (
+        RealNode(tmp_path / "node") as node,
+        top_in_terminal(shell, "-b", node.address) as (terminal, top),
+    ):
         terminal.until(b"Nothing needs attention")
         node.kill()
         terminal.until(b"Node 1 is down")

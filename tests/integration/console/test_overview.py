@@ -111,9 +111,7 @@ async def test_each_user_sees_what_it_may_describe(console):
     await set_mode(console.node, "enforced")
 
     await console.login("root", "a long password")
-    page = await showing(console, "/cluster", lambda text: "Node 1" in text)
-    assert_inert(page)
-    assert "Show all 12" in text_of(page)
+    assert_inert(await showing(console, "/cluster", lambda text: "Show all 12" in text))
     assert "<b>10" in text_of(await console.get("/cluster", show="rules"))
     await showing(console, "/", lambda text: "secret" in text)
 

@@ -59,6 +59,7 @@ def test_any_killed_node_is_named_at_once_and_cleared_when_it_is_back(victim):
             assert (down.title, down.name) == (f"Node {victim} is down", str(victim))
             behind = await watcher.finds("under_replicated", 30)
             assert f"node {victim} is" in behind.cause
+            assert "t-0" in behind.cause
             await cluster.restart(victim)
             await watcher.until(lambda found: "node_down" not in found, 4)
             await watcher.until(lambda found: not found, 40)
