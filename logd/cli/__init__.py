@@ -14,4 +14,5 @@ input                       parsers of arguments, stdin, passwords and files
 process                     start, imports, signals and streams of the process
 options, exits              global options and exit codes
 node_for_tests              the child process of `logd.testing.serve`
+console_process             the console of `logd serve --dev` and `logd dev up`
 """

@@ -69,6 +69,7 @@ class Invocation:
 
 
 _META_KEY = "logd.cli.invocation"
+CONSOLE_PORT_DEFAULT = 7188
 
 
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Check everything, change nothing.")]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from functools import cache
-from pathlib import Path
+from pathlib import PurePath
 from typing import Final
 
 import jinja2
@@ -13,7 +13,6 @@ from markupsafe import Markup
 from logd.console import charts, formats, values
 from logd.reports.commands import command, command_on
 
-_HERE: Final = Path(__file__).parent
 _MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 
@@ -30,7 +29,7 @@ def _as_text(value: object) -> object:
 def environment() -> jinja2.Environment:
     """The templates. Each is compiled at its first use."""
     made = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(_HERE / "templates"),
+        loader=jinja2.PackageLoader("logd.console"),
         autoescape=True,
         finalize=_as_text,
         undefined=jinja2.StrictUndefined,
@@ -50,10 +49,14 @@ def environment() -> jinja2.Environment:
 @cache
 def static_files() -> dict[str, tuple[bytes, str]]:
     """Content and media type by name. console.css is all style sheets, base.css first."""
-    paths = sorted((_HERE / "static").iterdir(), key=lambda path: (path.stem != "base", path.name))
-    found = {path.name: path.read_bytes() for path in paths if path.suffix in (".js", ".svg")}
-    found["console.css"] = b"\n".join(path.read_bytes() for path in paths if path.suffix == ".css")
-    return {name: (data, _MEDIA_TYPES[Path(name).suffix]) for name, data in found.items()}
+    loader, plain = jinja2.PackageLoader("logd.console", "static"), jinja2.Environment()
+    found: dict[str, tuple[bytes, str]] = {}
+    for name in sorted(loader.list_templates(), key=lambda name: (name != "base.css", name)):
+        if media_type := _MEDIA_TYPES.get(PurePath(name).suffix):
+            served = "console.css" if media_type == "text/css" else name
+            before = found[served][0] if served in found else b""
+            found[served] = (before + loader.get_source(plain, name)[0].encode(), media_type)
+    return found
 
 
 def _static_version() -> str:

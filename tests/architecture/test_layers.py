@@ -19,6 +19,7 @@ pytestmark = pytest.mark.slow
 
 PACKAGES = [
     "logd/cli",
+    "logd/console",
     "logd/testing",
     "logd/reports",
     "logd/rpc",
@@ -130,6 +131,8 @@ def test_a_tree_without_imports_keeps_every_contract(tmp_path: Path, lint) -> No
         ("layers", "logd/node/x.py", "import logd.rpc"),
         ("layers", "logd/reports/x.py", "import logd.cli"),
         ("reports", "logd/reports/x.py", "import logd.node"),
+        ("console", "logd/console/x.py", "import logd.node"),
+        ("console", "logd/console/x.py", "import logd_client._engine"),
         ("node-layers", "logd/node/broker.py", "import logd.node.access"),
         ("node", "logd/node/x.py", "import logd_proto.v1"),
         ("edges", "logd/rpc/x.py", "import logd.node.broker"),

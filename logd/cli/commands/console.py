@@ -10,8 +10,7 @@ from logd_wire.errors import LogdError
 from logd_wire.security_names import FILES
 
 from logd.cli.exits import UsageProblem
-from logd.cli.local import CONSOLE_PORT_DEFAULT
-from logd.cli.options import Invocation, command, invocation_of
+from logd.cli.options import CONSOLE_PORT_DEFAULT, Invocation, command, invocation_of
 
 HELP = """Serve the web console until Ctrl-C or SIGTERM, and print its address.
 

@@ -14,8 +14,14 @@ from logd_wire.errors import InvalidConfigError
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.text_files import NotText, read_text
-from logd.cli.local import CONSOLE_PORT_DEFAULT
-from logd.cli.options import ConsolePort, Invocation, NoConsole, command, invocation_of
+from logd.cli.options import (
+    CONSOLE_PORT_DEFAULT,
+    ConsolePort,
+    Invocation,
+    NoConsole,
+    command,
+    invocation_of,
+)
 
 if TYPE_CHECKING:
     from logd.model.listeners import ListenersSection

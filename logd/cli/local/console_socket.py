@@ -14,7 +14,7 @@ import sys
 import threading
 from collections.abc import Callable
 
-MODULE = ("-m", "logd.cli.local.console")
+MODULE = ("-m", "logd.cli.console_process")
 _HOST = "127.0.0.1"
 _STARTS_MAX = 5
 

@@ -140,7 +140,7 @@ def test_what_cannot_be_served_is_refused(node, flags, refusal):
 @pytest.mark.slow
 def test_no_command_imports_the_web_libraries_before_it_needs_them(shell):
     program = (
-        "import sys, logd.app, logd.console, logd.cli.local.console\n"
+        "import sys, logd.app, logd.console, logd.cli.console_process\n"
         "from logd.cli.tree import COMMANDS; list(COMMANDS.values())\n"
         "print(sorted({'jinja2', 'starlette', 'uvicorn'} & set(sys.modules)))"
     )
