@@ -21,8 +21,18 @@ _WIDTH: Final = 1000
 _HEIGHT: Final = 200
 #: Points further apart are not joined: nothing is known of the time between them.
 _GAP_MS: Final = 90_000
-#: The lengths of the time axis in seconds, each with the distance of its labels.
-_SPANS: Final = ((60, 20), (120, 30), (240, 60), (480, 120), (900, 300), (1800, 600), (3600, 900))
+_SPAN_S_MIN: Final = 30
+#: Up to which length of the time axis its labels have which distance, in seconds.
+_SPANS: Final = (
+    (40, 10),
+    (80, 20),
+    (120, 30),
+    (240, 60),
+    (480, 120),
+    (900, 300),
+    (1800, 600),
+    (3600, 900),
+)
 _SPARK_POINTS: Final = 40
 
 _Run = list[tuple[float, float]]
@@ -82,7 +92,8 @@ def _in_words(name: str, values: list[float], unit: str) -> str:
 def _plot(label: str, lines: list[Series], highest: float) -> Markup:
     end_ms = max(line[-1][0] for line in lines if line)
     covered_s = (end_ms - min(line[0][0] for line in lines if line)) / 1000
-    span_s, every_s = next((each for each in _SPANS if each[0] >= covered_s), _SPANS[-1])
+    span_s = max(math.ceil(covered_s), _SPAN_S_MIN)
+    _, every_s = next((each for each in _SPANS if each[0] >= span_s), _SPANS[-1])
     step = _round_step(highest)
     steps = max(math.ceil(highest / step), 2)
     largest = max(lines, key=lambda line: sum(value or 0 for _, value in line))

@@ -9,13 +9,12 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from logd.reports.times import format_bytes, format_time
+from logd.reports.times import format_bytes, format_duration, format_time
 
 NOTHING: Final = "\N{EN DASH}"
 #: Not printable to Python, but part of ordinary text.
 _KEPT: Final = frozenset("\n\t\N{NO-BREAK SPACE}\N{IDEOGRAPHIC SPACE}\u200c\u200d\u202f")
 _UNUSUAL: Final = re.compile(r"[^ -~\n\t]+")
-_UNITS: Final = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 
 def _escaped(found: re.Match[str]) -> str:
@@ -68,17 +67,7 @@ def rate(per_second: float | None) -> str:
 
 def duration(ms: float | None, parts: int = 2) -> str:
     """`250 ms`, `4.2 s`, `3 min 20 s`: the largest unit, and `parts` units in all."""
-    if ms is None or ms < 0:
-        return NOTHING
-    if 0 < ms < 1_000:
-        return f"{ms:.0f} ms"
-    if ms < 10_000:
-        return f"{round(ms / 1_000, 1):g} s"
-    seconds, words = round(ms / 1_000), []
-    for unit, length in [each for each in _UNITS if each[1] <= seconds][:parts]:
-        count, seconds = divmod(seconds, length)
-        words += [f"{count:,} {unit}"] * bool(count)
-    return " ".join(words)
+    return NOTHING if ms is None or ms < 0 else format_duration(ms, parts)
 
 
 def _ms(moment: float | datetime | None) -> int:

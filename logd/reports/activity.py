@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 RATE_WINDOW_MS: Final = 10_000
 #: Lag rises and falls with each commit, so its trend needs longer.
 TREND_WINDOW_MS: Final = 30_000
+#: Twice the interval at which consumers commit by default.
+KEEPING_UP_MS: Final = 10_000
 DOWN: Final = "down"
 
 #: The parts of a cluster that are sampled, each with the measures that have a history.
@@ -65,6 +67,11 @@ class GroupFigures(NamedTuple):
     topics: tuple[str, ...]
     rate: float | None
     growth: float | None
+
+    @property
+    def keeps_up(self) -> bool:
+        """Whether its lag is no more than what its members read between two commits."""
+        return self.members > 0 and self.lag_ms is not None and self.lag_ms <= KEEPING_UP_MS
 
     @property
     def catch_up_s(self) -> float | None:
@@ -336,7 +343,7 @@ def activity_document(seen: Activity) -> dict[str, Any]:
         "groups": [
             {
                 "group": each.name,
-                **_picked(each, "state", "members", "lag", "lag_ms", "topics"),
+                **_picked(each, "state", "members", "lag", "lag_ms", "keeps_up", "topics"),
                 "records_per_second": _rounded(each.rate),
                 "catch_up_s": _rounded(each.catch_up_s),
             }

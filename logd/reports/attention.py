@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from logd_wire.words import counted
 
-from logd.model.units import rough_duration, rough_size
+from logd.model.units import rough_size
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
 from logd.reports.health import is_hanging, partition_problems
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, NOT_REGISTERED, SILENT, states_of
-from logd.reports.times import format_figure, format_time
+from logd.reports.times import format_duration, format_figure, format_time
 from logd.reports.transactions import age_ms
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
     end_ms = node.certificate_end_ms
     if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
         is_over = end_ms <= now_ms
-        when = "has expired" if is_over else f"expires in {rough_duration(end_ms - now_ms)}"
+        when = "has expired" if is_over else f"expires in {format_duration(end_ms - now_ms)}"
         yield Finding(
             "certificate_expiring",
             CRITICAL if is_over else WARNING,
@@ -174,7 +174,7 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
 
 
 def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:
-    name, age = found.transactional_id, rough_duration(age_ms(found, now_ms) or 0)
+    name, age = found.transactional_id, format_duration(age_ms(found, now_ms) or 0)
     where = ", ".join(map(partition_name, found.partitions[:3])) or "its partitions"
     if len(found.partitions) > 3:
         where += f" and {len(found.partitions) - 3} more"
@@ -189,11 +189,11 @@ def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:
 def _of_group(group: GroupFigures) -> Iterator[Finding]:
     if not group.lag:
         return
-    name, age = group.name, rough_duration(group.lag_ms or 0)
+    name, age = group.name, format_duration(group.lag_ms or 0)
     behind = f"It is {counted(group.lag, 'record')} behind, the oldest from {age} ago"
     if not group.members:
         title, cause = f"Group {name} is behind and has no members", f"{behind}."
-        remedy = "Start its consumers, or `logd group delete` it. See what it reads"
+        remedy = "Start its consumers; this shows what they read"
         mends = _about("group describe", name)
         yield Finding("group_idle", WARNING, title, cause, remedy, mends, "group", name)
     elif (group.lag_ms or 0) >= LAG_MS_MAX and group.catch_up_s is None:
@@ -217,14 +217,15 @@ def _of_queue(queue: QueueFigures) -> Iterator[Finding]:
     if counts.waiting and (counts.paused or not counts.sessions):
         cause = (
             f"{counted(counts.waiting, 'job waits', 'jobs wait')}, "
-            f"the oldest for {rough_duration(counts.oldest_waiting_ms)}."
+            f"the oldest for {format_duration(counts.oldest_waiting_ms)}."
         )
         if counts.paused:
             resume = _about("queue resume", name)
             yield finding("queue_paused", f"Queue {name} is paused", cause, "Resume it", resume)
         else:
             run = command("worker", "run", "MODULE:APP", "--queue", name)
-            yield finding("no_workers", f"Queue {name} has no workers", cause, "Start one", run)
+            remedy = "Start a worker, or the AMQP consumer if it has one"
+            yield finding("no_workers", f"Queue {name} has no workers", cause, remedy, run)
     if counts.failed:
         yield finding(
             "failed_jobs",
@@ -244,7 +245,7 @@ def _of_schedule(queue: QueueFigures, at_ms: int) -> Iterator[Finding]:
             "schedule_late",
             WARNING,
             f"Schedule {schedule.name} of queue {queue.name} is late",
-            f"Its tick was due {rough_duration(late_ms)} ago. The queue's leader {why}.",
+            f"Its tick was due {format_duration(late_ms)} ago. The queue's leader {why}.",
             "Ticks go on when the leader does. See what it lacks",
             command("cluster", "health"),
             "queue",

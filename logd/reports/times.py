@@ -93,3 +93,17 @@ def format_figure(value: float) -> str:
     if value >= 99.95:
         return f"{value:,.0f}"
     return f"{value:.{1 if value >= 1 else 2}f}".rstrip("0").rstrip(".")
+
+
+def format_duration(ms: float, parts: int = 2) -> str:
+    """`250 ms`, `4.2 s`, `3 min 20 s`: the largest unit, and `parts` units in all."""
+    if 0 < ms < 1_000:
+        return f"{ms:.0f} ms"
+    if ms < 10_000:
+        return f"{round(ms / 1_000, 1):g} s"
+    units = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+    seconds, words = round(ms / 1_000), []
+    for unit, length in [each for each in units if each[1] <= seconds][:parts]:
+        count, seconds = divmod(seconds, length)
+        words += [f"{count:,} {unit}"] * bool(count)
+    return " ".join(words)

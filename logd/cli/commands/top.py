@@ -49,7 +49,7 @@ def top(
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", "-J", help="The same as -F json.")] = False,
 ) -> None:
-    from logd.cli.actions import top_watch
+    from logd.cli.top import watch
 
     invocation = invocation_of(ctx)
     if as_json:
@@ -62,9 +62,9 @@ def top(
     is_table = invocation.format in (None, Format.TABLE, Format.WIDE)
     is_screen = sys.stdout.isatty() and invocation.environ.get("TERM") != "dumb"
     if is_screen and is_table and not once:
-        top_watch.show_live(invocation, interval_s or 1.0, number)
+        watch.show_live(invocation, interval_s or 1.0, number)
     else:
-        top_watch.print_samples(invocation, interval_s, number)
+        watch.print_samples(invocation, interval_s, number)
 
 
 def _seconds(text: str) -> float:

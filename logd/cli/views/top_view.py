@@ -152,7 +152,7 @@ class _Cells:
         return rough_duration(round(value_ms)) if value_ms and not self._plain else round(value_ms)
 
     def group(self, each: GroupFigures) -> list[Any]:
-        catch_up_ms = each.catch_up_s and each.catch_up_s * 1000
+        catch_up_ms = 0 if each.keeps_up else each.catch_up_s and each.catch_up_s * 1000
         behind = [each.lag, self.span(each.lag_ms), self.span(catch_up_ms)]
         return [each.name, each.members, self.rate(each.rate), *behind]
 

@@ -56,7 +56,7 @@ def test_a_chart_has_words_and_gaps_and_keeps_names_as_text():
     drawn = chart(HOSTILE, {HOSTILE: line}, "/s")
     assert_inert(str(drawn))
     assert "3/s at last, between 1/s and 4/s" in tags_of(drawn, "svg")[0]["aria-label"]
-    assert tags_of(drawn, "path")[-1]["d"] == "M250 150L292 0M375 100L375 100M958 100L1000 50"
+    assert tags_of(drawn, "path")[-1]["d"] == "M0 150L56 0M167 100L167 100M944 100L1000 50"
 
 
 @pytest.mark.parametrize("line", [[], [(0, None)], [(0, 5)]])

@@ -81,7 +81,7 @@ async def test_a_full_disk_and_a_certificate_near_its_end(tmp_path):
     ):
         page = await showing(console, "/", lambda text: "The disk of node 1 is full" in text)
         assert kinds(page) == ["disk_full", "certificate_expiring"]
-        for words in ("logd topic trim", "node 1 expires in 2d", "logd tls issue NAME --renew"):
+        for words in ("logd topic trim", "node 1 expires in 2 d", "logd tls issue NAME --renew"):
             assert words in text_of(page)
         assert "disk full" in text_of(await console.get("/cluster"))
 

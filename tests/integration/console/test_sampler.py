@@ -13,6 +13,7 @@ from logd_client import TopicPartition
 from logd.console.sampler import Sampler
 from logd.reports.attention import findings
 from logd.testing import run
+from logd.testing.cluster import address_of
 from tests.support.open_transactions import left_open
 from tests.support.rights import secure
 
@@ -67,6 +68,18 @@ def test_any_killed_node_is_named_at_once_and_cleared_when_it_is_back(victim):
     run(scenario, nodes=3)
 
 
+def test_a_silent_node_is_named_although_the_controller_counts_on_it():
+    async def scenario(cluster):
+        async with watching(cluster) as watcher:
+            assert await watcher.found() == {}
+            cluster.network.partition(lambda _client, address: address == address_of(3))
+            assert (await watcher.finds("node_down", 4)).name == "3"
+            assert not any(each.fenced for each in watcher.seen.cluster.members)
+            cluster.network.partition(None)
+
+    run(scenario, nodes=3)
+
+
 def test_a_schedule_is_late_while_its_queue_has_no_leader():
     async def scenario(cluster):
         config = {"queue": "true"}
@@ -117,7 +130,9 @@ def test_a_group_falls_behind_when_its_members_stand_still():
         await anext(aiter(consumer))
         async with watching(cluster) as watcher:
             assert await watcher.found() == {}
+            assert watcher.seen.groups["slow"].keeps_up
             behind = await watcher.finds("group_behind", 35)
+            assert not watcher.seen.groups["slow"].keeps_up
             assert "commit nothing" in behind.cause
             await consumer.commit()
             await watcher.until(lambda found: not found, 4)
