@@ -194,6 +194,12 @@ class FakeBroker:
     def image(self) -> ClusterImage:
         return self._machine.image
 
+    def steady_ms(self) -> int:
+        return 0
+
+    def local_partitions(self) -> list[Any]:
+        return []
+
     def _submit(self, command: Any) -> Any:
         outcome = self._machine.handle(command, 0)
         self._machine.replay(*outcome.records)

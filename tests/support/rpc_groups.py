@@ -39,6 +39,9 @@ class FakeGroups:
         self.now_ms = 0
         self.refusal: BaseException | None = None
 
+    def open_transactions(self) -> list[object]:
+        return []
+
     def _ready(self) -> Groups:
         if self.refusal is not None:
             raise self.refusal
