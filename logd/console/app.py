@@ -15,7 +15,7 @@ from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from logd.console import guard, paths
-from logd.console.logins import admit
+from logd.console.logins import admit, enter
 from logd.console.problems import Problem, problem_of
 from logd.console.rendering import static_files
 from logd.console.routes import ROUTES
@@ -137,7 +137,8 @@ async def _answer(visit: Visit) -> Response:
     ):
         return Response(found[0], media_type=found[1], headers={"cache-control": "max-age=86400"})
     try:
-        response = await _handle(visit)
+        is_link = visit.is_cross_site and request.method == "GET"
+        response = enter(visit) if is_link else await _handle(visit)
     except (LogdError, Problem) as error:
         response = _error_page(visit, problem_of(error, reading=request.method != "POST"))
     except ClientDisconnect:
@@ -145,7 +146,7 @@ async def _answer(visit: Visit) -> Response:
     except Exception:
         _log.exception("%s %s has failed", request.method, visit.url(*visit.segments))
         response = _error_page(visit, Problem(500, "The console's log has the traceback."))
-    if visit.cookie != request.cookies.get(visit.cookie_name):
+    if visit.cookie != request.cookies.get(visit.cookie_name) and not visit.is_cross_site:
         response.set_cookie(
             visit.cookie_name,
             visit.cookie,

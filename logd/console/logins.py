@@ -39,6 +39,21 @@ def _destination(visit: Visit) -> str:
     return wanted if visit.is_own(wanted) else visit.url()
 
 
+def enter(visit: Visit) -> Response:
+    """The answer to a link on another site: a page that asks again, this time with the cookie."""
+    is_second = visit.segments == ["enter"]
+    wanted = _destination(visit) if is_second else visit.here()
+    response = visit.page("enter.html", next=wanted)
+    if not is_second:
+        # Another URL, so that a browser that stays cross-site gets the link and not a loop.
+        response.headers["refresh"] = f"0; url={visit.url('enter', next=wanted)}"
+    return response
+
+
+async def _entered(visit: Visit) -> Response:
+    return RedirectResponse(_destination(visit), 303)
+
+
 def _form(visit: Visit, refusal: str = "", status: int = 200) -> Response:
     return visit.page("login.html", status=status, refusal=refusal, next=_destination(visit))
 
@@ -71,6 +86,7 @@ async def _log_out(visit: Visit) -> Response:
 
 
 ROUTES: Final = [
+    Route("GET", "/enter", _entered, public=True),
     Route("GET", "/login", _show, public=True),
     Route("POST", "/login", _log_in, public=True),
     Route("POST", "/logout", _log_out, public=True),

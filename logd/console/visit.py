@@ -97,6 +97,11 @@ class Visit:
         """Whether an EventSource asks."""
         return EVENTS in self.request.headers.get("accept", "")
 
+    @property
+    def is_cross_site(self) -> bool:
+        """Whether another site has led here. The browser then holds its cookie back."""
+        return self.request.headers.get("sec-fetch-site") == "cross-site"
+
     def texts(self, name: str) -> list[str]:
         """Every value of a field of the form, or else of the query."""
         return self.form.getlist(name) or self.request.query_params.getlist(name)

@@ -106,6 +106,18 @@ async def test_a_login_leads_only_to_the_console(secured):
         assert (await log_in(secured, to=to)).headers["location"] == "/"
 
 
+async def test_another_site_can_link_to_a_page_but_not_replace_the_cookie(secured):
+    headers = {"sec-fetch-site": "cross-site"}
+    linked = await secured.http.get("/who?a=b", headers=headers)
+    again = linked.headers["refresh"].removeprefix("0; url=")
+    assert "refresh" not in (await secured.http.get(again, headers=headers)).headers
+    assert (await secured.http.post("/logout", headers=headers)).status_code == 403
+    assert not secured.http.cookies
+    await log_in(secured)
+    page = await secured.get(again)
+    assert (page.url.raw_path, page.text) == (b"/who?a=b", "User:ann")
+
+
 async def test_logging_out_ends_the_session_its_streams_and_its_services(secured, services):
     await log_in(secured)
     copy = Visitor(secured.app)
