@@ -1,5 +1,7 @@
 """Routing and publishing one message through the admin client."""
 
+from dataclasses import replace
+
 import pytest
 from logd_client import ErrorCode, LogdError
 from logd_client._transport.methods import PUBLISH_MESSAGE
@@ -74,3 +76,14 @@ async def test_a_route_names_no_queue_that_the_caller_may_not_see(cluster):
     for call, routed in ("Admin/RouteMessage", False), ("Admin/PublishMessage", True):
         route = await rpc(cluster, ANN, call, exchange="orders", routing_key="eu.paid")
         assert (route.routed, route.queue_count, [*route.queues, *route.steps]) == (routed, 0, [])
+
+
+@in_memory
+async def test_a_full_name_publishes_in_its_virtual_host(cluster):
+    admin, service = await shop(cluster), services_of(cluster).topology
+    caller = replace(ROOT, vhost="eu")
+    await service.declare_queue(caller, service.new_owner(), "paid", durable=True)
+    route = await admin.publish("amq.vhost/eu/amq.default", "paid", b"")
+    assert route.queues == ("amq.vhost/eu/paid",)
+    waiting = [(await admin.queue(name).counts()).waiting for name in (*route.queues, "paid")]
+    assert waiting == [1, 0]
