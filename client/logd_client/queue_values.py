@@ -261,7 +261,7 @@ class JobInfo:
 
 @dataclass(frozen=True, slots=True)
 class FailureGroup:
-    """The failed jobs that share `text`: an error, its type, or the reason of those without one.
+    """The failed jobs that share `text`: an error, its pattern or type, or else a reason.
 
     `where` selects exactly such jobs. `reason` and `newest` (PARTITION-OFFSET) are of the latest
     failure. `tasks` names up to five.
@@ -281,7 +281,7 @@ class FailureGroup:
 class Failures:
     """The newest `counted` failed jobs in groups, largest first; `complete` if those are all.
 
-    `others` of them are in no group, because there are 1 000 groups at most.
+    `others` of them are in no group: 1 000 errors, patterns or types are told apart.
     """
 
     groups: tuple[FailureGroup, ...]

@@ -13,15 +13,22 @@ from logd_client.queue_values import JobInfo
 Condition = Callable[[JobInfo], bool]
 Where = str | Iterable[str] | None
 
-_FIELDS = r"(?:error|reason|type)(?:\.digest)?|name|id|key|header\.[^=~!]+?"
+_FIELDS = r"(?:error|reason|type|pattern)(?:\.digest)?|name|id|key|header\.[^=~!]+?"
 _FORM = rf"(?s)\s*({_FIELDS})\s*([=~])(?![=~])\s*(.*)"
 _TYPE = re.compile(r"[\w.]+(?=:|\Z)")
+_VARYING = re.compile(r"(?:0x)?[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]{4,})*|[0-9]+(?:\.[0-9]+)*")
 
 
 def type_of(error: str) -> str:
     """`TimeoutError` of `TimeoutError: no answer`; empty if the error begins with no class."""
     found = _TYPE.match(error)
     return found[0] if found else ""
+
+
+def pattern_of(error: str) -> str:
+    """The error with `*` for each number and hexadecimal id behind its class."""
+    kind = type_of(error)
+    return kind + _VARYING.sub("*", error[len(kind) :])
 
 
 def digest_of(text: str) -> str:
@@ -44,7 +51,7 @@ def _parse(text: object) -> Condition:
         raise ConfigError(
             f"{text!r} is not a condition",
             hint="write FIELD=TEXT (equals) or FIELD~TEXT (contains), as in error~Timeout; "
-            "the fields are error, type, reason, name, id, key and header.NAME",
+            "the fields are error, pattern, type, reason, name, id, key and header.NAME",
         )
     field, operator, wanted = found.groups()
     if operator == "=":
@@ -61,8 +68,8 @@ def _text(job: JobInfo, field: str) -> str:
         raw = job.header(field.removeprefix("header."))
     elif field.endswith(".digest"):
         return digest_of(_text(job, field.removesuffix(".digest")))
-    elif field == "type":
-        return type_of(job.error)
+    elif field in ("type", "pattern"):
+        return (type_of if field == "type" else pattern_of)(job.error)
     else:
         return str(getattr(job, field))
     return (raw or b"").decode(errors="surrogateescape")

@@ -7,13 +7,15 @@ from dataclasses import replace
 from typing import Final
 
 from logd_client._config import choice, integer
-from logd_client._core.job_conditions import Where, digest_of, type_of
+from logd_client._core.job_conditions import Where, digest_of, pattern_of, type_of
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._jobs.listing import Listing
 from logd_client.queue_values import FailureGroup, Failures, JobInfo
 
 #: Jobs with yet another error are counted together.
 GROUPS_MAX: Final = 1_000
+#: Up to so many errors of one pattern stay apart, as `HTTP 404` and `HTTP 503` should.
+_VARIANTS_MAX: Final = 3
 _TASKS_MAX: Final = 5
 #: A longer error is selected by its digest, which keeps commands and URLs short.
 _SPELLED_MAX: Final = 200
@@ -25,9 +27,9 @@ class Grouping:
     def __init__(
         self, calls: QueueCalls, by: str, where: Where, limit: int | None, max_bytes: int | None
     ) -> None:
-        choice("by", by, ("error", "type"))
+        choice("by", by, ("error", "pattern", "type"))
         self._max_bytes = math.inf if max_bytes is None else integer("max_bytes", max_bytes, 1)
-        self._by_type = by == "type"
+        self._by = by
         self._listing = Listing(calls, "failed", where, limit)
         self._listing.spread(limit if not where else None)
         self._groups: dict[tuple[str, str], _Tally] = {}
@@ -49,12 +51,15 @@ class Grouping:
                 self._others += 1
 
     def _key(self, job: JobInfo) -> tuple[str, str]:
-        if self._by_type and (kind := type_of(job.error)):
+        if self._by == "pattern" and job.error:
+            return "pattern", pattern_of(job.error)
+        if self._by == "type" and (kind := type_of(job.error)):
             return "type", kind
         return ("error", job.error) if job.error else ("reason", job.reason)
 
     def result(self) -> Failures:
-        groups = sorted((each.group() for each in self._groups.values()), key=lambda g: -g.count)
+        groups = [group for each in self._groups.values() for group in each.groups()]
+        groups.sort(key=lambda group: -group.count)
         return Failures(tuple(groups), self.counted, self._others, self._listing.is_at_end)
 
 
@@ -69,16 +74,25 @@ class _Tally:
         )
         self._count, self._oldest_ms = 0, at_ms
         self._tasks: dict[str, None] = {}
+        #: Of a pattern, while they are few: its errors.
+        self._variants: dict[str, _Tally] | None = {} if field == "pattern" else None
 
     def add(self, job: JobInfo) -> None:
         self._count += 1
         self._oldest_ms = job.ended_ms or self._oldest_ms
         if len(self._tasks) < _TASKS_MAX and (task := job.name):
             self._tasks[task] = None
+        if (variants := self._variants) is not None:
+            if job.error not in variants:
+                variants[job.error] = _Tally(("error", job.error), job)
+            variants[job.error].add(job)
+            self._variants = variants if len(variants) <= _VARIANTS_MAX else None
 
-    def group(self) -> FailureGroup:
+    def groups(self) -> list[FailureGroup]:
+        if self._variants:
+            return [group for each in self._variants.values() for group in each.groups()]
         tasks = tuple(self._tasks)
-        return replace(self._start, count=self._count, tasks=tasks, oldest_ms=self._oldest_ms)
+        return [replace(self._start, count=self._count, tasks=tasks, oldest_ms=self._oldest_ms)]
 
 
 def _conditions(field: str, text: str) -> tuple[str, ...]:

@@ -56,7 +56,7 @@ class QueueAdmin:
         in which they will run, failed and done ones newest first.
 
         `where` is one condition or several that must all hold: `FIELD=TEXT` (equals) or
-        `FIELD~TEXT` (contains), of error, type, reason, name, id, key or header.NAME.
+        `FIELD~TEXT` (contains), of error, pattern, type, reason, name, id, key or header.NAME.
         """
         listing = Listing(await self._calls(), state, where, limit)
         while not listing.finished:
@@ -82,7 +82,7 @@ class QueueAdmin:
     async def failures(
         self,
         *,
-        by: Literal["error", "type"] = "error",
+        by: Literal["error", "pattern", "type"] = "error",
         where: Where = None,
         limit: int | None = None,
         max_bytes: int | None = None,
@@ -90,6 +90,7 @@ class QueueAdmin:
     ) -> Failures:
         """Count the failed jobs, or the newest `limit`, by their error or by its class.
 
+        By `pattern`, more than three errors that differ only in numbers and ids are one group.
         It stops early after about `max_bytes` of data and tracebacks. `on_progress` gets the
         number of jobs that are counted so far.
         """

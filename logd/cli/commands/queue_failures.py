@@ -17,6 +17,7 @@ app = typer.Typer()
 
 class By(StrEnum):
     ERROR = "error"
+    PATTERN = "pattern"
     TYPE = "type"
 
 
@@ -27,6 +28,7 @@ The column WHERE selects exactly that group for `jobs`, `retry` and `discard`.
 \b
 Examples:
   logd queue failures emails
+  logd queue failures emails --by pattern    whatever numbers and ids they have
   logd queue failures emails --by type       by the class of the exception
   logd queue failures emails --limit 1000    only the newest failures
 """

@@ -40,8 +40,8 @@ Where = Annotated[
     typer.Option(
         "--where",
         metavar="CONDITION",
-        help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, type, reason, name, id, key "
-        "or header.NAME; repeatable, and all must hold.",
+        help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, pattern, type, reason, "
+        "name, id, key or header.NAME; repeatable, and all must hold.",
     ),
 ]
 _IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)

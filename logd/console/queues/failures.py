@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Final, Literal
+from typing import Final, Literal, cast, get_args
 
 from logd_client.queue_values import Failures, QueueCounts
 from logd_wire.words import counted
@@ -24,12 +24,13 @@ _COUNT_PATIENCE_S: Final = 0.1
 _CACHED_MAX: Final = 16
 _CACHED_S: Final = 30.0
 _DID: Final = {"retry": "Retried", "discard": "Discarded"}
+_By = Literal["pattern", "error", "type"]
 
 
-def grouped_by(visit: Visit) -> Literal["error", "type"]:
-    if (by := visit.text("by", "error")) not in ("error", "type"):
-        raise Problem(400, f"`by` is {by[:40]!r}.", hint="Use `error` or `type`.")
-    return "type" if by == "type" else "error"
+def grouped_by(visit: Visit) -> _By:
+    if (by := visit.text("by", "pattern")) not in get_args(_By):
+        raise Problem(400, f"`by` is {by[:40]!r}.", hint="Use `pattern`, `error` or `type`.")
+    return cast("_By", by)
 
 
 class _Newest:
@@ -60,7 +61,7 @@ async def all_groups(visit: Visit) -> Response:
     counts = await queue.counts()
     # An earlier result is only for one who may still read jobs.
     await queue.admin.page("failed", limit=1)
-    line = queue.line("failures", options=("--by", by) if by == "type" else ())
+    line = queue.line("failures", options=("--by", by))
     operations = visit.clients.shared(Operations)
     found = next((each for each in operations.of(queue.name) if each.line == line), None)
 

@@ -29,9 +29,9 @@ class Node:
     name: str = ""
     error: str = ""
     children: list[Node] = field(default_factory=list)
-    #: Of all its children: how many they are, and how many have ended.
+    #: Of all its children: how many they are, and how many are done.
     count: int = 0
-    ended: int = 0
+    done: int = 0
     is_current: bool = False
     #: It was looked for, and is gone or forbidden.
     is_missing: bool = False
@@ -39,7 +39,7 @@ class Node:
     def fill(self, job: JobInfo, shown: tuple[Child, ...]) -> None:
         self.state, self.name, self.error = job.state, job.name, job.error
         self.count = len(job.children)
-        self.ended = sum(child.state != "pending" for child in job.children)
+        self.done = sum(child.state == "done" for child in job.children)
         self.children = [
             Node(each.queue, each.partition, each.id, each.state, each.name, each.error)
             for each in shown

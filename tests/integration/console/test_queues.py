@@ -67,7 +67,7 @@ async def test_all_failures_are_counted_on_request(console, app, monkeypatch):
     async with console.events(rest) as events:
         while "as they were" not in (text := text_of((await anext(events))["html"])):
             assert "of 3 failed jobs" in text
-    assert "Fail: old task · rejected 2" in text
+    assert "Fail: old task task · rejected 2" in text
     done = await console.post("/queues/q/discard", confirm="yes")
     assert "Discarded 3 jobs. logd queue purge q --state failed" in text_of(done)
 
@@ -134,7 +134,7 @@ async def test_a_flow_is_followed_down_and_up(console, app, monkeypatch):
         "/queues/other/jobs/mid", "/queues/q/jobs/leaf", "/queues/other/jobs/b",
     ]  # fmt: skip
     leaf = await console.get("/queues/q/jobs/leaf")
-    assert "held total root in q · 0 of 2 ended held sum mid in other" in text_of(leaf)
+    assert "held total root in q · 0 of 2 done held sum mid in other" in text_of(leaf)
     assert links(leaf, "/jobs/")[:2] == ["/queues/q/jobs/root", "/queues/other/jobs/mid"]
     monkeypatch.setattr(job, "SMALL_BYTES", 0)
     monkeypatch.setattr(job, "NEAR_RECORDS", 0)

@@ -53,6 +53,19 @@ async def test_jobs_beyond_the_most_groups_are_counted_together(cluster, monkeyp
 
 
 @in_memory
+async def test_many_errors_that_differ_in_numbers_are_one_group_and_few_are_not(cluster):
+    slow = [f"order {n:08x}-00ab took {n}.5 s" for n in range(9, 14)]
+    queue = await failed_queue(cluster, [*slow, "HTTP 404", "HTTP 503", "HTTP 503"])
+    groups = (await queue.failures(by="pattern")).groups
+    assert [(each.where, each.count) for each in groups] == [
+        (("pattern=Fail: order * took * s",), 5),
+        (("error=Fail: HTTP 503",), 2),
+        (("error=Fail: HTTP 404",), 1),
+    ]
+    assert await queue.retry_failed(where=groups[0].where) == 5
+
+
+@in_memory
 async def test_large_jobs_end_a_count_and_a_page_early(cluster, monkeypatch):
     monkeypatch.setattr("logd.runtime.queues.inspection.PAGE_BYTES", 1)
     monkeypatch.setattr("logd_client._jobs.listing.PAGE_BYTES_MAX", 1_000)
