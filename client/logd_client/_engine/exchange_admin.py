@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from logd_proto.v1 import admin_pb2
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, RecordTooLargeError
+from logd_wire.limits import MIB
 
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport import methods
@@ -50,6 +51,11 @@ class ExchangeAdmin:
             raise ConfigError(f"the body is of type {type(body).__name__}", hint="pass bytes")
         request = _request(name, key, headers, properties)
         request.body = bytes(body)
+        if (size := request.ByteSize()) > MIB:
+            raise RecordTooLargeError(
+                f"the message has {size} bytes, more than {MIB}",
+                hint="publish larger ones with an AMQP client",
+            )
         return _route(await self._calls.change_at_most_once(methods.PUBLISH_MESSAGE, request))
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 app = group("Show the exchanges of AMQP clients; route and publish messages.", name="exchange")
 
-_STDIN_BYTES_MAX = 64 * 2**20
+_STDIN_BYTES_MAX = 2**20
 _HEADER = ("EXCHANGE", "TYPE", "BINDINGS", "FEATURES", "ALTERNATE")
 
 LIST_HELP = """List exchanges with the number of their bindings.
@@ -154,7 +154,7 @@ def publish(
     table, values = _object("--headers", headers), _object("--properties", properties)
     data = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if body == "-" else os.fsencode(body)
     if len(data) > _STDIN_BYTES_MAX:
-        raise UsageProblem("BODY on stdin is larger than 64 MiB, which no message can be")
+        raise UsageProblem("BODY on stdin is larger than 1 MiB; publish it with an AMQP client")
     with open_admin(invocation) as admin:
         found = admin.publish(name, key, data, headers=table, properties=values)
     _emit_route(invocation, found)

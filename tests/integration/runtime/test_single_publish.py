@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from logd_client import ErrorCode, LogdError
+from logd_client import ErrorCode, LogdError, RecordTooLargeError
 from logd_client._transport.methods import PUBLISH_MESSAGE
 from logd_wire.errors import AuthError, InvalidRequestError, OutcomeUnknownError, UnknownTopicError
 
@@ -62,6 +62,9 @@ async def test_what_amqp_refuses_is_refused(cluster):
         with pytest.raises(error):
             await admin.publish(exchange, "eu.paid", b"", **options)
     assert (await admin.queue("paid").counts()).waiting == 1
+    with pytest.raises(RecordTooLargeError, match="AMQP client"):
+        await admin.publish("orders", "eu.paid", bytes(2**20))
+    assert (await admin.publish("orders", "eu.paid", bytes(2**20 - 100))).routed
     for methods, _ in cluster.network._listeners.values():
         methods.unary.pop(PUBLISH_MESSAGE, None)
     with pytest.raises(LogdError) as raised:
