@@ -20,7 +20,7 @@ from statistics import median
 
 from aiokafka import AIOKafkaProducer
 
-from bench.interpreters import own
+from bench.interpreters import Interpreter, own
 from bench.interrupts import run_interruptibly
 from bench.markdown import table
 from logd.testing import serve
@@ -30,14 +30,15 @@ _HOST = "127.0.0.1"
 
 
 @contextmanager
-def _dev() -> Iterator[str]:
+def _dev(python: Interpreter) -> Iterator[str]:
     """Yield the Kafka address as soon as it takes connections."""
     with socket.create_server((_HOST, 0)) as probe:
         port = probe.getsockname()[1]
     ports = {"LOGD__LISTENERS__KAFKA": f"{_HOST}:{port}", "LOGD__LISTENERS__ADMIN": f"{_HOST}:0"}
     ports["LOGD__LISTENERS__AMQP"] = f"{_HOST}:0"
-    command = own().command("logd", "serve", "--dev", "--port", "0", "-q")
-    with subprocess.Popen(command, env=os.environ | ports, stdout=subprocess.DEVNULL) as node:
+    command = python.command("logd", "serve", "--dev", "--port", "0", "-q")
+    variables = os.environ | python.environment() | ports
+    with subprocess.Popen(command, env=variables, stdout=subprocess.DEVNULL) as node:
         try:
             while not _accepts(port):
                 if node.poll() is not None:
@@ -75,6 +76,11 @@ def _measure(start: Callable[[], AbstractContextManager[str]]) -> list[float]:
     return [1000 * (moment - began) for moment in moments]
 
 
+def first_record_ms(python: Interpreter) -> float:
+    """From the start of that checkout's `logd serve --dev` to the acknowledgement."""
+    return _measure(lambda: _dev(python))[-1]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.first_record", description=__doc__)
     parser.add_argument("--rounds", type=int, default=10, metavar="N")
@@ -82,7 +88,7 @@ def main() -> None:
     if count < 1:
         parser.error("--rounds must be at least 1")
     os.environ.update(own().environment())
-    starts = {"logd serve --dev": _dev, "logd.testing.serve()": _fixture}
+    starts = {"logd serve --dev": lambda: _dev(own()), "logd.testing.serve()": _fixture}
     # The first round compiles the bytecode, as an installation does.
     rounds = [{name: _measure(each) for name, each in starts.items()} for _ in range(count + 1)][1:]
     rows, missed = [], False

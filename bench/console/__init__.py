@@ -1,0 +1,1 @@
+"""The console at scale: pages, searches, tails and a lost node."""
