@@ -1,0 +1,1 @@
+"""Screenshots of the console on a real cluster under load."""
