@@ -13,7 +13,9 @@ from logd_client.queue_values import JobInfo
 Condition = Callable[[JobInfo], bool]
 Where = str | Iterable[str] | None
 
-_FIELDS = r"(?:error|reason|type|pattern)(?:\.digest)?|name|id|key|header\.[^=~!]+?"
+_FIELDS = (
+    r"(?:error|reason|type|pattern)(?:\.digest)?|name|id|key|header\.[^=~!](?:[^=~!]*[^=~!\s])?"
+)
 _FORM = rf"(?s)\s*({_FIELDS})\s*([=~])(?![=~])\s*(.*)"
 _TYPE = re.compile(r"[\w.]+(?=:|\Z)")
 _VARYING = re.compile(r"(?:0x)?[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]{4,})*|[0-9]+(?:\.[0-9]+)*")

@@ -45,6 +45,13 @@ def test_errors_of_other_workers_need_no_class_to_be_selected():
         assert list(filter(condition_of(_conditions("error", job.error)), jobs)) == [job]
 
 
+def test_a_condition_on_a_header_is_parsed_in_linear_time():
+    job = SimpleNamespace(header={"a b": b"x"}.get)
+    assert condition_of("header.a b  = x")(job)
+    with pytest.raises(ConfigError):
+        condition_of("header.a" + " " * 300_000)
+
+
 @in_memory
 async def test_jobs_beyond_the_most_groups_are_counted_together(cluster, monkeypatch):
     monkeypatch.setattr("logd_client._jobs.failures.GROUPS_MAX", 2)
