@@ -70,7 +70,12 @@ def token_of(cookie: str) -> str:
 def check_token(token: str, cookie: str) -> None:
     """Refuse a form that was not made for this browser."""
     if not hmac.compare_digest(token.encode(), token_of(cookie).encode()):
-        raise Problem(403, "This form has no valid token.", hint="Load its page again.")
+        raise Problem(
+            403,
+            "This form has no valid token.",
+            hint="Load its page again. A script sends that page's cookie, and its field `token` in "
+            "a URL-encoded form.",
+        )
 
 
 def parse_form(text: str) -> list[tuple[str, str]]:

@@ -10,6 +10,9 @@ from logd.console.web import Problem
 from logd.reports.places import Selection, parse_selection
 
 _PLACES: Final = "Give an offset, start, end, a time such as -1h, or one such as 2026-11-01 10:00."
+#: Parsing takes the square of the length, on the loop that all visitors share.
+_PLACE_CHARACTERS_MAX: Final = 100
+_PARTITIONS_CHARACTERS_MAX: Final = 4_000
 _DATE: Final = r"(\d{4}-\d\d-\d\d)(?:[T ](\d\d:[\d:.]+))?(?: ?UTC)?"
 
 
@@ -19,8 +22,10 @@ def now_ms() -> int:
 
 def spelled(text: str) -> str:
     """A place as the command line spells it. A form needs no `@` before a time, and its dates are
-    in UTC, like those on the pages."""
+    in UTC, like those on the pages. Raises Problem."""
     text = text.strip()
+    if len(text) > _PLACE_CHARACTERS_MAX:
+        raise Problem(400, f"{text[:40]}… is too long for a place in a log", hint=_PLACES)
     if date := re.fullmatch(_DATE, text.removeprefix("@")):
         return f"@{date[1]}T{date[2] or '00:00'}Z"
     if re.fullmatch(r"now|-[\d.]+[a-z][\da-z.]*|\d{4}-\d\d-\d\d[T ].*", text):
@@ -43,6 +48,8 @@ def partition_numbers(text: str, count: int) -> list[int] | None:
     """The numbers of `0,2,5-9` in a topic of `count` partitions; None: all. Raises Problem."""
     if not text.strip():
         return None
+    if len(text) > _PARTITIONS_CHARACTERS_MAX:
+        raise Problem(400, "The list of partitions is too long", hint="Write ranges such as 0-3.")
     numbers: set[int] = set()
     for part in set(text.split(",")):
         found = re.fullmatch(r" *([0-9]{1,9})(?:-([0-9]{1,9}))? *", part)

@@ -36,7 +36,6 @@ _TITLES: Final = {
     405: "Wrong method",
     409: "That cannot be done now",
     413: "Too large",
-    415: "That is not a form",
     429: "The console is busy",
     500: "The console has failed",
     503: "The cluster does not answer",

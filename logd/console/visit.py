@@ -158,11 +158,17 @@ class Visit:
         """A page from a template that extends base.html."""
         return HTMLResponse(self.render(template, **context), status)
 
-    def confirm(self, question: str, text: str, *, command: str, button: str) -> Response | None:
-        """The page that asks before data is destroyed, or None if the visitor has agreed."""
+    def confirm(
+        self, question: str, text: str, *, command: str, button: str, **carried: str
+    ) -> Response | None:
+        """The page that asks before data is destroyed, or None if the visitor has agreed.
+
+        The answer has the fields of this form, and those in `carried`.
+        """
         if self.form.get("confirm") == "yes":
             return None
         fields = [each for each in self.form.multi_items() if each[0] not in ("token", "confirm")]
+        fields += carried.items()
         asked = {"question": question, "text": text, "line": command, "button": button}
         return self.page("confirm.html", status=200, fields=urlencode(fields), **asked)
 

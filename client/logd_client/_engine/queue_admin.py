@@ -19,6 +19,7 @@ from logd_wire.errors import (
     TimeoutError,
     UnknownTopicError,
 )
+from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
 from logd_client._core.backoff import Backoff
 from logd_client._core.job_format import CHILDREN, ID_BYTES_MAX
@@ -257,6 +258,9 @@ class QueueCalls:
     async def _partitions(self, timeout_ms: float) -> list[int]:
         await self._cluster.refresh_until_heard([self._name], timeout_ms=timeout_ms)
         topic = self._cluster.metadata.topic(self._name)
+        if topic is None and len(self._name) > TOPIC_NAME_CHARACTERS_MAX:
+            # A node cuts such a name in its refusal, which then matches no question.
+            raise UnknownTopicError(f"no node tells about a queue {self._name[:64]!r}...")
         if topic is None:
             raise NotLeaderError(f"no node of the cluster tells about queue {self._name}")
         if topic.error is not None:

@@ -9,7 +9,7 @@ from logd_client.queue_values import Failures, QueueCounts
 from logd_wire.words import counted
 
 from logd.console.queues.actions import change_jobs
-from logd.console.queues.links import NamedQueue
+from logd.console.queues.links import NamedQueue, conditions
 from logd.console.queues.operations import Operation, Operations, Work
 from logd.console.web import Clients, Problem, Response, Visit
 
@@ -93,7 +93,7 @@ async def retry(visit: Visit) -> Response:
     """Retry the jobs of `id`, those that meet `where`, or all that have failed."""
     if ids := visit.texts("id"):
         return await change_jobs(visit, "retry", ids)
-    queue, where = NamedQueue(visit), visit.texts("where")
+    queue, where = NamedQueue(visit), conditions(visit)
     total = (await queue.counts()).failed
 
     async def work(operation: Operation) -> None:
@@ -112,7 +112,7 @@ async def discard(visit: Visit) -> Response:
     """As `retry`, after a question."""
     if ids := visit.texts("id"):
         return await change_jobs(visit, "discard", ids)
-    queue, where = NamedQueue(visit), visit.texts("where")
+    queue, where = NamedQueue(visit), conditions(visit)
     total, line = (await queue.counts()).failed, queue.where_line("discard", where)
     question = f"Discard all {counted(total, 'failed job')} of {queue.name}?"
     text = "Their data and errors are lost."

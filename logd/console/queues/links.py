@@ -12,6 +12,9 @@ from logd_wire.errors import ConfigError, InvalidRequestError, UnknownTopicError
 from logd.console.web import Problem, Visit, command
 
 _ID_BYTES_MAX: Final = 255
+#: Each condition is tried on every failed job, on the loop that all visitors share.
+_CONDITIONS_MAX: Final = 16
+_CONDITION_CHARACTERS_MAX: Final = 1_000
 #: In the order of a job's life.
 TONES: Final = {
     "waiting": "",
@@ -28,6 +31,19 @@ def line(verb: str, *arguments: str, options: Sequence[str] = (), group: str = "
     if any(each.startswith("-") for each in arguments):
         return command(group, verb, *options, "--", *arguments)
     return command(group, verb, *arguments, *options)
+
+
+def conditions(visit: Visit) -> list[str]:
+    """The values of `where`. Raises Problem."""
+    where = visit.texts("where")
+    if len(where) > _CONDITIONS_MAX or any(len(each) > _CONDITION_CHARACTERS_MAX for each in where):
+        raise Problem(
+            400,
+            "`where` is too long.",
+            hint=f"Give up to {_CONDITIONS_MAX} conditions of up to "
+            f"{_CONDITION_CHARACTERS_MAX:,} characters.",
+        )
+    return where
 
 
 class NamedQueue:
@@ -86,5 +102,5 @@ class NamedQueue:
         """The command for the jobs that meet `where`."""
         if verb == "discard" and not where:
             return self.line("purge", options=("--state", "failed"))
-        conditions = [word for each in where for word in ("--where", each)]
-        return self.line(verb, options=[*options, *conditions])
+        words = [word for each in where for word in ("--where", each)]
+        return self.line(verb, options=[*options, *words])

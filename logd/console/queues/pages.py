@@ -11,7 +11,7 @@ from logd_wire.errors import AuthError, LogdError
 
 from logd.console.charts import chart, sparkline
 from logd.console.queues.failures import grouped_by, newest_groups
-from logd.console.queues.links import TONES, NamedQueue
+from logd.console.queues.links import TONES, NamedQueue, conditions
 from logd.console.queues.operations import Operations
 from logd.console.sampling import activity
 from logd.console.web import Problem, Response, Visit
@@ -54,7 +54,7 @@ async def queue(visit: Visit) -> Response:
     counts, seen = await asyncio.gather(named.counts(), activity(visit))
     if state not in TONES:
         raise Problem(400, f"`state` is {state[:40]!r}.", hint=f"Use {', '.join(TONES)}.")
-    context: dict[str, Any] = {"state": state, "where": list(filter(None, visit.texts("where")))}
+    context: dict[str, Any] = {"state": state, "where": list(filter(None, conditions(visit)))}
     try:
         context |= await _contents(visit, named, counts, cast("JobState", state), context["where"])
     except AuthError as refusal:

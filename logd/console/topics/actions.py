@@ -137,6 +137,7 @@ async def trim(visit: Visit) -> Response:
         partitions = [TopicPartition(topic.name, each.partition) for each in chosen]
         times = await offsets_at(Reader(consumer, topic.name), partitions, selection.since)
     points = trim_points(topic.name, chosen, selection.since, times)
+    points = _within_question(points, visit.text("asked"))
     count = sum(max(points[each.partition] - each.start_offset, 0) for each in chosen)
     records = counted(count, "record")
     options = ("--before", before, *partition_options(numbers))
@@ -146,10 +147,21 @@ async def trim(visit: Visit) -> Response:
         f"This removes {records} for good, from {counted(len(chosen), 'partition')}.",
         command=shown,
         button="Remove records",
+        asked=".".join(map(str, points.values())),
     ):
         return ask
     await visit.admin.delete_records(topic.name, points)
     return visit.done(f"Removed {records}.", to=visit.url("topics", topic.name), command=shown)
+
+
+def _within_question(points: dict[int, int], asked: str) -> dict[int, int]:
+    """`end` and `-1h` move on while a visitor reads the question. Only what it counted goes."""
+    if not asked:
+        return points
+    offsets = asked.split(".")
+    if len(offsets) != len(points) or not all(re.fullmatch("[0-9]{1,19}", n) for n in offsets):
+        raise Problem(409, "The partitions have changed since the question", hint="Trim again.")
+    return {n: min(points[n], int(offset)) for n, offset in zip(points, offsets, strict=True)}
 
 
 async def change_setting(visit: Visit) -> Response:
