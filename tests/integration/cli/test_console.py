@@ -48,7 +48,7 @@ def test_the_console_of_a_node_starts_with_its_first_visitor_and_ends_with_sigki
         with process:
             try:
                 lines = log_until(process, "the console is at http://127.0.0.1:")
-                assert f"cannot have port {port} (Address already in use)" in lines[-2]
+                assert f"cannot have port {port} (Address already in use)" in "\n".join(lines)
                 assert children(process) == []
                 page = get(lines[-1].split()[-1] + "/topics")
                 assert page.status_code == 200 and address in page.text

@@ -12,13 +12,18 @@ from tests.support.console import HOSTILE, assert_inert, console_at, tags_of, te
 from tests.support.logins import node_at, set_mode, set_user
 from tests.support.nodes import free_port
 
+#: A node reports these for a moment after its process has stood still.
+PASSING = {"disk_silent", "disk_stalled", "node_fenced", "no_controller"}
 
-async def showing(console, path, wanted):
+
+async def showing(console, path, wanted, **query):
     """The page, once a sample has made `wanted` true of its text."""
     async with asyncio.timeout(60):
-        while not wanted(text_of(page := await console.get(path))):
+        while True:
+            page = await console.get(path, **query)
+            if wanted(text_of(page)) and PASSING.isdisjoint(kinds(page)):
+                return page
             await asyncio.sleep(0.1)
-    return page
 
 
 def kinds(page):
@@ -29,7 +34,7 @@ async def test_an_empty_cluster_says_how_to_fill_it(console):
     page = await showing(console, "/", lambda text: "Nothing needs attention" in text)
     for command in ("logd topic create", "logd queue create", "logd consume"):
         assert command in text_of(page)
-    cluster = text_of(await console.get("/cluster"))
+    cluster = text_of(await showing(console, "/cluster", lambda text: "in service" in text))
     for words in ("Node 1 in service controller", "No transaction is open", "logd user add"):
         assert words in cluster
     assert (await console.get("/cluster", show="nothing")).status_code == 404
@@ -68,7 +73,7 @@ async def test_findings_have_cause_and_command_and_users_text_stays_text(console
     ):
         assert words in text_of(page)
     assert "/queues/emails?state=failed" in [each["href"] for each in tags_of(page, "a")]
-    assert len(kinds(await console.get("/", attention="all"))) == 6
+    assert len(kinds(await showing(console, "/", bool, attention="all"))) == 6
 
 
 async def test_a_full_disk_and_a_certificate_near_its_end(tmp_path):
@@ -83,7 +88,7 @@ async def test_a_full_disk_and_a_certificate_near_its_end(tmp_path):
         assert kinds(page) == ["disk_full", "certificate_expiring"]
         for words in ("logd topic trim", "node 1 expires in 2 d", "logd tls issue NAME --renew"):
             assert words in text_of(page)
-        assert "disk full" in text_of(await console.get("/cluster"))
+        await showing(console, "/cluster", lambda text: "disk full" in text)
 
 
 async def test_the_only_node_is_named_while_it_is_gone(tmp_path):

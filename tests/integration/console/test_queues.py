@@ -7,6 +7,7 @@ import pytest
 from logd_client.aio import App
 
 from logd.console.queues import failures, job
+from tests.integration.console.test_overview import showing
 from tests.support.console import HOSTILE, assert_inert, console_at, tags_of, text_of
 from tests.support.logins import set_mode, set_user
 from tests.support.rights import ROOT, rule
@@ -188,7 +189,9 @@ async def test_a_visitor_has_only_their_own_rights(console, app):
     await set_mode(console.node, "enforced")
     async with console_at(console.address) as ann:
         await ann.login("ann", "right")
-        listed, page = await ann.get("/queues"), await ann.get("/queues/q")
+        # Only a sample tells a user who may not see settings which topics are queues.
+        listed = await showing(ann, "/queues", lambda text: " q " in text)
+        page = await ann.get("/queues/q")
         assert links(listed, "/queues/") == ["/queues/q", "/queues/q?state=failed"]
         assert "may not read" in text_of(page)
         assert "secret" not in page.text
