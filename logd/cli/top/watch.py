@@ -42,6 +42,14 @@ class _Samples:
         self._thread = threading.Thread(target=self._loop.run_forever, name="logd-top", daemon=True)
         self._thread.start()
 
+    def begin(self) -> None:
+        """Take the first samples. Raises the reason if there is nothing to show."""
+
+        async def checked() -> None:
+            _check(await self._sampler.look(_SAMPLE_S_MAX))
+
+        self._run(checked())
+
     def read(self, view: Callable[[Activity], T], *, fresh: bool = False) -> T:
         """What `view` makes of the newest samples; `fresh`: of samples that begin now."""
 
@@ -73,7 +81,7 @@ class _Samples:
 def _sampling(invocation: Invocation) -> Iterator[_Samples]:
     samples = _Samples(open_async_admin(invocation, request_timeout_ms=_ASK_MS))
     try:
-        samples.read(_check, fresh=True)
+        samples.begin()
         yield samples
     finally:
         samples.close()

@@ -18,6 +18,7 @@ from contextlib import contextmanager
 import pytest
 from logd_client import Admin, TopicPartition
 
+from logd.console.sampler import Sampler
 from tests.support.nodes import RealNode, free_port
 
 GROUP = "a\u202e'$(id)"
@@ -43,7 +44,8 @@ def test_once_as_json(filled):
     assert [each["group"] for each in found["groups"]] == [GROUP]
     assert [(each["name"], each["waiting"]) for each in found["queues"]] == [("emails", 1)]
     assert found["queues"][0]["per_second"] == {"added": 0, "done": 0, "failed": 0}
-    assert found["attention"][0]["command"] == "logd worker run MODULE:APP --queue emails"
+    commands = {each["kind"]: each["command"] for each in found["attention"]}
+    assert commands["no_workers"] == "logd worker run MODULE:APP --queue emails"
 
 
 def test_a_pipe_gets_tables_once_and_no_control_character(filled):
@@ -67,6 +69,14 @@ def test_a_cluster_that_is_not_there_is_an_error(shell):
     done = shell.process("top", "--once", "-b", f"127.0.0.1:{free_port()}")
     assert (done.returncode, done.stdout) == (3, b"")
     assert b"no node could be reached" in done.stderr
+
+
+def test_a_cluster_that_is_not_there_is_waited_for_once(shell, monkeypatch):
+    rounds, refresh = [], Sampler.refresh
+    monkeypatch.setattr("logd.cli.top.watch._ASK_MS", 100)
+    monkeypatch.setattr(Sampler, "refresh", lambda *given: rounds.append(1) or refresh(*given))
+    done = shell.run("top", "--once", "-b", f"127.0.0.1:{free_port()}")
+    assert (bool(done.returncode), len(rounds)) == (True, 1)
 
 
 class Terminal:
