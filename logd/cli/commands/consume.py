@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
@@ -169,20 +169,23 @@ def _consume_alone(
 ) -> None:
     from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges
     from logd.cli.connection.connect import open_admin, open_consumer
+    from logd.reports.places import END
 
     topics, render, wanted, number, exit_at_end, level = reading
     waits = not exit_at_end and selection.until is None
     followed = topics if waits and numbers is None else []
     with open_admin(invocation) as admin:
         chosen = _partitions_of(invocation, admin, topics, numbers)
-        placed = _last_records(invocation, admin, chosen, selection, level)
+        placed = _last_records(invocation, admin, list(chosen), selection, level)
     with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
         _warn_about_missing(invocation, ranges)
         found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
         if waits:
             found = _announcing_end(invocation, consumer, topics, found)
-        _print_all(invocation, found, render, number)
+        count = _print_all(invocation, found, render, number)
+    if count != number and selection.until in (None, END):
+        _name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
 
 
 def _last_records(
@@ -241,15 +244,17 @@ def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, of
         open_consumer(invocation, **options) as consumer,
     ):
         chosen = _partitions_of(invocation, admin, topics, None)
-        ends = consumer.end_offsets(chosen) if exit_at_end else None
+        ends = consumer.end_offsets(list(chosen)) if exit_at_end else None
         consumer.subscribe(topics)
         with deferred(consumer.wakeup) as stopped:
             found = read_as_member(consumer, ends, wanted, number, stopped)
             if not exit_at_end:
                 found = _announcing_end(invocation, consumer, topics, found)
-            _print_all(invocation, found, render, number)
+            count = _print_all(invocation, found, render, number)
             # Coming back for more finishes the last records of -n.
             next(found, None)
+            if ends and count != number and not stopped():
+                _name_held_back(invocation, chosen, ends)
 
 
 def _renderer(
@@ -287,23 +292,44 @@ def _filter(grep: str | None) -> Callable[[Any], bool] | None:
 
 def _partitions_of(
     invocation: Invocation, admin: Any, topics: list[str], numbers: list[int] | None
-) -> list[TopicPartition]:
+) -> dict[TopicPartition, int]:
+    """The partitions to read, each with its high watermark."""
     from logd_client import TopicPartition
 
     from logd.cli.connection.connect import suggest_topic
 
-    chosen = []
+    chosen = {}
     for topic in topics:
         try:
-            found = [item.partition for item in admin.describe_topic(topic).partitions]
+            described = admin.describe_topic(topic).partitions
         except UnknownTopicError as error:
             raise suggest_topic(error, topic, invocation) from None
+        found = {item.partition: item.end_offset for item in described}
         for missing in sorted(set(numbers or ()) - set(found)):
             raise UnknownTopicError(
                 f"topic {topic!r} has no partition {missing}", hint=f"it has 0 to {len(found) - 1}"
             )
-        chosen += [TopicPartition(topic, n) for n in (found if numbers is None else numbers)]
+        for number in found if numbers is None else numbers:
+            chosen[TopicPartition(topic, number)] = found[number]
     return chosen
+
+
+def _name_held_back(
+    invocation: Invocation,
+    watermarks: Mapping[TopicPartition, int],
+    ends: Mapping[TopicPartition, int | None],
+) -> None:
+    """Only an open transaction keeps an end below a high watermark that was read before it."""
+    held = [
+        each for each, end in sorted(ends.items()) if end is not None and end < watermarks[each]
+    ]
+    if held:
+        first = held[0]
+        others = f" and in {counted(len(held) - 1, 'other partition')}" if held[1:] else ""
+        invocation.say(
+            f"stopped at an open transaction in {first.topic}[{first.partition}] at offset "
+            f"{ends[first]}{others} (see `logd transaction list --open`)"
+        )
 
 
 def _warn_about_missing(invocation: Invocation, ranges: dict[TopicPartition, Range]) -> None:
@@ -343,7 +369,7 @@ def _announcing_end(
 
 def _print_all(
     invocation: Invocation, found: Iterator[list[Any]], render: Render, number: int | None
-) -> None:
+) -> int:
     out = sys.stdout.buffer
     left = number
     count = 0
@@ -361,3 +387,4 @@ def _print_all(
                 break
     if invocation.verbose:
         invocation.say(counted(count, "record"))
+    return count
