@@ -34,12 +34,12 @@ PAGES: Final = {
     "topic": "/topics/orders",
     "topic-search": "/topics/orders?search=farah",
     "record": "/topics/orders/records/0/0",
-    "topic-binary": "/topics/sensor-readings",
+    "topic-binary": "/topics/sensors",
     "topic-empty": "/topics/returns",
     "groups": "/groups",
     "group": "/groups/fraud-check",
     "group-idle": "/groups/refunds",
-    "seek": "/groups/billing/seek?to=-10m",
+    "seek": "/groups/refunds/seek?to=-10m&topic=orders",
     "queues": "/queues",
     "queue": "/queues/emails",
     "queue-failed": "/queues/emails?state=failed",
@@ -66,7 +66,7 @@ LOOKS: Final = {
     "dark": Look("dark", 1280, 800),
     "narrow": Look("light", 400, 800),
 }
-README_LOOK: Final = Look("light", 1440, 900)
+README_LOOK: Final = Look("light", 1480, 842)
 
 
 @contextmanager

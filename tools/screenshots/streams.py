@@ -65,7 +65,7 @@ TOPICS: Final = {
     "page-views": Topic(4, 420, _view, {"retention.ms": "86400000"}),
     "orders": Topic(6, 85, _order),
     "payments": Topic(3, 60, _payment),
-    "sensor-readings": Topic(2, 24, _reading),
+    "sensors": Topic(2, 24, _reading),
     "inventory": Topic(1, 9, _stock, {"cleanup.policy": "compact"}),
     "returns": Topic(1, 0, _order),
 }
