@@ -29,8 +29,8 @@ EVENTS: Final = "text/event-stream"
 class Update:
     """A change to the element of a page whose id is `target`.
 
-    `op` is replace, prepend or append. A browser that connects again sends the last `cursor` as
-    the header Last-Event-ID. The console's own ops are page, problem, reload and end.
+    A section's `op` is prepend. A browser that connects again sends the last `cursor` as the
+    header Last-Event-ID. The console's own ops are page, problem, reload and end.
     """
 
     op: str

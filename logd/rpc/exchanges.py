@@ -55,13 +55,13 @@ class ExchangeHandlers:
 
     async def route_message(
         self, request: admin_pb2.MessageRequest, caller: Caller
-    ) -> admin_pb2.MessageRoute:
+    ) -> admin_pb2.MessageResponse:
         self._topology.describe_exchange(caller, request.exchange)
         return self._route(request, _properties(request), caller)
 
     async def publish_message(
         self, request: admin_pb2.MessageRequest, caller: Caller
-    ) -> admin_pb2.MessageRoute:
+    ) -> admin_pb2.MessageResponse:
         properties = _properties(request)
         where = caller, request.exchange, request.routing_key
         queues = await publish(self._messages, *where, properties=properties, body=request.body)
@@ -71,11 +71,11 @@ class ExchangeHandlers:
 
     def _route(
         self, request: admin_pb2.MessageRequest, properties: bytes, caller: Caller
-    ) -> admin_pb2.MessageRoute:
+    ) -> admin_pb2.MessageResponse:
         queues, bindings = self._topology.trace(
             caller, request.exchange, request.routing_key, properties
         )
-        route = admin_pb2.MessageRoute(
+        route = admin_pb2.MessageResponse(
             queues=queues[:ROUTE_ENTRIES_MAX], queue_count=len(queues), routed=bool(queues)
         )
         size = 0

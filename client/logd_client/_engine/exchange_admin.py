@@ -79,7 +79,7 @@ def _request(
         ) from None
 
 
-def _route(found: admin_pb2.MessageRoute) -> MessageRoute:
+def _route(found: admin_pb2.MessageResponse) -> MessageRoute:
     bindings = tuple((step.source, _binding(step.binding)) for step in found.steps)
     return MessageRoute(tuple(found.queues), found.queue_count, bindings, found.routed)
 

@@ -656,7 +656,7 @@ class MessageRequest(_message.Message):
     body: bytes
     def __init__(self, exchange: _Optional[str] = ..., routing_key: _Optional[str] = ..., properties_json: _Optional[str] = ..., body: _Optional[bytes] = ...) -> None: ...
 
-class MessageRoute(_message.Message):
+class MessageResponse(_message.Message):
     __slots__ = ("queues", "steps", "queue_count", "routed")
     QUEUES_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]

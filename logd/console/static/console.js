@@ -57,13 +57,9 @@ function apply({ op, target, html }) {
   if (op === "page") {
     newest = new DOMParser().parseFromString(html, "text/html");
     showNewest();
-  } else if (element && op === "replace") {
-    element.innerHTML = html;
-  } else if (element) {
-    element.insertAdjacentHTML(op === "prepend" ? "afterbegin" : "beforeend", html);
-    while (element.children.length > Number(element.dataset.keep ?? 1000)) {
-      (op === "prepend" ? element.lastElementChild : element.firstElementChild).remove();
-    }
+  } else if (element && op === "prepend") {
+    element.insertAdjacentHTML("afterbegin", html);
+    while (element.children.length > Number(element.dataset.keep ?? 1000)) element.lastElementChild.remove();
   }
   reveal();
 }

@@ -37,7 +37,7 @@ def services(monkeypatch):
     async def tail(visit):
         async def updates():
             while True:
-                yield Update("append", "list", "x")
+                yield Update("prepend", "list", "x")
 
         return visit.events(updates())
 

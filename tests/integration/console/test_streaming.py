@@ -22,7 +22,7 @@ def source(monkeypatch):
         try:
             while not state.made or not state.error:
                 state.made += 1
-                yield Update("append", "list", HOSTILE, cursor=cursor)
+                yield Update("prepend", "list", HOSTILE, cursor=cursor)
             raise state.error
         finally:
             state.closed.set()
@@ -77,7 +77,7 @@ async def test_only_an_error_that_may_pass_has_the_browser_connect_again(
 ):
     source.error = error
     async with console.events("/tail") as events:
-        assert [each["op"] async for each in events] == ["append", *ops]
+        assert [each["op"] async for each in events] == ["prepend", *ops]
 
 
 async def test_a_live_page_sends_changes_and_outlasts_an_outage(console, source):
