@@ -159,11 +159,15 @@ class TransactionSimulation:
             *(self.loop.time(), world.trace.tail()),
         )
         world.producing = world.consuming = False
-        for process in self.nodes.processes.values():
-            process.crash(power_loss=False)
+        self.loop.run(self._kill_nodes())
         self.loop.finish()
         gc.collect()
         return outcome
+
+    async def _kill_nodes(self) -> None:
+        """On the loop, because a node that ends starts tasks that close its links."""
+        for process in self.nodes.processes.values():
+            process.crash(power_loss=False)
 
     async def _main(self) -> None:
         world, plan, start = self.world, self.plan, self.loop.create_task
