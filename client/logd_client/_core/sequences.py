@@ -88,9 +88,15 @@ class Sequences:
         return True
 
     def start_over(self, identity: tuple[int, int]) -> None:
-        """The next transaction numbers its batches from 0. All earlier batches are done."""
+        """The next transaction numbers its batches from 0. All earlier batches are done.
+
+        A leader that knows the producer id takes only sequence 0 to begin an epoch, so a window
+        stays as wide as it is.
+        """
         for queue in self._used or ():
-            queue.identity, queue.needs_new_identity, queue.window = None, False, 1
+            if queue.identity is None or queue.identity[0] != identity[0]:
+                queue.window = 1
+            queue.identity, queue.needs_new_identity = None, False
         self.identity, self._used = identity, []
         self.stop_waiting()
 

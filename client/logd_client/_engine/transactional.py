@@ -146,8 +146,8 @@ class TransactionalEngine(ProducerEngine):
         assert consumer.group is not None
         with self._lock:
             progress = self._machine.check_open()
-            # The records travel meanwhile.
-            self.accumulator.hurry_all()
+            # The records travel meanwhile. A batch that is closed waits for none before it.
+            self.accumulator.close_all()
         if not offsets:
             return
         if consumer.cluster.metadata.cluster_id not in ("", self.cluster.metadata.cluster_id):

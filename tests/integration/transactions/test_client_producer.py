@@ -133,6 +133,26 @@ async def test_a_transaction_of_one_record_takes_two_calls(cluster):
 
 
 @in_memory
+async def test_no_batch_waits_for_an_answer_where_the_leader_knows_the_producer(cluster):
+    producer, consumer = await writer(cluster, batch_size=1_024), member(cluster)
+    await consumer.getmany(timeout=1)
+    await write(producer, 0)
+    are_requests = []
+
+    def note(_connection, method, to_server, _data):
+        if method.endswith("/Produce"):
+            are_requests.append(to_server)
+        return False
+
+    cluster.network.interceptor = note
+    async with producer.transaction():
+        await producer.send_many("out", ["1".ljust(400)] * 9)
+        await producer.send_offsets(consumer, {IN: 0})
+    assert not any(are_requests[are_requests.index(False) :])
+    assert await values(cluster) == [0] + [1] * 9
+
+
+@in_memory
 async def test_a_refused_record_aborts_the_transaction(cluster):
     producer = await writer(cluster)
     await cluster.create_topic("keyed", config={"cleanup.policy": "compact"})
