@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
-from logd_wire import WireRecord, decode_records, encode_batch, iter_headers
+from logd_wire import WireRecord, decode_rows, decode_span, encode_batch, read_header
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
@@ -24,8 +24,16 @@ BATCH_BYTES: Final = 4 * MIB
 RECORD_OVERHEAD_BYTES: Final = 16
 #: Read and replayed in one go on a reader thread.
 CHUNK_BYTES: Final = MIB
+#: The records and bytes that are decoded in one call, during which the event loop stands still.
+_SPAN: Final = (1_000, CHUNK_BYTES)
 
 R = TypeVar("R")
+
+
+class _Row(tuple[Any, ...]):
+    """A record as `decode_span` makes it."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,12 +98,23 @@ def _load_chunk(
 
 
 def _records_in(stored: RecordFormat[R], batches: bytes, start: int) -> Iterator[R]:
-    for position, header in iter_headers(batches):
-        for each in decode_records(batches, position, WireRecord):
-            if each.offset < start:
-                continue
-            try:
-                yield stored.decode(each.key, each.value)
-            except LogdError as error:
-                error.message = f"offset {each.offset} (of {header.base_offset}): {error.message}"
-                raise
+    for row in _rows_in(batches, start):
+        try:
+            yield stored.decode(row[1], row[2])
+        except LogdError as error:
+            error.message = f"offset {row[0]}: {error.message}"
+            raise
+
+
+def _rows_in(batches: bytes, start: int) -> Iterator[tuple[Any, ...]]:
+    """Offset, key, value and more of each record. Most batches have one, so a call takes many."""
+    position = 0
+    while position < len(batches):
+        rows, end, behind = decode_span(batches, (position, start), _Row, (), _SPAN)
+        if end == position:
+            header = read_header(batches, position)
+            whole = decode_rows(batches, position, _Row, (), (header.leader_epoch, None))
+            rows = [row for row in whole if row[0] >= start]
+            end, behind = position + header.size, header.next_offset
+        yield from rows
+        position, start = end, behind
