@@ -257,7 +257,9 @@ def _make_task(
 
     Python 3.11 hands over the context alone, 3.13.3 and later also the task's name.
     """
-    context = options.get("context") or copy_context()
+    # An empty context is false.
+    if (context := options.get("context")) is None:
+        context = copy_context()
     if context.get(ROUTINE) not in (None, True, coroutine):
         options["context"] = context = context.copy()
         context.run(ROUTINE.set, True)
