@@ -15,7 +15,8 @@
 | wrong-offset | a stable offset is not that of the last committed transaction |
 | wrong-stable-end | it differs from the one that the log gives for that high watermark |
 
-The simulation adds stable-end-back, stable-end-hangs and end-refused.
+The simulation adds stable-end-back, stable-end-hangs and end-refused. It reports marker-lost where
+a leader has to end a transaction itself, though no fault has taken a marker away.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from dataclasses import dataclass
 from logd_wire import decode_batch, iter_headers
 from logd_wire.control import is_marker, read_marker
 
-from tests.sim.transactions.world import COPIES, KEYED, LIST, TRIMMED, Attempt, Notes, Place, Read
+from tests.sim.transactions.world import COPIES, KEYED, LIST, Attempt, Notes, Place, Read
 
 NEVER = 1 << 62
 
@@ -163,7 +164,6 @@ class Checker:
                 newest = {write.key: write.value for _, write in writes if write.place == place}
                 wrong = set(newest.values()) - set(got)
             else:
-                assert place[0] == TRIMMED
                 own = ((it, write.value) for it, write in writes if write.place == place)
                 wrong = {value for it, value in own if it.offsets.get(value, -1) >= start} - {*got}
             if wrong:

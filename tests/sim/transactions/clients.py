@@ -60,6 +60,13 @@ class Slot:
         if is_wanted and not self.lives:
             self.start()
 
+    def stop(self) -> None:
+        """Its clients are closed in good order, so a member leaves its group at once."""
+        for name, task in self.lives.items():
+            if not task.cancelling():
+                self._world.trace(f"{name} is stopped")
+                task.cancel()
+
     def kill(self) -> None:
         world = self._world
         for name in list(self.lives):
@@ -154,12 +161,12 @@ async def _send(
         if rng.chance(0.5):
             attempt.offsets[value] = (await delivery).offset
         await world.pause(rng, world.pause_ms / 5)
-    await dawdle(world, rng)
+        await dawdle(world, rng)
 
 
 async def dawdle(world: TransactionWorld, rng: SimRng) -> None:
-    """Now and then, end a transaction at about the moment of its timeout."""
-    if world.producing and rng.chance(0.015):
+    """Now and then, go on with a transaction at about the moment of its timeout."""
+    if world.producing and rng.chance(world.dawdle_chance):
         await world.client_clock.sleep_ms(world.timeout_ms * rng.uniform(0.9, 1.2))
 
 
@@ -167,7 +174,13 @@ async def copy(world: TransactionWorld, transactional_id: str, name: str, rng: S
     """Read, process and write, as a member of the group."""
     producer = new_producer(world, transactional_id, name, rng)
     consumer = new_consumer(
-        world, name, rng, LIST, group_id=GROUP, session_timeout_ms=1_500, rebalance_timeout_ms=1_000
+        world,
+        name,
+        rng,
+        LIST,
+        group_id=GROUP,
+        session_timeout_ms=rng.choice((400, 1_500)),
+        rebalance_timeout_ms=1_000,
     )
 
     async def handle(record) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Coroutine, Sequence
 from dataclasses import asdict, dataclass
 
@@ -17,15 +18,18 @@ from logd.testing.rng import SimRng
 from logd.transactions.machine import EPOCH_LAST
 from tests.sim.replicas import faults as replicas
 from tests.sim.seeds import draw_few
-from tests.sim.transactions.clients import Slot
+from tests.sim.transactions.clients import Slot, copy
 from tests.sim.transactions.strays import STRAY_FAULTS
-from tests.sim.transactions.world import GROUP, KEYED, SCRATCH, TRIMMED, TransactionWorld
+from tests.sim.transactions.world import GROUP, KEYED, SCRATCH, SINGLE, TRIMMED, TransactionWorld
 
 OWN = (
     "kill_coordinator",
     "lose_slow_node",
+    "lose_deaf_node",
     "move_coordinator",
+    "stall_markers",
     "kill_client",
+    "stop_client",
     "twin",
     "cut_client_off",
     "abort",
@@ -35,13 +39,29 @@ OWN = (
 #: These are no acts. `compaction` adds a compacted topic, and `few_epochs` makes 3 the last epoch.
 #: `first_use` lets faults begin before the level is raised. `lost_marker` drops the markers of
 #: the last transaction, and `lost_marker_alone` leaves their repair to the leaders' sweep.
-CONDITIONS = (*STRAY_FAULTS, "compaction", "few_epochs", "first_use", "lost_marker")
+#: `single_copy` adds a topic with one replica, and with `slow_clients` many transactions time out.
+CONDITIONS = (
+    *STRAY_FAULTS,
+    "compaction",
+    "few_epochs",
+    "first_use",
+    "lost_marker",
+    "single_copy",
+    "slow_clients",
+)
 FAULTS = (*replicas.FAULTS, *OWN, *CONDITIONS, "lost_marker_alone")
 NEED_THREE = {
     *("isolate", "cut_one_way", "older_disk", "damage", "reassign", "drain", "transfer"),
-    *("move_coordinator", "late_markers", "late_additions"),
+    *(
+        "move_coordinator",
+        "lose_deaf_node",
+        "stall_markers",
+        "late_markers",
+        "late_additions",
+        "single_copy",
+    ),
 }
-TOPIC_OF = {"compaction": KEYED, "trim": TRIMMED, "remake_topic": SCRATCH}
+TOPIC_OF = {"compaction": KEYED, "trim": TRIMMED, "remake_topic": SCRATCH, "single_copy": SINGLE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +82,10 @@ class Plan(replicas.Plan):
     @property
     def epoch_last(self) -> int:
         return 3 if "few_epochs" in self.conditions else EPOCH_LAST
+
+    @property
+    def dawdle_chance(self) -> float:
+        return 0.1 if "slow_clients" in self.conditions else 0.005
 
     @property
     def others(self) -> tuple[str, ...]:
@@ -119,10 +143,20 @@ class TransactionNemesis(replicas.Nemesis):
             **parts,
         )
         self._world, self._slots = world, slots
+        self._move: asyncio.Task[None] | None = None
         door = world.network.transport("admin"), self._clock, rng.child("admin"), world.bootstrap
         self.admin = MemoryAdmin(*door, request_timeout_ms=1_000)
 
-    def _ask(self, state: str, call: Coroutine) -> None:
+    def end(self) -> None:
+        """Some writers die with the last fault, and nobody takes their ids."""
+        for slot in self._slots:
+            if slot.life is not copy and self._rng.chance(0.3):
+                slot.kill()
+        if "kill_coordinator" in self._plan.faults:
+            self._kill_coordinator()
+        self.heal()
+
+    def _ask(self, state: str, call: Coroutine) -> asyncio.Task[None]:
         """Other faults go on meanwhile."""
 
         async def ask() -> None:
@@ -132,7 +166,7 @@ class TransactionNemesis(replicas.Nemesis):
             except LogdError as error:
                 self._trace(f"not {state}: {error}")
 
-        self._world.loop.create_task(ask(), name=state)
+        return self._world.loop.create_task(ask(), name=state)
 
     def _coordinated(self) -> tuple[str, int]:
         name = self._rng.choice(self._slots).transactional_id
@@ -160,21 +194,47 @@ class TransactionNemesis(replicas.Nemesis):
         self._crash(process, power_loss=True)
         process.set_latency(self._plan.latency)
 
+    async def _lose_deaf_node(self) -> None:
+        """Its followers get nothing of what it decides, and then it dies with its clients."""
+        process = self._leader(self._coordinated())
+        pairs = [(each.name, process.peer_address) for each in self._processes.values()]
+        await self._apart(pairs, 300)
+        self._crash(process, power_loss=True)
+        for slot in self._slots:
+            slot.kill()
+
     def _move_coordinator(self) -> None:
+        """Late requests reach it when it is back."""
+        if self._move is not None and not self._move.done():
+            return
         place = self._coordinated()
-        home, away = self._leader(place).config.node.id, self._one().config.node.id
+        home = self._leader(place).config.node.id
+        away = self._rng.choice([each for each in self._processes if each != home])
 
-        async def away_and_back() -> bool:
-            await self.admin.transfer_leader(*place, away)
-            await self._clock.sleep_ms(self._rng.uniform(0, 300))
-            await self.admin.transfer_leader(*place, home)
-            return home != away
+        async def away_and_back() -> None:
+            with self._world.network.holding():
+                await self._clock.sleep_ms(self._rng.uniform(100, 400))
+                await self.admin.transfer_leader(*place, away)
+                await self._clock.sleep_ms(self._rng.uniform(0, 100))
+                await self.admin.transfer_leader(*place, home)
 
-        self._ask("coordinator moved away and back", away_and_back())
+        self._move = self._ask("coordinator moved away and back", away_and_back())
+
+    async def _stall_markers(self) -> None:
+        """A member dies, and loses its partitions while its offsets are pending."""
+        with self._world.network.holding(all_of="late_markers"):
+            await self._clock.sleep_ms(self._rng.uniform(50, 200))
+            if members := [slot for slot in self._slots if slot.life is copy]:
+                self._rng.choice(members).kill()
+            await self._clock.sleep_ms(self._rng.uniform(400, 900))
 
     def _kill_client(self) -> None:
         self._sometimes("client killed")
         self._rng.choice(self._slots).kill()
+
+    def _stop_client(self) -> None:
+        self._sometimes("client stopped")
+        self._rng.choice(self._slots).stop()
 
     def _twin(self) -> None:
         self._rng.choice(self._slots).start()

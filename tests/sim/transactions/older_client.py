@@ -98,6 +98,7 @@ class OlderProducer:
                 await self._add(write)
             attempt.offsets[write.value] = await self._send(write)
             await self._world.pause(self._rng, self._world.pause_ms / 5)
+            await dawdle(self._world, self._rng)
         if self._rng.chance(0.4):
             attempt.group_offset = len(self._world.notes.attempts)
             await self._send_offset(attempt.group_offset)

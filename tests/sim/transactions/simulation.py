@@ -44,6 +44,7 @@ from tests.sim.transactions.world import (
     LIST,
     PARTITIONS,
     SCRATCH,
+    SINGLE,
     Place,
     TransactionWorld,
 )
@@ -73,7 +74,7 @@ STATES = (
     *sorted(RARE),
     *("committed", "aborted", "timed out", "aborted by an operator", "producer fenced"),
     *("request late", "answer late", "answer lost", "batch late", "lost marker repaired"),
-    *("coordinator killed", "coordinator moved away and back", "client killed"),
+    *("coordinator killed", "coordinator moved away and back", "client killed", "client stopped"),
     *("power loss", "process killed", "topic deleted", "trimmed", "compacted"),
     *("copied", "stable offset fetched", "readers held back"),
 )
@@ -124,13 +125,14 @@ class TransactionSimulation:
             sometimes=sometimes,
             timeout_ms=plan.timeout_ms,
             pause_ms=plan.pause_ms,
+            dawdle_chance=plan.dawdle_chance,
             others=plan.others,
         )
         self.nodes = Nodes(
             *(ids, world, world.client_clock, rng),
             latency=plan.latency,
             restart_max=plan.restart_max,
-            config=CLEANER,
+            config={**CLEANER, "groups.session_timeout_ms_min": "400"},
             may_be_damaged=lambda node_id, it: (node_id, it.id) in self.nemesis.damaged,
         )
         self.writers = [Slot(world, f"w{n}", clients.write) for n in range(plan.producers)]
@@ -139,6 +141,7 @@ class TransactionSimulation:
         self.problems = world.problems
         self.nemesis: TransactionNemesis | None = None
         self._committed, self._held_s = 0, -plan.timeout_ms / 1000
+        self._loses_markers = False
         #: The newest leader epoch of each partition, and the stable end that readers have seen.
         self._seen: dict[Place, tuple[int, int]] = {}
 
@@ -149,7 +152,8 @@ class TransactionSimulation:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
         world = self.world
         try:
-            self.loop.run(self._main(), limit_s=2 * LOST_MARKER_S)
+            with patch.object(leftovers._logger, "warning", self._on_repair):
+                self.loop.run(self._main(), limit_s=2 * LOST_MARKER_S)
         except Exception as error:
             self.problems.append(f"{type(error).__name__}: {error}")
         self.problems += [*self.network.failures[:8], *self.loop.failures]
@@ -163,6 +167,11 @@ class TransactionSimulation:
         self.loop.finish()
         gc.collect()
         return outcome
+
+    def _on_repair(self, message: str, *arguments: object) -> None:
+        """The repair of leftovers would hide the bugs that lose markers."""
+        if not self._loses_markers:
+            self.problems.append(f"marker-lost: {message % arguments}")
 
     async def _kill_nodes(self) -> None:
         """On the loop, because a node that ends starts tasks that close its links."""
@@ -199,11 +208,13 @@ class TransactionSimulation:
 
     async def _create_topics(self) -> None:
         config = {"segment.bytes": str(self.plan.segment_bytes), "retention.ms": "-1"}
-        names = (LIST, COPIES, *(it for it in self.plan.others if it != KEYED))
+        names = (LIST, COPIES, *(it for it in self.plan.others if it not in (KEYED, SINGLE)))
         count = self.plan.nodes
         await self.nodes.create_topics({it: PARTITIONS[it] for it in names}, count, config)
         if KEYED in self.plan.others:
             await self.nodes.create_topics({KEYED: 1}, count, keyed.CONFIG)
+        if SINGLE in self.plan.others:
+            await self.nodes.create_topics({SINGLE: PARTITIONS[SINGLE]}, 1, config)
 
     # --- the stable end ----------------------------------------------------------------------
 
@@ -259,18 +270,14 @@ class TransactionSimulation:
         await self._until(limit_s, "stable-end-hangs", is_stable)
 
     async def _heal(self) -> None:
-        """Some writers die with the last fault, and nobody takes their ids."""
         world, began_s, timeout_s = self.world, self.loop.time(), self.plan.timeout_ms / 1000
-        self.nemesis.heal()
-        self.network.heal()
-        self.network.link = LinkProfile()
-        world.producing = False
-        for slot in self.writers:
-            if world.rng.chance(0.3):
-                slot.kill()
         ends = dict.fromkeys(self._seen, 0)
         for place, each in self._replicas():
             ends[place] = max(ends.get(place, 0), each.high_watermark)
+        world.producing = False
+        self.nemesis.end()
+        self.network.heal()
+        self.network.link = LinkProfile()
         await self._until_stable(timeout_s + GRACE_S, ends)
         self._held_s = self.loop.time() - began_s - timeout_s
         await self.nodes.within(PATIENCE_S, "late requests arrive", self.network.drained())
@@ -308,7 +315,7 @@ class TransactionSimulation:
     async def _lose_markers(self, *, alone: bool) -> None:
         """The coordinators take one transaction's markers for written, and all nodes restart."""
         world, rng = self.world, self.world.rng.child("lost")
-        world.others, world.timeout_ms = (), 60_000
+        world.others, world.timeout_ms, self._loses_markers = (), 60_000, True
         processes = self.nodes.processes.values()
         await self._until(PATIENCE_S, "nodes are up", lambda: all(it.up for it in processes))
         producer = clients.new_producer(world, "lost", "lost", rng)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 
 from google.protobuf.message import Message
@@ -45,6 +45,8 @@ class StrayNetwork(SimNetwork):
         self._sometimes = sometimes
         self._late_s = late_s
         self._healed = asyncio.Event()
+        self._released: asyncio.Event | None = None
+        self._held_kind: str | None = None
         self._under_way: dict[asyncio.Task[None], None] = {}
 
     def transport(self, name: str) -> SimTransport:
@@ -55,15 +57,28 @@ class StrayNetwork(SimNetwork):
         self.chances = {}
         self._healed.set()
 
+    @contextlib.contextmanager
+    def holding(self, *, all_of: str | None = None) -> Iterator[None]:
+        """Requests that go astray meanwhile arrive at the end, and so do `all_of` one kind."""
+        released = self._released = asyncio.Event()
+        self._held_kind = all_of
+        try:
+            yield
+        finally:
+            self._released = self._held_kind = None
+            released.set()
+
     async def drained(self) -> None:
         await asyncio.gather(*self._under_way)
 
     async def call(self, kind: str, send: Callable[[], Awaitable], again: Callable[[], Awaitable]):
         """The answer of `send`, or NetworkError. `again` delivers the same request by itself."""
         rng = self._rng
-        if not rng.chance(self.chances.get(kind, 0.0)):
+        is_held = kind == self._held_kind
+        if not is_held and not rng.chance(self.chances.get(kind, 0.0)):
             return await send()
-        fate = rng.choice(("request late", "request late", "answer lost", "answer late"))
+        is_late = is_held or self._released is not None or rng.chance(0.5)
+        fate = "request late" if is_late else rng.choice(("answer lost", "answer late"))
         self._sometimes(fate)
         self.trace(f"{kind}: {fate}")
         if fate == "request late":
@@ -78,10 +93,13 @@ class StrayNetwork(SimNetwork):
     def _later(self, deliver: Callable[[], Awaitable]) -> None:
         mean_s = self._rng.choice(self._late_s)
         delay_s = self._rng.uniform(0, 2 * mean_s) if mean_s < 60 else mean_s
+        released = self._released
 
         async def wait_and_deliver() -> None:
             try:
-                await asyncio.wait_for(self._healed.wait(), delay_s)
+                await (
+                    released.wait() if released else asyncio.wait_for(self._healed.wait(), delay_s)
+                )
             except TimeoutError:
                 if delay_s >= 60:
                     self._sometimes("request 60 s late")

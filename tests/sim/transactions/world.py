@@ -16,7 +16,9 @@ KEYED = "keyed"
 TRIMMED = "trimmed"
 #: Deleted and created again.
 SCRATCH = "scratch"
-PARTITIONS = {LIST: 3, COPIES: 1, KEYED: 1, TRIMMED: 1, SCRATCH: 1}
+#: Has one replica, and so no leader while that node is down.
+SINGLE = "single"
+PARTITIONS = {LIST: 3, COPIES: 1, KEYED: 1, TRIMMED: 1, SCRATCH: 1, SINGLE: 3}
 GROUP = "copiers"
 
 #: A topic's name and a partition's number.
@@ -82,6 +84,8 @@ class TransactionWorld(World):
     timeout_ms: int = 1_000
     #: The mean pause between the transactions of a writer.
     pause_ms: float = 50.0
+    #: How often a writer stands still for about its timeout, at each step.
+    dawdle_chance: float = 0.0
     #: Where transactions write beside `LIST`.
     others: tuple[str, ...] = ()
     notes: Notes = field(default_factory=Notes)
