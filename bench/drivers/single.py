@@ -10,11 +10,17 @@ from bench.drivers.worker import Measure, until
 
 
 def call_in_turn(measure: Measure, call: Callable[[], object]) -> int:
-    """`call` returns when its message is stored, or raises. Returns the count of all calls."""
+    """`call` returns when its message is stored, or raises. Returns the count of all calls.
+
+    With a `rate`, each call follows a pause of one period.
+    """
+    rate = measure.task.rate
 
     def waits_ns(seconds: float) -> list[int]:
         found = []
         for _ in until(seconds):
+            if rate:
+                time.sleep(1 / rate)
             begin_ns = time.monotonic_ns()
             call()
             found.append(time.monotonic_ns() - begin_ns)

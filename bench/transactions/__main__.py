@@ -4,6 +4,7 @@
     confluent-plain    the same on logd without transactions
     copy, copy-plain   logd's client copies, with transactions and without
     transaction, send  the wait for a transaction of one record, and for `send_and_wait`
+    the same, -paused  after a pause, in which the last transaction's marker is written
     relay, row         `logd outbox relay` from PostgreSQL: rows a second, and one row's time
     aborted            finding the aborted transactions of a read among 100 000
     aborted-long       the same where one of them lasts through the whole log

@@ -19,6 +19,8 @@ class Lane(NamedTuple):
     driver: str = ""
     transactional: bool = True
     system: str = "logd-kafka"
+    #: Before each lone call.
+    pause_ms: int = 0
 
 
 LANES = {
@@ -31,6 +33,8 @@ LANES = {
     "copy-plain": Lane("logd's client, without", "own copy", "copy_logd", False),
     "transaction": Lane("a transaction of one record", "lone", "single_logd"),
     "send": Lane("`send_and_wait`", "lone", "single_logd", False),
+    "transaction-paused": Lane("a transaction after 20 ms", "lone", "single_logd", pause_ms=20),
+    "send-paused": Lane("`send_and_wait` after 20 ms", "lone", "single_logd", False, pause_ms=20),
     "relay": Lane("the relay, with a backlog", "outbox"),
     "row": Lane("a lone row, to a consumer", "outbox"),
     "aborted": Lane("all are short", "index"),
@@ -58,6 +62,7 @@ GOALS = (
     Goal("confluent-kafka copying: times without", "confluent", "rate", 0.8, "confluent-plain"),
     Goal("logd's client copying: times without", "copy", "rate", 0.8, "copy-plain"),
     Goal("a lone transaction: times `send_and_wait`", "transaction", "p50", 4, "send", (3,)),
+    Goal("the same after a pause", "transaction-paused", "p50", 4, "send-paused", (3,)),
     Goal("the relay: rows a second", "relay", "rate", 10_000),
     Goal("a lone row: median, ms", "row", "p50", 20),
     Goal("aborted transactions of a read: median, µs", "aborted", "us", 50),
