@@ -2,7 +2,7 @@
  * unpack_flat. logd_wire/flat.py describes rows and layouts. Both return None for whatever is out
  * of the ordinary, and the caller then asks protobuf. */
 
-#include "speed.h"
+#include "decode.h"
 
 enum {
     ID_BYTES = 16,
@@ -208,14 +208,23 @@ static int fill(PyObject *tuple, Py_ssize_t index, PyObject *item)
     return item != NULL;
 }
 
+/* A tuple of NULL items. */
+static PyObject *new_tuple(PyTypeObject *type, Py_ssize_t size)
+{
+    PyObject *made = type->tp_alloc(type, size);
+    if (made != NULL)
+        forget_hash((PyTupleObject *)made);
+    return made;
+}
+
 /* As `item_of`, for the whole row. */
 static PyObject *row_of(const entry *from, const layout *how, PyTypeObject *row_type,
                         PyTypeObject *key_type)
 {
-    PyObject *row = row_type->tp_alloc(row_type, how->count + 1);
+    PyObject *row = new_tuple(row_type, how->count + 1);
     if (row == NULL)
         return NULL;
-    PyObject *key = key_type->tp_alloc(key_type, 2);
+    PyObject *key = new_tuple(key_type, 2);
     int whole = fill(row, 0, key)
                 && fill(key, 0, PyBytes_FromStringAndSize((const char *)from->bytes[1], ID_BYTES))
                 && fill(key, 1, PyLong_FromLongLong(from->values[2]));

@@ -295,6 +295,9 @@ def test_only_ordinary_frames_take_the_shortcut() -> None:
     assert isinstance(packed, RawMessage)
     rows = unpack_flat(codec._CHUNKS, packed.data, ReplicaChunk, TopicPartitionId, 1)
     assert rows == [ordinary]
+    # From Python 3.14 on a tuple caches its hash, and compiled code has to reset that.
+    for made, own in zip(rows, [ordinary], strict=True):
+        assert (hash(made), hash(made.partition)) == (hash(own), hash(own.partition))
     for other in (
         {"error": NotLeaderError("led elsewhere")},
         {"earlier_times": ((1, 2),)},
