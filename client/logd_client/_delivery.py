@@ -15,6 +15,7 @@ from logd_wire.errors import (
     LogdError,
     TimeoutError,
 )
+from logd_wire.shield import shield
 
 from logd_client import _fork, _threads
 from logd_client._io_thread import check_uninterrupted, wait_event
@@ -270,7 +271,7 @@ async def await_batch(batch: ProducerBatch, timeout_s: float | None = None) -> N
             timer = loop.call_later(timeout_s, _resolve, future)
             future.add_done_callback(lambda _: timer.cancel())
     # Shielded: one waiter that is cancelled must not cancel the others.
-    await asyncio.shield(future)
+    await shield(future)
 
 
 def _resolve_on(loop: asyncio.AbstractEventLoop, future: asyncio.Future[None]) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -15,6 +14,7 @@ from logd_wire.errors import (
     NotLeaderError,
 )
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd.metadata import (
     NodeImage,
@@ -198,7 +198,7 @@ class RecordService:
             raise
         outcome.add_done_callback(lambda _: budget.release_each([size]))
         # Shielded: a caller who leaves must not cancel what the broker is about to answer.
-        return partition, await asyncio.shield(outcome)
+        return partition, await shield(outcome)
 
     async def read(
         self,

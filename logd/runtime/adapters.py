@@ -18,6 +18,8 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
+from logd_wire.shield import shield
+
 from logd.runtime.ports import BootTime, WriteJob
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
 
@@ -219,10 +221,10 @@ class ChildCleaning:
             raise CleaningError(f"the cleaner's process cannot be started: {error}") from error
         answered = asyncio.get_running_loop().run_in_executor(None, _answer_of, child, request)
         try:
-            line = await asyncio.shield(answered)
+            line = await shield(answered)
         finally:
             child.kill()
-            await asyncio.shield(answered)
+            await shield(answered)
         if not line:
             raise CleaningError(f"the cleaner's process ended with exit code {child.returncode}")
         try:

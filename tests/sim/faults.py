@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
+
+from logd_wire.shield import shield
 
 from logd.testing.clock import SimClock
 from logd.testing.disk import CrashError, DiskLatency
@@ -207,7 +208,7 @@ class Nemesis:
     async def _stop(self) -> None:
         if self._process.up:
             # A process that was asked to stop goes on stopping when the faults are over.
-            await asyncio.shield(self._loop.create_task(self._process.stop(), name="sigterm"))
+            await shield(self._loop.create_task(self._process.stop(), name="sigterm"))
             self._sometimes("stopped cleanly")
             if self._rng.chance(0.3):
                 self._process.files.crash(self._rng)

@@ -17,7 +17,7 @@ MUTANTS = (
     Mutant(
         "reply-before-the-commit",
         "machines/driver",
-        "                await asyncio.shield(last)\n",
+        "                await shield(last)\n",
         "                await asyncio.sleep(0)\n",
         f"{_UNIT}::test_replies_refusals_and_reads_wait_until_what_they_stand_on_is_committed",
     ),

@@ -22,6 +22,7 @@ from logd_wire.errors import (
     TimeoutError,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd_client._core.accumulator import queue_for
 from logd_client._core.batch import ProducerBatch, TopicQueues
@@ -118,7 +119,7 @@ class AppEngine:
             task = asyncio.create_task(self._declare(queue), name="logd-client queue")
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._declared[queue.name] = task
-        return await asyncio.shield(task)
+        return await shield(task)
 
     async def _declare(self, queue: Declaration) -> bytes:
         topic_id = await declare(self.admin, queue)
@@ -375,7 +376,7 @@ class AppEngine:
 
     async def join(self, task: asyncio.Task[None]) -> None:
         """Wait for the end of a worker that `start` has started."""
-        await asyncio.shield(task)
+        await shield(task)
 
     async def close(self) -> None:
         self._closed = True

@@ -22,6 +22,7 @@ from logd_wire.errors import (
     UnknownTopicError,
     error_for,
 )
+from logd_wire.shield import shield
 
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff, Pace
 from logd_client._core.candidates import Candidates
@@ -100,7 +101,7 @@ class Connection:
             # Its error is looked at even if whoever waited for it has given up.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._hello = task
-        return await asyncio.shield(task)
+        return await shield(task)
 
     async def _say_hello(self) -> log_pb2.HelloResponse:
         request = log_pb2.HelloRequest(

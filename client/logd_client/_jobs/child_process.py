@@ -15,6 +15,8 @@ from contextvars import Context
 from pathlib import Path
 from typing import Any, Final
 
+from logd_wire.shield import shield
+
 from logd_client import _fork
 from logd_client._core.job_policy import ProcessError
 from logd_client._jobs import child_logging
@@ -80,7 +82,7 @@ class ChildProcess:
 
     async def ready(self) -> Ready:
         """Wait for the end of its imports and of `on_start`."""
-        reply = await asyncio.shield(self._reply)
+        reply = await shield(self._reply)
         self._fresh_bytes = self.memory_bytes()
         return reply if isinstance(reply, Ready) else Ready(str(reply))
 
@@ -120,10 +122,10 @@ class ChildProcess:
             watches.append(self._loop.create_task(self._measure(bytes_max, inherited)))
         self._writer.write(framed(order))
         try:
-            await asyncio.shield(self._reply)
+            await shield(self._reply)
         except asyncio.CancelledError as cancelled:
             self.kill(cancelled)
-            await asyncio.shield(self._reply)
+            await shield(self._reply)
         finally:
             self._report = None
             for watch in watches:

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from logd_wire.errors import ConfigError, LogdError, TransactionAbortedError
+from logd_wire.shield import shield
 
 from logd_client._sql import errors
 from logd_client._sql.link import Link, Parameters, Result, driver_of
@@ -75,7 +76,7 @@ class Connection(Link):
         done = asyncio.wrap_future(self._thread.submit(function, *arguments))
         done.add_done_callback(lambda it: it.cancelled() or it.exception())
         # A rollback must happen even if its task is cancelled.
-        return await asyncio.shield(done)
+        return await shield(done)
 
     @property
     def fits_this_thread(self) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, ov
 
 from logd_wire import Runs
 from logd_wire.errors import RecordTooLargeError, TimeoutError
+from logd_wire.shield import shield
 
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
@@ -264,7 +265,7 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
         try:
             async with asyncio.timeout(self._appender.config.max_block_ms / 1000):
                 if before is not None:
-                    await asyncio.shield(before)
+                    await shield(before)
                 if not queues.accumulator.has_room():
                     await self._life.arun(engine.wait_room())
         except builtins.TimeoutError:

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Final
 
 from logd_wire.scram import verifier
+from logd_wire.shield import shield
 
 from logd.model.access import Credential
 from logd.node.logins.backoff import WAITING_MAX, Backoff, too_many_logins
@@ -71,7 +72,7 @@ class Passwords:
             task = asyncio.create_task(self._backoff.attempt(attempt[0], check))
             self._under_way[attempt] = task
             task.add_done_callback(partial(self._ended, attempt))
-        return await asyncio.shield(task)
+        return await shield(task)
 
     def _ended(self, attempt: _Attempt, task: asyncio.Task[bool]) -> None:
         del self._under_way[attempt]

@@ -31,6 +31,7 @@ from logd_wire.errors import (
     NotLeaderError,
     error_for,
 )
+from logd_wire.shield import shield
 
 from logd.model.machines import Decision, InconsistentLogError, LoggedMachine
 from logd.runtime.machines.log import RecordFormat, encode_decision, load
@@ -365,7 +366,7 @@ class MachineDriver(Leadership[M], Generic[M, R]):
         if last is not None:
             # Shielded: a caller who leaves takes nothing back. `_settled` knows what failed.
             with contextlib.suppress(Exception):
-                await asyncio.shield(last)
+                await shield(last)
         if not self.leads:
             raise self._moved()
         if self._machine is not machine:

@@ -9,6 +9,7 @@ from typing import Final, TypeVar, cast
 
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, NotLeaderError
 from logd_wire.errors import TimeoutError as CallTimeoutError
+from logd_wire.shield import shield
 
 from logd.metadata import Command, Reply
 from logd.runtime.peers import Identify, PeerTransport, Submit, Submitted
@@ -101,7 +102,7 @@ class LeaderCalls:
                 await self._check(transport, address, reach_ms)
                 return
             try:
-                error = await asyncio.wait_for(asyncio.shield(check), reach_ms / 1000)
+                error = await asyncio.wait_for(shield(check), reach_ms / 1000)
             except TimeoutError:
                 raise _nobody("the leader does not answer in time") from None
             if error is not None:

@@ -20,6 +20,7 @@ from functools import partial
 from typing import NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
+from logd_wire.shield import shield
 
 from logd.model.ids import TopicPartitionId
 from logd.model.node_config import CleanerSection
@@ -220,7 +221,7 @@ class Cleaner:
             request.awaited = True
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(wait_ms / 1000):
-                    outcome = await asyncio.shield(request.done)
+                    outcome = await shield(request.done)
                     self._outcomes.pop(partition.id, None)
                     return outcome
         words = "being compacted" if partition.id == self._running else "waits for its turn"

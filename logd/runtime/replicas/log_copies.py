@@ -16,6 +16,7 @@ from logd_wire.errors import (
     NotLeaderError,
     OffsetOutOfRangeError,
 )
+from logd_wire.shield import shield
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
@@ -88,7 +89,7 @@ class LogCopies:
             raise NotLeaderError(f"{partition.name} is changing its leader", hint="try again")
         if batches and read_header(batches).base_offset == partition.view.written_end_offset:
             # Shielded: the followers must hear of it even if the caller leaves.
-            await asyncio.shield(self._append(partition, batches))
+            await shield(self._append(partition, batches))
         return await self._committed(partition, epoch)
 
     def _append(self, partition: Partition, batches: bytes) -> asyncio.Future[int]:

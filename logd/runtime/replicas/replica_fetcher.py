@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError, NetworkError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
 from logd.replication import (
@@ -277,7 +278,7 @@ class _Copying:
     async def written(self) -> None:
         """Wait for the writer, so that the large batches of many partitions do not pile up."""
         with contextlib.suppress(LogdError):
-            await asyncio.shield(self._driver.call(lambda: None, self.partition, sync=True))
+            await shield(self._driver.call(lambda: None, self.partition, sync=True))
 
     def repair(self) -> None:
         """Begin again, with a look at the damage, unless that is under way."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -10,6 +9,7 @@ from logd_client._core.group_member import Subscription
 from logd_client._engine.admin import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_wire.errors import LogdError
+from logd_wire.shield import shield
 
 from logd.model.names import GROUP_TOPIC
 from logd.runtime.groups.coordinator import partition_of
@@ -202,7 +202,7 @@ class GroupNemesis(Nemesis):
         process = self.coordinator()
         if process.up:
             self._sometimes("coordinator stopped")
-            await asyncio.shield(process.loop.create_task(process.stop(), name="sigterm"))
+            await shield(process.loop.create_task(process.stop(), name="sigterm"))
             self._sometimes("clean stop")
 
     async def _cut_coordinator_off(self) -> None:

@@ -258,7 +258,7 @@ BUGS = (
     Bug(
         "answers do not wait for the commit",
         DRIVER,
-        "                await asyncio.shield(last)\n",
+        "                await shield(last)\n",
         "                await asyncio.sleep(0)\n",
         "lose_slow_coordinator,leave,kill_member",
         "told-what-is-not-in-the-log|commit-lost|told-other-than-the-log",

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from logd_wire.shield import shield
+
 from logd.storage.memory_files import UNBOUNDED
 from tests.sim.quorum.machine import Machine
 
@@ -70,7 +72,7 @@ class Faults:
         process = machine.process
         if process.up:
             stopping = self._world.loop.create_task(process.stop(), name="sigterm")
-            await asyncio.shield(stopping)
+            await shield(stopping)
             self._world.sometimes("stopped cleanly")
 
     # --- disks

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from logd_wire.shield import shield
+
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, TopicPartitionId
 from logd.testing.clock import SimClock
@@ -168,7 +170,7 @@ class Nemesis:
         process = self._one()
         if process.up:
             # A process that was asked to stop goes on stopping when the faults are over.
-            await asyncio.shield(process.loop.create_task(process.stop(), name="sigterm"))
+            await shield(process.loop.create_task(process.stop(), name="sigterm"))
             self._sometimes("clean stop")
 
     async def wait_released(self, process: SimProcess) -> None:
