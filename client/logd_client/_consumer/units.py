@@ -6,6 +6,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("logd.client.consumer")
 
 
-class Unit:
+class Unit(ABC):
     """The transactions of one `run`, each of which holds the effects and offsets of some batches.
 
     `positions` is called between transactions. `abort` follows every failure, also that of `begin`
@@ -60,22 +61,25 @@ class Unit:
         """Where partitions go on, of those for which the unit keeps that itself."""
         return {}
 
+    @abstractmethod
     def begin(self) -> None:
-        raise NotImplementedError
+        """Open a transaction."""
 
     def claim(self, partition: Held) -> bool:
         """Before its first batch in a transaction. False: another member has got further."""
         return True
 
+    @abstractmethod
     def commit(self, offsets: Mapping[Held, int]) -> None:
-        raise NotImplementedError
+        """Commit it with these offsets."""
 
+    @abstractmethod
     def abort(self) -> None:
-        raise NotImplementedError
+        """Give it up, if it is open."""
 
+    @abstractmethod
     def fault(self, error: Exception) -> Fault:
         """What an error of the handler, or of a method of this class, is due to."""
-        raise NotImplementedError
 
 
 class Store(Protocol):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from abc import ABC, abstractmethod
 from typing import Final
 
 from logd_wire.errors import (
@@ -48,7 +49,7 @@ class Trouble:
             self._pause_s, self._warn_at_s = 0.0, float("-inf")
 
 
-class Lane:
+class Lane(ABC):
     """One outbox as its relay sees it."""
 
     def __init__(self, store: Store, outbox: str) -> None:
@@ -58,11 +59,11 @@ class Lane:
         self._count = ROUND_ROWS
         self.sent = 0
 
+    @abstractmethod
     async def step(self) -> bool:
         """Send the oldest rows, or do what has to precede that. False: there is nothing to do."""
-        raise NotImplementedError
 
-    async def close(self) -> None:
+    async def close(self) -> None:  # noqa: B027 (a lane may have none)
         """Let go of its connections."""
 
     def _note_sent(self, count: int) -> None:
