@@ -21,8 +21,8 @@ from logd.cli.local import layout
 from tests.compat.kafka_clients.programs import running
 from tests.compat.kafka_clients.scenario import record
 from tests.integration.cli.conftest import Shell, clean_environ
-from tests.integration.cli.test_dev import free_ports
 from tests.integration.node.test_amqp_listener import connect
+from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.slow

@@ -16,7 +16,8 @@ import pytest
 
 from logd.tls.folder import Folder
 from tests.integration.cli.conftest import start_node
-from tests.integration.cli.test_dev import dev, free_ports, runs, said  # noqa: F401
+from tests.integration.cli.test_dev import dev, runs, said  # noqa: F401
+from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
 
 

@@ -16,17 +16,9 @@ import pytest
 
 from logd.cli.local import layout, processes
 from tests.integration.cli.conftest import Shell, clean_environ
-from tests.support.nodes import free_port
+from tests.support.nodes import free_ports
 
 Said = subprocess.CompletedProcess[bytes]
-
-
-def free_ports(count: int) -> int:
-    """The first of so many ports in a row that nobody listens on."""
-    while True:
-        ports = [free_port() for _ in range(count)]
-        if ports[-1] - ports[0] == count - 1:
-            return ports[0]
 
 
 @pytest.fixture

@@ -117,6 +117,18 @@ class Environment(NamedTuple):
         """The overview, from a console of this environment."""
         return self.run("python", "-c", _OPEN_THE_CONSOLE, address)
 
+    def replicate(self, base_port: int) -> None:
+        """Three nodes acknowledge a record together, and serve it."""
+        script = f"""
+            trap 'logd dev down --delete -y' EXIT
+            logd dev up --base-port {base_port}
+            logd topic create copied --replication-factor 3
+            echo first | logd produce copied --timeout 30
+            test "$(logd consume copied -e)" = first
+        """
+        state = str(self.folder / "state")
+        self.shell(script, XDG_STATE_HOME=state, LOGD_BOOTSTRAP=f"127.0.0.1:{base_port}")
+
     def do_the_job(self) -> dict[str, str]:
         """Produce and consume from the shell and from Python; return the versions in use."""
         with self.node() as address:

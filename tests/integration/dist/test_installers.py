@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.dist.environments import Environment
+from tests.support.nodes import free_ports
 from tools.dist import CONSTRAINTS, ROOT, copy_sources
 
 pytestmark = pytest.mark.proof
@@ -71,7 +72,9 @@ def test_one_command_installs_everything(
     else:
         places = {"UV_TOOL_DIR": home, "UV_TOOL_BIN_DIR": commands}
         installers.run("uv", "tool", "install", "--python", python, what, **places)
-    versions = Environment(Path(commands, "logd").resolve().parents[1]).do_the_job()
+    installed = Environment(Path(commands, "logd").resolve().parents[1])
+    versions = installed.do_the_job()
+    installed.replicate(free_ports(9))
     assert versions["codec"] == "compiled"
     record_figure(f"{installer} from {source}", f"Python {versions['python']}, compiled codec")
 

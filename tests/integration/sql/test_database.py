@@ -1,6 +1,7 @@
 """Transactions, URLs and `idempotent`, which need no node."""
 
 import asyncio
+import gc
 import sqlite3
 import threading
 import traceback
@@ -64,11 +65,14 @@ def test_concurrent_starters_all_find_the_tables(database_url):
         assert list(threads.map(start, range(4))) == [[(0,)]] * 4
 
 
+@pytest.mark.filterwarnings("ignore:unclosed database:ResourceWarning")
 def test_a_function_connects_in_any_thread(tmp_path):
     with Database(lambda: sqlite3.connect(tmp_path / "a.db")) as db, ThreadPoolExecutor(1) as other:
         query(db, "CREATE TABLE effects (what TEXT)")
         other.submit(query, db, "INSERT INTO effects VALUES (%s)", ("a",)).result()
         assert effects(db) == ["a"]
+    # sqlite3 lets no other thread close a connection, and from Python 3.13 on it warns of that.
+    gc.collect()
 
 
 @pytest.mark.parametrize(
