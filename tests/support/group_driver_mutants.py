@@ -88,8 +88,8 @@ MUTANTS = (
     Mutant(
         "first-record-of-a-chunk-skipped",
         "machines/log",
-        "            if each.offset < start:\n",
-        "            if each.offset <= start:\n",
+        "(batches, (position, start), _Row",
+        "(batches, (position, start := start + 1), _Row",
         f"{_UNIT}::test_nothing_is_loaded_before_all_of_the_log_is_committed",
     ),
     Mutant(
