@@ -45,7 +45,8 @@ MORE = {
     "groups": range(FEW_FROM, FEW_FROM + 5),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
     "replicas": (*range(12), *range(FEW_FROM + 62, FEW_FROM + 288)),
-    "transactions": range(3),
+    # In the last two, no node is up when the faults end; and a transaction begins after them.
+    "transactions": (*range(3), FEW_FROM + 794, FEW_FROM + 1372),
 }
 
 #: The seeds of `make test`: a few that reach every state, and some of `MORE`. `make proof` runs the

@@ -11,6 +11,7 @@ import gc
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 from typing import TextIO
 from unittest.mock import patch
@@ -264,7 +265,9 @@ class TransactionSimulation:
             goals = ends or {place: it.view.written_end_offset for place, it in leaders.items()}
             nodes = [each.node for each in self.nodes.processes.values() if each.up]
             is_pending = not ends and any(it.broker.groups.open_transactions() for it in nodes)
-            is_read = all(it.readable_end(True) >= goals[place] for place, it in leaders.items())
+            is_read = all(
+                it.readable_end(True) >= goals.get(place, 0) for place, it in leaders.items()
+            )
             return bool(leaders) and is_read and not is_pending
 
         await self._until(limit_s, "stable-end-hangs", is_stable)
@@ -321,13 +324,17 @@ class TransactionSimulation:
         producer = clients.new_producer(world, "lost", "lost", rng)
         await producer.last_transaction()
 
-        async def drop(_node_id, _number, _serial, markers):
-            return [None] * len(markers)
+        async def drop(write, node_id, number, serial, markers):
+            *_, lost = world.notes.attempts.values()
+            others = [it for it in markers if it.producer_id != lost.identity[0]]
+            errors = dict(zip(others, await write(node_id, number, serial, others), strict=True))
+            return [errors.get(it) for it in markers]
 
         with ExitStack() as stack:
             for process in processes:
                 target = process.node.broker.transactions
-                stack.enter_context(patch.object(target, "write_markers", drop))
+                dropping = partial(drop, target.write_markers)
+                stack.enter_context(patch.object(target, "write_markers", dropping))
             await clients.transact(world, producer, "lost", rng, commits=rng.chance(0.7))
             await asyncio.sleep(0.5)
         for process in processes:
