@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass
 
 from logd_wire.errors import LogdError
 
+from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC, TRANSACTION_TOPIC
 from logd.runtime.groups import coordinator as groups
 from logd.runtime.transactions import coordinator as transactions
@@ -155,6 +156,11 @@ class TransactionNemesis(replicas.Nemesis):
         if "kill_coordinator" in self._plan.faults:
             self._kill_coordinator()
         self.heal()
+
+    def _held_elsewhere(self, process: SimProcess) -> list[TopicPartitionId]:
+        """Not those of `SINGLE`, which acknowledges with one replica even when it has more."""
+        single = {each.topic_id for each in self._world.topics if each.name == SINGLE}
+        return [key for key in super()._held_elsewhere(process) if key.topic_id not in single]
 
     def _ask(self, state: str, call: Coroutine) -> asyncio.Task[None]:
         """Other faults go on meanwhile."""

@@ -55,6 +55,12 @@ PATIENCE_S = 60.0
 #: What is promised: beyond a transaction's timeout, and for a lost marker.
 GRACE_S = 10.0
 LOST_MARKER_S = 18 * 60.0
+#: With a minimum of 1, damage on the last replica in sync would leave a partition to an operator.
+CONFIG = {
+    **CLEANER,
+    "groups.session_timeout_ms_min": "400",
+    "topic_defaults.min.insync.replicas": "2",
+}
 
 #: Not in every sample of seeds; most are the business of the simulation of replicas.
 RARE = frozenset(
@@ -133,7 +139,7 @@ class TransactionSimulation:
             *(ids, world, world.client_clock, rng),
             latency=plan.latency,
             restart_max=plan.restart_max,
-            config={**CLEANER, "groups.session_timeout_ms_min": "400"},
+            config=CONFIG,
             may_be_damaged=lambda node_id, it: (node_id, it.id) in self.nemesis.damaged,
         )
         self.writers = [Slot(world, f"w{n}", clients.write) for n in range(plan.producers)]
