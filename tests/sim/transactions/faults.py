@@ -8,7 +8,6 @@ from dataclasses import asdict, dataclass
 
 from logd_wire.errors import LogdError
 
-from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC, TRANSACTION_TOPIC
 from logd.runtime.groups import coordinator as groups
 from logd.runtime.transactions import coordinator as transactions
@@ -101,6 +100,9 @@ def draw_plan(rng: SimRng, only: tuple[str, ...], *, short: bool) -> Plan:
         drawn = tuple(it for it in (*acts, *CONDITIONS) if rng.chance(0.5))
     if rng.chance(0.0 if short else 0.02):
         drawn = ("lost_marker_alone", *(it for it in drawn if it not in NEED_THREE))
+    if "single_copy" in drawn:
+        # These destroy a copy, and count on another one.
+        drawn = tuple(it for it in drawn if it not in ("older_disk", "damage"))
     faults = only or drawn
     is_very_late = not short and rng.chance(0.1)
     needs_three = NEED_THREE.intersection(faults) or "lost_marker_alone" not in faults
@@ -156,11 +158,6 @@ class TransactionNemesis(replicas.Nemesis):
         if "kill_coordinator" in self._plan.faults:
             self._kill_coordinator()
         self.heal()
-
-    def _held_elsewhere(self, process: SimProcess) -> list[TopicPartitionId]:
-        """Not those of `SINGLE`, which acknowledges with one replica even when it has more."""
-        single = {each.topic_id for each in self._world.topics if each.name == SINGLE}
-        return [key for key in super()._held_elsewhere(process) if key.topic_id not in single]
 
     def _ask(self, state: str, call: Coroutine) -> asyncio.Task[None]:
         """Other faults go on meanwhile."""
