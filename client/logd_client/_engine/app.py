@@ -22,7 +22,6 @@ from logd_wire.errors import (
     TimeoutError,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
-from logd_wire.shield import shield
 
 from logd_client._core.accumulator import queue_for
 from logd_client._core.batch import ProducerBatch, TopicQueues
@@ -38,6 +37,7 @@ from logd_client._engine.producer import NewLoan, ProducerConfig, ProducerEngine
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_setup import Declaration, declare
 from logd_client._engine.worker import Worker
+from logd_client._shield import shield
 from logd_client._transport.api import Transport
 
 #: While jobs are not acknowledged, the engine looks so often whether their queue was deleted.

@@ -22,7 +22,6 @@ from logd_wire.errors import (
     UnknownTopicError,
     error_for,
 )
-from logd_wire.shield import shield
 
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff, Pace
 from logd_client._core.candidates import Candidates
@@ -33,6 +32,7 @@ from logd_client._core.metadata import (
     TopicState,
 )
 from logd_client._engine.ports import Clock, Rng
+from logd_client._shield import shield
 from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import GET_METADATA, HELLO

@@ -15,8 +15,6 @@ from contextvars import Context
 from pathlib import Path
 from typing import Any, Final
 
-from logd_wire.shield import shield
-
 from logd_client import _fork
 from logd_client._core.job_policy import ProcessError
 from logd_client._jobs import child_logging
@@ -33,6 +31,7 @@ from logd_client._jobs.child_messages import (
 )
 from logd_client._jobs.lifeline import TiedProcess, described
 from logd_client._jobs.time_limit import exceeded
+from logd_client._shield import shield
 
 logger = logging.getLogger("logd.client.worker")
 

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, ov
 
 from logd_wire import Runs
 from logd_wire.errors import RecordTooLargeError, TimeoutError
-from logd_wire.shield import shield
 
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.batch import TopicQueues
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
+from logd_client._shield import shield
 from logd_client.aio._transaction import TransactionCalls
 from logd_client.aio._turns import TakesTurns
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time

@@ -20,7 +20,6 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError, NetworkError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
-from logd_wire.shield import shield
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
 from logd.replication import (
@@ -52,6 +51,7 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.replica import ReportsDamage
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaStream
+from logd.runtime.shield import shield
 from logd.runtime.signal import Wake, ended, until_either_ends
 
 _logger = logging.getLogger("logd.replication")
