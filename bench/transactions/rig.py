@@ -67,9 +67,10 @@ class Rig:
         elif group == "outbox":
             self._prepare_relay(run)
         elif group == "lone":
-            api, pause_ms = run.lane.partition("-")[0], LANES[run.lane].pause_ms
+            lane = LANES[run.lane]
+            api = "transaction" if lane.transactional else "send"
             task = self._task(run, "produce", f"lone-{run.lane}", api)
-            task = replace(task, rate=1000 / pause_ms if pause_ms else 0.0)
+            task = replace(task, rate=1000 / lane.pause_ms if lane.pause_ms else 0.0)
             steady.create(task, queues=False)
             self._rounds[run] = lambda: self._waits(run, task)
         else:
