@@ -28,7 +28,17 @@ from dataclasses import dataclass
 from logd_wire import decode_batch, iter_headers
 from logd_wire.control import is_marker, read_marker
 
-from tests.sim.transactions.world import COPIES, KEYED, LIST, Attempt, Notes, Place, Read
+from tests.sim.transactions.world import (
+    COPIES,
+    KEYED,
+    LIST,
+    SINGLE,
+    TRIMMED,
+    Attempt,
+    Notes,
+    Place,
+    Read,
+)
 
 NEVER = 1 << 62
 
@@ -164,6 +174,7 @@ class Checker:
                 newest = {write.key: write.value for _, write in writes if write.place == place}
                 wrong = set(newest.values()) - set(got)
             else:
+                assert place[0] in (TRIMMED, SINGLE)
                 own = ((it, write.value) for it, write in writes if write.place == place)
                 wrong = {value for it, value in own if it.offsets.get(value, -1) >= start} - {*got}
             if wrong:

@@ -52,14 +52,8 @@ CONDITIONS = (
 FAULTS = (*replicas.FAULTS, *OWN, *CONDITIONS, "lost_marker_alone")
 NEED_THREE = {
     *("isolate", "cut_one_way", "older_disk", "damage", "reassign", "drain", "transfer"),
-    *(
-        "move_coordinator",
-        "lose_deaf_node",
-        "stall_markers",
-        "late_markers",
-        "late_additions",
-        "single_copy",
-    ),
+    *("move_coordinator", "lose_deaf_node", "stall_markers"),
+    *("late_markers", "late_additions", "single_copy"),
 }
 TOPIC_OF = {"compaction": KEYED, "trim": TRIMMED, "remake_topic": SCRATCH, "single_copy": SINGLE}
 
