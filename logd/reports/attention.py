@@ -121,7 +121,9 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
     end_ms = node.certificate_end_ms
     if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
         is_over = end_ms <= now_ms
-        when = "has expired" if is_over else f"expires in {format_duration(end_ms - now_ms)}"
+        # Whole seconds, rounded down: the words must not promise more time than is left.
+        left_ms = (end_ms - now_ms) // 1_000 * 1_000
+        when = "has expired" if is_over else f"expires in {format_duration(left_ms)}"
         yield Finding(
             "certificate_expiring",
             CRITICAL if is_over else WARNING,
