@@ -64,7 +64,7 @@ class Fleet:
             install.ensure(part)
         if setup.system.startswith("baseline"):
             assert self._baseline is not None
-            kafka, amqp = (setup.system.endswith(port) for port in ("-kafka", "-amqp"))
+            kafka, amqp = (setup.system.endswith((port, "-all")) for port in ("-kafka", "-amqp"))
             python = self.python_of(setup)
             running.address = start_logd(
                 running.processes, setup.durability, setup.nodes, python, kafka=kafka, amqp=amqp

@@ -16,6 +16,7 @@ from pathlib import Path
 from bench import markdown
 from bench.amqp import tables as amqp_tables
 from bench.bullmq import tables as bullmq_tables
+from bench.crowd import tables as crowd_tables
 from bench.figures import Document, by_name, load
 from bench.flows import tables as flows_tables
 from bench.interpreters import ROOT
@@ -31,6 +32,7 @@ _PARTS = {
     "amqp": amqp_tables,
     "steady": steady_tables,
     "single": single_tables,
+    "crowd": crowd_tables,
     "transactions": transactions_tables,
 }
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field, fields, replace
 from threading import Timer
-from typing import Any
+from typing import Any, Protocol
 
 from bench.grid import Group, Lane
 from bench.histogram import Histogram
@@ -39,10 +39,19 @@ class Running:
     warm_ups: dict[object, list[list[float]]] = field(default_factory=dict)
 
 
+class Assignment(Protocol):
+    """What a worker is started with, such as a Task."""
+
+    @property
+    def seconds(self) -> float: ...
+
+    def to_json(self) -> str: ...
+
+
 class Worker:
     """One client process, in a process group of its own."""
 
-    def __init__(self, python: Interpreter, driver: str, task: Task) -> None:
+    def __init__(self, python: Interpreter, driver: str, task: Assignment) -> None:
         self._errors = tempfile.TemporaryFile("w+", errors="replace")  # noqa: SIM115
         self._process = subprocess.Popen(
             python.command(f"bench.drivers.{driver}", task.to_json()),
@@ -65,9 +74,9 @@ class Worker:
             raise self._failure()
         return line
 
-    def go(self) -> None:
+    def go(self, word: str = "go") -> None:
         assert self._process.stdin is not None
-        self._process.stdin.write("go\n")
+        self._process.stdin.write(f"{word}\n")
         self._process.stdin.flush()
 
     def finish(self) -> None:

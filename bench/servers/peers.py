@@ -38,10 +38,12 @@ def start_logd(
 ) -> str:
     """Nodes as `logd serve` runs them.
 
-    With `kafka`, the addresses are of Kafka listeners. With `amqp`, they are HOST:GRPC:AMQP.
+    With `kafka`, the addresses are of Kafka listeners. With `amqp`, they are HOST:GRPC:AMQP,
+    and with both HOST:KAFKA:AMQP.
     """
-    ports = free_ports(3 * nodes)
-    for_clients = ports[2 * nodes :] if kafka or amqp else ports[:nodes]
+    ports = free_ports(4 * nodes)
+    for_clients = ports[2 * nodes : 3 * nodes] if kafka else ports[:nodes]
+    for_amqp = ports[3 * nodes :]
     peers = ", ".join(f'"{n + 1}@{HOST}:{ports[nodes + n]}"' for n in range(nodes))
     flush = {"none": "none", "sync": "batch"}.get(durability)
     processes.settings = {"flush": flush} if flush else {}
@@ -58,7 +60,7 @@ def start_logd(
         if kafka:
             lines.append(f'kafka = "{HOST}:{for_clients[number]}"')
         if amqp:
-            lines.append(f'amqp = "{HOST}:{for_clients[number]}"')
+            lines.append(f'amqp = "{HOST}:{for_amqp[number]}"')
         if nodes > 1:
             lines.append(f'peer = "{HOST}:{ports[nodes + number]}"\n[cluster]\npeers = [{peers}]')
         if flush:
@@ -71,7 +73,7 @@ def start_logd(
         _wait_in_service(processes, f"{HOST}:{port}", nodes, login)
     processes.grpc_address = ",".join(f"{HOST}:{port}" for port in ports[:nodes])
     if amqp:
-        return ",".join(f"{HOST}:{ports[n]}:{for_clients[n]}" for n in range(nodes))
+        return ",".join(f"{HOST}:{for_clients[n]}:{for_amqp[n]}" for n in range(nodes))
     return ",".join(f"{HOST}:{port}" for port in for_clients)
 
 
@@ -260,6 +262,8 @@ SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]]
     "baseline": (start_logd, ()),
     "baseline-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "baseline-amqp": (partial(start_logd, amqp=True), ("clients",)),
+    "baseline-all": (partial(start_logd, kafka=True, amqp=True), ()),
+    "logd-all": (partial(start_logd, kafka=True, amqp=True), ()),
     "logd-tls": (partial(start_logd, secured=True), ()),
     "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "logd-amqp": (partial(start_logd, amqp=True), ("clients",)),

@@ -1,0 +1,1 @@
+"""Many clients on one node: `python -m bench.crowd`."""

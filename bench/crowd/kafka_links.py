@@ -1,0 +1,229 @@
+"""Kafka's protocol on raw sockets: writers, readers, and clients that ask for metadata."""
+
+from __future__ import annotations
+
+import struct
+import time
+from functools import cache
+
+from logd_wire.checksum import crc32c
+
+from bench.crowd.load import STAMP, WINDOW, Crowd, Link, Place, Values, Writer
+
+INT = struct.Struct(">i")
+NO_PRODUCER = (-1, -1)
+_PRODUCE, _FETCH, _METADATA, _INIT_PRODUCER_ID = 0, 1, 3, 22
+_RETRIABLE = (14, 15)
+_KEY = b"user"
+_FETCH_BYTES = 2**20
+#: The size, the request's key and version, and the correlation id.
+_HEAD = struct.Struct(">ihhi")
+#: A batch up to its checksum, and from there to its records.
+_BATCH = struct.Struct(">qiibI")
+_CHECKED = struct.Struct(">hiqqqhii")
+_PAIR = struct.Struct(">ii")
+_PLACED = struct.Struct(">qi")
+_FETCHED = struct.Struct(">hqqi")
+_SHORT = struct.Struct(">h")
+
+
+def text(value: str) -> bytes:
+    return _SHORT.pack(len(value)) + value.encode()
+
+
+_CLIENT_ID = text("crowd")
+
+
+def request(key: int, version: int, body: bytes, number: int = 0) -> bytes:
+    return _HEAD.pack(8 + len(_CLIENT_ID) + len(body), key, version, number) + _CLIENT_ID + body
+
+
+def _varint(number: int) -> bytes:
+    number, found = number << 1, bytearray()
+    while number > 127:
+        found.append(number & 127 | 128)
+        number >>= 7
+    return bytes((*found, number))
+
+
+@cache
+def _records(values: Values) -> list[bytes]:
+    """Each up to the stamp, which is followed by the count of headers."""
+    found = []
+    for filler in values.fillers:
+        body = bytes(3) + _varint(len(_KEY)) + _KEY + _varint(len(filler) + STAMP.size) + filler
+        found.append(_varint(len(body) + STAMP.size + 1) + body)
+    return found
+
+
+class Batches:
+    """Batches of one prebuilt record. Only sequence, stamp and checksum are made for each."""
+
+    def __init__(self, place: Place, values: Values, first: int) -> None:
+        self.producer = NO_PRODUCER
+        self._records, self._first = _records(values), first
+        self._partitions = place.partitions
+        self._sequences = dict.fromkeys(place.partitions, 0)
+        self._now_ms = int(time.time() * 1e3)
+
+    def make(self, number: int, due: float) -> tuple[int, bytes]:
+        """A partition and its next batch."""
+        turn, sequence = self._first + number, -1
+        partition = self._partitions[turn % len(self._partitions)]
+        if self.producer is not NO_PRODUCER:
+            sequence = self._sequences[partition]
+            self._sequences[partition] = sequence + 1
+        head = _CHECKED.pack(0, 0, self._now_ms, self._now_ms, *self.producer, sequence, 1)
+        checked = b"".join((head, self._records[turn % len(self._records)], STAMP.pack(due), b"\0"))
+        return partition, _BATCH.pack(0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+
+
+class KafkaWriter(Writer):
+    """Sends Produce v7 with `acks=all`."""
+
+    def __init__(
+        self,
+        crowd: Crowd,
+        place: Place,
+        values: Values,
+        window: int = WINDOW,
+        *,
+        idempotent: bool = False,
+    ) -> None:
+        super().__init__(crowd, place.address, window)
+        self._batches = Batches(place, values, len(crowd.writers))
+        topics = struct.pack(">hhii", -1, -1, 30_000, 1) + text(place.topic) + INT.pack(1)
+        self._start = _CLIENT_ID + topics
+        self._error_at = 22 + len(place.topic)
+        self.is_ready = not idempotent
+        if idempotent:
+            self._ask_for_id()
+
+    def _ask_for_id(self) -> None:
+        self.send(request(_INIT_PRODUCER_ID, 1, struct.pack(">hi", -1, 60_000)))
+
+    def request(self, number: int, due: float) -> bytes:
+        partition, batch = self._batches.make(number, due)
+        head = _HEAD.pack(16 + len(self._start) + len(batch), _PRODUCE, 7, number)
+        return b"".join((head, self._start, _PAIR.pack(partition, len(batch)), batch))
+
+    def parse(self, data: bytes, now: float) -> int:
+        at = 0
+        while at + 8 <= len(data):
+            size, number = _PAIR.unpack_from(data, at)
+            if at + 4 + size > len(data):
+                break
+            if self.is_ready:
+                (error,) = _SHORT.unpack_from(data, at + self._error_at)
+                self.answered(number, now, f"error {error}" if error else "")
+            else:
+                self._on_id(*struct.unpack_from(">hqh", data, at + 12))
+            at += 4 + size
+        if self.held:
+            self.send_held()
+        return at
+
+    def _on_id(self, error: int, producer_id: int, epoch: int) -> None:
+        if error in _RETRIABLE:
+            self._ask_for_id()
+        elif error:
+            self.lose(f"InitProducerId: error {error}")
+        else:
+            self._batches.producer, self.is_ready = (producer_id, epoch), True
+
+
+class _Asker(Link):
+    """A connection with one request at a time."""
+
+    def parse(self, data: bytes, now: float) -> int:
+        if len(data) < 4 or len(data) < 4 + INT.unpack_from(data)[0]:
+            return 0
+        self.on_response(data, now)
+        return len(data)
+
+    def on_response(self, data: bytes, now: float) -> None:
+        raise NotImplementedError
+
+
+class _Fetcher(_Asker):
+    """Reads the first partition of a place with Fetch v4."""
+
+    def __init__(self, crowd: Crowd, place: Place, offset: int) -> None:
+        super().__init__(crowd, place.address)
+        limits = struct.pack(">iiiibi", -1, 500, 1, 50 * _FETCH_BYTES, 0, 1)
+        body = limits + text(place.topic) + _PAIR.pack(1, place.partitions[0])
+        self._start = request(_FETCH, 4, body + bytes(_PLACED.size))[: -_PLACED.size]
+        self._error_at = 26 + len(place.topic)
+        self.is_ready = True
+        self.fetch(offset)
+
+    def fetch(self, offset: int) -> None:
+        self.offset = offset
+        self.send(self._start + _PLACED.pack(offset, _FETCH_BYTES))
+
+    def on_response(self, data: bytes, now: float) -> None:
+        error, end, _, aborted = _FETCHED.unpack_from(data, self._error_at)
+        if error:
+            self.lose(f"Fetch: error {error}")
+        else:
+            at = self._error_at + _FETCHED.size + 16 * max(aborted, 0) + 4
+            self.fetch(self.on_batches(data, at, end, now))
+
+    def on_batches(self, data: bytes, at: int, end: int, now: float) -> int:
+        """Returns the offset to fetch next. `end` is the high watermark."""
+        raise NotImplementedError
+
+
+class KafkaReader(_Fetcher):
+    """Follows a partition from `offset`, and notes the wait of each record."""
+
+    def __init__(self, crowd: Crowd, place: Place, offset: int) -> None:
+        super().__init__(crowd, place, offset)
+        crowd.readers += 1
+
+    def on_batches(self, data: bytes, at: int, end: int, now: float) -> int:
+        offset, note = self.offset, self.crowd.deliveries.note
+        while at + _PLACED.size <= len(data):
+            base, size = _PLACED.unpack_from(data, at)
+            if (at := at + _PLACED.size + size) > len(data):
+                break
+            if base != offset:
+                self.lose(f"offset {base} came in place of {offset}")
+                break
+            note(STAMP.unpack_from(data, at - STAMP.size - 1)[0], now)
+            offset += 1
+        self.crowd.delivered += offset - self.offset
+        return offset
+
+
+class Replayer(_Fetcher):
+    """Reads a partition of lone records from its start, again and again."""
+
+    def __init__(self, crowd: Crowd, place: Place) -> None:
+        super().__init__(crowd, place, 0)
+        #: Records by offset and size of a response. Counting them anew would spare the server.
+        self._counts: dict[tuple[int, int], int] = {}
+
+    def on_batches(self, data: bytes, at: int, end: int, now: float) -> int:
+        if (key := (self.offset, len(data))) not in self._counts:
+            self._counts[key] = 0
+            while at + _PLACED.size <= len(data):
+                at += _PLACED.size + _PLACED.unpack_from(data, at)[1]
+                self._counts[key] += at <= len(data)
+        self.crowd.delivered += self._counts[key]
+        following = self.offset + self._counts[key]
+        return following if following < end else 0
+
+
+class Visitor(_Asker):
+    """Connects, asks for the metadata of all topics, and leaves. The next one takes its place."""
+
+    def __init__(self, crowd: Crowd, address: str) -> None:
+        super().__init__(crowd, address)
+        self._address, self.is_ready = address, True
+        self.send(request(_METADATA, 1, INT.pack(-1)))
+
+    def on_response(self, data: bytes, now: float) -> None:
+        self.crowd.delivered += 1
+        self.close()
+        Visitor(self.crowd, self._address)
