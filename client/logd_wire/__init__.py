@@ -31,6 +31,7 @@ from logd_wire._codec import (
     murmur2,
     partition_for_key,
     shortcut,
+    verify_chain,
 )
 from logd_wire._pure_receipts import Calls, Runs, note_call
 from logd_wire.batch import (
@@ -86,5 +87,6 @@ __all__ = [
     "stamp",
     "stamped_parts",
     "verify_batch",
+    "verify_chain",
     "verify_produced_batch",
 ]

@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "pack_flat"
+_NEWEST_NAME: Final = "verify_chain"
 
 
 def _chosen(wanted: str) -> str:
@@ -46,6 +46,7 @@ CODEC: Final = _chosen(os.environ.get(CODEC_VARIABLE, ""))
 
 # To a type checker, the pure codec is what there is: the other one is held to it.
 if TYPE_CHECKING or CODEC == "pure":
+    from logd_wire._pure_chain import verify_chain
     from logd_wire._pure_decode import (
         decode_batch,
         decode_records,
@@ -86,6 +87,7 @@ else:
         murmur2,
         partition_for_key,
         shortcut,
+        verify_chain,
     )
 
 __all__ = [
@@ -113,4 +115,5 @@ __all__ = [
     "murmur2",
     "partition_for_key",
     "shortcut",
+    "verify_chain",
 ]

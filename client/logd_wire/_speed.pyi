@@ -1,5 +1,6 @@
 """The compiled codec, in the words of the pure one."""
 
+from logd_wire._pure_chain import verify_chain as verify_chain
 from logd_wire._pure_decode import decode_batch as decode_batch
 from logd_wire._pure_decode import decode_records as decode_records
 from logd_wire._pure_decode import decode_rows as decode_rows

@@ -55,6 +55,9 @@ static PyMethodDef speed_methods[] = {
     {"unpack_flat", speed_unpack_flat, METH_VARARGS,
      "unpack_flat($module, layout, data, row, key, rows_max, /)\n--\n\n"
      "Return the rows of a message, or None."},
+    {"verify_chain", speed_verify_chain, METH_VARARGS,
+     "verify_chain($module, data, offset, limit, epoch, /)\n--\n\n"
+     "Return the size of the valid batches at the start of `data`, and the offset behind them."},
     {"murmur2", speed_murmur2, METH_O,
      "murmur2($module, data, /)\n--\n\nReturn the 32-bit hash of `data` as a signed number."},
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,

@@ -221,6 +221,9 @@ extern PyType_Spec speed_receipt_spec;
 PyObject *speed_call_back(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 PyObject *speed_locate(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
+/* chain.c */
+PyObject *speed_verify_chain(PyObject *module, PyObject *args);
+
 /* encode.c */
 extern PyType_Spec speed_builder_spec;
 PyObject *speed_encode_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,

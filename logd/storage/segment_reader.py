@@ -12,6 +12,7 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from logd_wire import verify_chain
 from logd_wire.checksum import crc32c
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 
@@ -24,6 +25,9 @@ _HEAD = struct.Struct(">qiibIhi")
 _PREFIX = 12
 _CRC_FROM = 21
 _LARGE_READ_BYTES = 128 * 1024
+#: The batches behind a smaller one are verified in one call, which needs no GIL where it is
+#: compiled. For larger ones, the package's checksum is quicker.
+_SMALL_BATCH_BYTES = 8 * 1024
 
 
 class ReadResult(NamedTuple):
@@ -134,6 +138,10 @@ def _take(context: LogContext, data: bytes, at: int, expected: int, want: _Want)
             break
         at = end
         expected = base + delta + 1
+        if length < _SMALL_BATCH_BYTES and expected < limit:
+            until = limit if change is None else min(limit, change)
+            verified, expected = verify_chain(view[at:end_max], expected, until, epoch)
+            at += verified
     return at, expected
 
 

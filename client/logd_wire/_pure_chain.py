@@ -1,0 +1,33 @@
+"""Verifies consecutive stored batches; the definition of `native/chain.c`."""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import Final
+
+from logd_wire.batch import CRC_POSITION, MAGIC
+from logd_wire.checksum import crc32c
+from logd_wire.limits import BATCH_HEADER_BYTES
+from logd_wire.records import Buffer
+
+_HEAD: Final = Struct(">qiibI2xi")
+_LENGTH_PREFIX_BYTES: Final = 12
+
+
+def verify_chain(data: Buffer, offset: int, limit: int, epoch: int, /) -> tuple[int, int]:
+    """Return the size of the valid batches at the start of `data`, and the offset behind them.
+
+    They are whole, have the leader epoch `epoch`, follow each other from `offset` on, and end at
+    `limit` or below.
+    """
+    at, size = 0, len(data)
+    while 0 <= offset < limit and at + BATCH_HEADER_BYTES <= size:
+        base, length, leader_epoch, magic, crc, delta = _HEAD.unpack_from(data, at)
+        end = at + _LENGTH_PREFIX_BYTES + length
+        if not (at + BATCH_HEADER_BYTES <= end <= size and 0 <= delta < limit - offset):
+            break
+        is_next = base == offset and leader_epoch == epoch and magic == MAGIC
+        if not is_next or crc32c(data[at + CRC_POSITION : end]) != crc:
+            break
+        at, offset = end, offset + delta + 1
+    return at, offset
