@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Final
 
 from logd.kafka import (
@@ -17,7 +18,7 @@ from logd.kafka import (
     topics,
     users,
 )
-from logd.kafka.codec import Fields
+from logd.kafka.codec import Codec, Fields, with_encoded
 from logd.kafka.edge import Api, Call, FramesApi
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
@@ -40,20 +41,28 @@ async def api_versions(call: Call, request: Fields) -> Fields:
     call.session.draw_number()
     return _FEATURES | {
         "error_code": Code.NONE if is_served else Code.UNSUPPORTED_VERSION,
-        "api_keys": [
-            {
-                "api_key": schema.key,
-                # librdkafka 2.0 compresses only if the broker lists Produce 0 (KAFKA-18659).
-                "min_version": 0 if schema.name == "Produce" else schema.versions[0],
-                "max_version": schema.versions[-1],
-            }
-            for schema in sorted((SCHEMAS[name] for name in APIS), key=lambda each: each.key)
-        ],
+        "api_keys": (len(APIS), [_api_keys(call.version if is_served else 0)]),
     }
 
 
+@cache
+def _api_keys(version: int) -> bytes:
+    own = SCHEMAS["ApiVersions"]
+    codec = Codec(own.sides["response"].named("api_keys").element, version, version in own.flexible)
+    keys = [
+        {
+            "api_key": schema.key,
+            # librdkafka 2.0 compresses only if the broker lists Produce 0 (KAFKA-18659).
+            "min_version": 0 if schema.name == "Produce" else schema.versions[0],
+            "max_version": schema.versions[-1],
+        }
+        for schema in sorted((SCHEMAS[name] for name in APIS), key=lambda each: each.key)
+    ]
+    return b"".join(map(codec.encode, keys))
+
+
 APIS: Final[dict[str, Api | FramesApi]] = {
-    "ApiVersions": Api(api_versions),
+    "ApiVersions": Api(api_versions, codec_of=with_encoded("api_keys")),
     **login.APIS,
     **metadata.APIS,
     **log_offsets.APIS,

@@ -93,6 +93,18 @@ def codec_of(schema: Schema, side: Side, version: int) -> Codec:
     return Codec(schema.sides[side], version, version in schema.flexible)
 
 
+def with_encoded(array: str) -> CodecOf:
+    """As `codec_of`, but this array of a response is written from its count and encoded parts."""
+
+    @cache
+    def of(schema: Schema, side: Side, version: int) -> Codec:
+        body = schema.sides[side]
+        raw = Raw(body.named(array)) if side == "response" else None
+        return Codec(body, version, version in schema.flexible, raw)
+
+    return of
+
+
 class _Source:
     """The text of one function, and the objects that it names."""
 

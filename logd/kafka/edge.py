@@ -17,6 +17,7 @@ from logd.kafka.outbox import Outbox
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
 from logd.node.caller import Caller
+from logd.node.encoded_topics import EncodedTopics
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import Sasl
 from logd.node.logins.service import Login
@@ -44,6 +45,8 @@ class KafkaEdge:
     addresses: Mapping[NodeId, str] = field(default_factory=dict)
     requests: RequestMeters = field(default_factory=RequestMeters)
     fetch_cache: FetchCache = field(default_factory=FetchCache)
+    #: By the version of Metadata.
+    encoded_topics: dict[int, EncodedTopics] = field(default_factory=dict)
     warn: Warnings = field(init=False)
     _warned_once: set[str] = field(default_factory=set, init=False)
 

@@ -3,55 +3,126 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64encode
-from collections.abc import Container
-from typing import Final
+from collections.abc import Container, Sequence
+from functools import cache
+from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthError, LogdError, UnknownTopicError
 
-from logd.kafka.codec import Fields
+from logd.kafka.codec import Codec, Fields, Raw, with_encoded
 from logd.kafka.edge import Api, Call, KafkaEdge
 from logd.kafka.errors import Code, code_of, is_transient
+from logd.kafka.primitives import INT32
 from logd.kafka.rights import authorized_operations
+from logd.kafka.schema import NO_UUID, SCHEMAS
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Resource
 from logd.model.names import TRANSACTION_TOPIC, is_internal
 from logd.node.cluster import ClusterView
+from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
+from logd.runtime.pacing import Pacer
 
 _BROKER_ENDPOINTS: Final = 1
+_METADATA: Final = SCHEMAS["Metadata"]
+
+
+class _Format(NamedTuple):
+    """A `TopicFormat` for one version of Metadata, and the nodes that the response lists."""
+
+    version: int
+    listed: frozenset[int]
+
+    def partitions(self, states: Sequence[PartitionImage]) -> bytes:
+        write, out = _codecs(self.version)[1].write, bytearray()
+        for state in states:
+            write(_partition(state, self.listed), out)
+        return bytes(out)
+
+    def topic(self, topic: TopicImage, partitions: bytes) -> bytes:
+        fields = {
+            "name": topic.name,
+            "topic_id": topic.topic_id,
+            "is_internal": topic.internal,
+            "partitions": (len(topic.partitions), [partitions]),
+        }
+        return _codecs(self.version)[0].encode(fields)
+
+
+@cache
+def _codecs(version: int) -> tuple[Codec, Codec]:
+    """Of a topic whose partitions are encoded already, and of a partition."""
+    topic, flexible = _METADATA.sides["response"].named("topics"), version in _METADATA.flexible
+    partitions = topic.named("partitions")
+    return (
+        Codec(topic.element, version, flexible, Raw(partitions)),
+        Codec(partitions.element, version, flexible),
+    )
 
 
 async def metadata(call: Call, request: Fields) -> Fields:
     asked = request["topics"] or ()
     auto_create = request["allow_auto_topic_creation"]
+    all_topics = request["topics"] is None or (call.version == 0 and not asked)
+    with_operations = request["include_topic_authorized_operations"]
     # With an id, some clients send a null name and others an empty one.
     view, found = await call.edge.services.topics.metadata(
         call.caller,
-        list(dict.fromkeys(each["name"] or "" for each in asked if not any(each["topic_id"]))),
-        list(dict.fromkeys(each["topic_id"] for each in asked if any(each["topic_id"]))),
-        all_topics=request["topics"] is None or (call.version == 0 and not asked),
+        list({each["name"] or "": None for each in asked if each["topic_id"] == NO_UUID}),
+        list({each["topic_id"]: None for each in asked if each["topic_id"] != NO_UUID}),
+        all_topics=all_topics,
         auto_create=auto_create,
     )
     response = _cluster(call, request, view)
-    listed = {broker["node_id"] for broker in response["brokers"]}
-    topics = response["topics"] = []
-    name_of = call.edge.services.topics.name_of
+    encoded = _encoded_topics(call, frozenset(each["node_id"] for each in response["brokers"]))
+    pacer = Pacer(call.edge.clock, SLICE_PARTITIONS)
+    if all_topics and not with_operations:
+        return response | {"topics": (len(found), [await encoded.listing(found, pacer)])}
+    parts = []
     for name_or_id, topic in found:
-        if isinstance(topic, TopicImage) and (stored := name_of(topic.topic_id)) != topic.name:
-            # These clients keep one name for a topic id.
-            call.edge.warn_once(f"Kafka clients find the queue {topic.name!a} as topic {stored}")
-            topics.append({"name": name_or_id, "error_code": Code.INVALID_TOPIC_EXCEPTION})
-        elif isinstance(topic, TopicImage):
-            topics.append(_topic(topic, listed))
-            if request["include_topic_authorized_operations"]:
-                operations = authorized_operations(call, Resource.TOPIC, topic.name)
-                topics[-1]["topic_authorized_operations"] = operations
-        elif isinstance(name_or_id, bytes):
-            code = Code.UNKNOWN_TOPIC_ID if isinstance(topic, UnknownTopicError) else code_of(topic)
-            topics.append({"name": None, "topic_id": name_or_id, "error_code": code})
+        if isinstance(topic, LogdError) or _is_second_name(call.edge, topic):
+            refusal = _refusal(call.edge, name_or_id, topic, auto_create)
+            parts.append(_codecs(call.version)[0].encode(refusal))
+            await pacer.count(TOPIC_COST)
+        elif with_operations:
+            parts.append(_with_operations(call, topic, await encoded.topic(topic, pacer)))
+            await pacer.count(TOPIC_COST)
         else:
-            code = _not_created(call.edge, name_or_id, topic) if auto_create else code_of(topic)
-            topics.append({"name": name_or_id, "error_code": code})
-    return response
+            parts.append(await encoded.topic(topic, pacer))
+    return response | {"topics": (len(found), [b"".join(parts)])}
+
+
+def _encoded_topics(call: Call, listed: frozenset[int]) -> EncodedTopics:
+    kept, wanted = call.edge.encoded_topics, _Format(call.version, listed)
+    if call.version not in kept or kept[call.version].format != wanted:
+        kept[call.version] = EncodedTopics(wanted, call.edge.services.topics.name_of)
+    return kept[call.version]
+
+
+def _with_operations(call: Call, topic: TopicImage, encoded: bytes) -> bytes:
+    """Put the caller's own rights into the topic's last field, which only empty tags follow."""
+    tags = bytes(call.version in _METADATA.flexible)
+    tail = INT32.pack(authorized_operations(call, Resource.TOPIC, topic.name)) + tags
+    return encoded[: -len(tail)] + tail
+
+
+def _is_second_name(edge: KafkaEdge, topic: TopicImage) -> bool:
+    """A topic that was deleted during a pause has no stored name, and is answered as it was."""
+    return edge.services.topics.name_of(topic.topic_id) not in (topic.name, "")
+
+
+def _refusal(
+    edge: KafkaEdge, asked: str | bytes, answer: TopicImage | LogdError, auto_create: bool
+) -> Fields:
+    if isinstance(answer, TopicImage):
+        # These clients keep one name for a topic id.
+        stored = edge.services.topics.name_of(answer.topic_id)
+        edge.warn_once(f"Kafka clients find the queue {answer.name!a} as topic {stored}")
+        return {"name": asked, "error_code": Code.INVALID_TOPIC_EXCEPTION}
+    if isinstance(asked, bytes):
+        code = Code.UNKNOWN_TOPIC_ID if isinstance(answer, UnknownTopicError) else code_of(answer)
+        return {"name": None, "topic_id": asked, "error_code": code}
+    code = _not_created(edge, asked, answer) if auto_create else code_of(answer)
+    return {"name": asked, "error_code": code}
 
 
 async def describe_cluster(call: Call, request: Fields) -> Fields:
@@ -89,15 +160,6 @@ def _cluster(call: Call, request: Fields, view: ClusterView) -> Fields:
     return response
 
 
-def _topic(topic: TopicImage, listed: Container[int]) -> Fields:
-    return {
-        "name": topic.name,
-        "topic_id": topic.topic_id,
-        "is_internal": topic.internal,
-        "partitions": [_partition(state, listed) for state in topic.partitions],
-    }
-
-
 def _partition(state: PartitionImage, listed: Container[int]) -> Fields:
     is_led = state.leader_id in listed
     return {
@@ -130,4 +192,7 @@ def _not_created(edge: KafkaEdge, name: str, error: LogdError) -> Code:
     return code_of(error)
 
 
-APIS: Final = {"Metadata": Api(metadata, waits=True), "DescribeCluster": Api(describe_cluster)}
+APIS: Final = {
+    "Metadata": Api(metadata, waits=True, codec_of=with_encoded("topics")),
+    "DescribeCluster": Api(describe_cluster),
+}

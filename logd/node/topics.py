@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from logd_wire.errors import (
     ErrorCode,
@@ -18,7 +18,6 @@ from logd_wire.errors import (
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import (
-    ClusterImage,
     PartitionImage,
     ReassignPartition,
     TopicImage,
@@ -63,19 +62,16 @@ from logd.node.topic_checks import (
     check_replication_factor,
     checked_assignment,
 )
+from logd.node.topic_finder import Found, TopicFinder
 from logd.node.topology_rights import check_queue_settings
+from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
 from logd.runtime.replicas.cleaner import CompactionOutcome
 from logd.runtime.replicas.partition_stats import PartitionStats
 
-T = TypeVar("T")
-
 #: Partitions that are described without a pause: all other requests wait.
 DESCRIBED_AT_ONCE: Final = 50
 _DEAD_LETTERS: Final[tuple[str, ...]] = (DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY)
-
-#: A name or an id that was asked for, and its answer.
-Found = tuple[str | bytes, TopicImage | LogdError]
 
 
 class Move(NamedTuple):
@@ -94,6 +90,7 @@ class TopicService:
         self._broker = broker
         self._access = access
         self._clock = clock
+        self._finder = TopicFinder(broker, access, clock)
 
     # --- finding -----------------------------------------------------------------------------
 
@@ -105,7 +102,7 @@ class TopicService:
         *,
         all_topics: bool = False,
         auto_create: bool = False,
-    ) -> tuple[ClusterView, list[Found]]:
+    ) -> tuple[ClusterView, Sequence[Found]]:
         """The cluster and the topics in the order asked, all as of one moment."""
         self._access.check_login(caller)
         check_count("topics", len(names) + len(ids), limits.TOPICS_MAX)
@@ -113,54 +110,23 @@ class TopicService:
             raise InvalidRequestError(
                 "all_topics is set, and topics are named", hint="ask for one or the other"
             )
-        found = await self._named(caller, names, auto_create)
-        for topic_id in ids:
-            try:
-                found.append((topic_id, self._access.topic(caller, Operation.DESCRIBE, topic_id)))
-            except LogdError as error:
-                # Its trace would tie this frame, and the request, into a reference cycle.
-                found.append((topic_id, error.with_traceback(None)))
         if all_topics:
-            found = [(topic.name, topic) for topic in self._visible(caller)]
-        return ClusterView.of(self._broker), found
+            return ClusterView.of(self._broker), await self._finder.visible(caller)
+        return await self._finder.find(caller, [*names, *ids], auto_create)
 
-    def _visible(self, caller: Caller) -> list[TopicImage]:
-        topics = self._broker.image.topics_by_name()
-        return [topic for topic in topics if self._access.may_see(caller, topic.name)]
-
-    async def _named(self, caller: Caller, names: Sequence[str], auto_create: bool) -> list[Found]:
-        answers: dict[str, TopicImage | LogdError] = {}
-        # By whether they may be created.
-        allowed: dict[bool, list[str]] = {}
-        for name in dict.fromkeys(names):
-            image = self._broker.image
-            is_wanted = auto_create and image.stored_name(name) not in image.topic_ids
-            try:
-                self._access.check_topic(caller, Operation.DESCRIBE, name)
-                if is_wanted and self._broker.config.topics.auto_create:
-                    self._access.check_topic(caller, Operation.CREATE, name)
-            except LogdError as error:
-                answers[name] = error
-            else:
-                allowed.setdefault(is_wanted, []).append(name)
-        found: dict[str, TopicImage | LogdError] = {}
-        for create, asked in allowed.items():
-            found.update(
-                zip(asked, await self._broker.topics.metadata_for(asked, create), strict=True)
-            )
-        # A creation may have taken long: all are looked at again, at one moment.
-        for name, answer in found.items():
-            answers[name] = _as_of_now(self._broker.image, name, answer)
-        return [(name, answers[name]) for name in names]
-
-    def names(self, caller: Caller, asked: Sequence[str], *, internal: bool) -> AsyncIterator[str]:
+    async def names(
+        self, caller: Caller, asked: Sequence[str], *, internal: bool
+    ) -> AsyncIterator[str]:
         """The names to describe: those asked for, or else all. Other requests run between them."""
         check_count("topics", len(asked), limits.TOPICS_MAX)
         self._access.check_login(caller)
-        names = asked or [
-            topic.name for topic in self._visible(caller) if internal or not topic.internal
-        ]
-        return self._in_turns(names, 1)
+        names = asked or (
+            name
+            for name, topic in await self._finder.visible(caller)
+            if internal or not topic.internal
+        )
+        async for name in Pacer(self._clock, 1).each(names):
+            yield name
 
     def describe(self, caller: Caller, name_or_id: str | bytes) -> TopicImage:
         return self._access.topic(caller, Operation.DESCRIBE, name_or_id)
@@ -440,12 +406,12 @@ class TopicService:
         self, topic: TopicImage
     ) -> AsyncIterator[tuple[PartitionImage, PartitionStats | None]]:
         """Each partition, with sizes and offsets where this node knows them."""
-        async for state in self._in_turns(topic.partitions, DESCRIBED_AT_ONCE):
+        async for state in Pacer(self._clock, DESCRIBED_AT_ONCE).each(topic.partitions):
             yield state, await self._measured(topic.topic_id, state)
 
     async def copies_of(self, topic: TopicImage) -> AsyncIterator[tuple[int, NodeId, CopyStats]]:
         """Partition, node and size of each replica on this node."""
-        async for state in self._in_turns(topic.partitions, DESCRIBED_AT_ONCE):
+        async for state in Pacer(self._clock, DESCRIBED_AT_ONCE).each(topic.partitions):
             stats = await self._broker.logs.describe_copy(topic.topic_id, state.partition)
             if stats is not None:
                 yield state.partition, self._broker.identity.node_id, stats
@@ -458,19 +424,3 @@ class TopicService:
             return await self._broker.logs.describe_partition(topic_id, state.partition)
         except NotLeaderError:
             return None
-
-    async def _in_turns(self, items: Sequence[T], at_once: int) -> AsyncIterator[T]:
-        """All of them; after each few, whatever else waits has its turn."""
-        for number, item in enumerate(items, 1):
-            yield item
-            if number % at_once == 0:
-                await self._clock.sleep_ms(0)
-
-
-def _as_of_now(
-    image: ClusterImage, name: str, answer: TopicImage | LogdError
-) -> TopicImage | LogdError:
-    try:
-        return image.topic_named(name)
-    except UnknownTopicError as error:
-        return answer if isinstance(answer, LogdError) else error

@@ -76,6 +76,17 @@ class ServerStream(Protocol):
         ...
 
 
+class Serialized(NamedTuple):
+    """A response in parts, each a serialized message of its type. Their repeated fields add up."""
+
+    message_type: type[Message]
+    parts: list[bytes]
+
+    def SerializeToString(self, *, deterministic: bool = False) -> bytes:
+        del deterministic
+        return b"".join(self.parts)
+
+
 @dataclass(frozen=True, slots=True)
 class UnaryMethod:
     """A call with one request and one response. The handler raises LogdError to refuse.
@@ -84,7 +95,7 @@ class UnaryMethod:
     """
 
     request_type: type[Message]
-    handler: Callable[[Any, Caller], Awaitable[Message]]
+    handler: Callable[[Any, Caller], Awaitable[Message | Serialized]]
     waits: bool = False
 
 

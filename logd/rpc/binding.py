@@ -19,7 +19,7 @@ from logd.node.admission import Calls, shutting_down
 from logd.node.incidents import presentable
 from logd.node.logins.service import Login
 from logd.observe import ApiMeter, RequestMeters
-from logd.rpc.api import ClientGone, Methods, ServerCall, StreamMethod, UnaryMethod
+from logd.rpc.api import ClientGone, Methods, Serialized, ServerCall, StreamMethod, UnaryMethod
 from logd.rpc.identity import Identity
 from logd.rpc.memory import Memory
 from logd.rpc.parsing import parse_request
@@ -126,7 +126,9 @@ class _Waiting:
             self._task.cancel()
 
 
-async def _unless_stopped(work: Awaitable[Message], calls: Calls) -> Message:
+async def _unless_stopped(
+    work: Awaitable[Message | Serialized], calls: Calls
+) -> Message | Serialized:
     """The answer of `work`; raises ShuttingDownError once the node is about to stop."""
     task = asyncio.current_task()
     assert task is not None
@@ -141,14 +143,15 @@ async def _unless_stopped(work: Awaitable[Message], calls: Calls) -> Message:
         raise shutting_down() from None
 
 
-def _serialized(message: Message) -> bytes:
-    data = message.SerializeToString()
-    if len(data) > LARGE_MESSAGE_BYTES_MAX:
+def _serialized(message: Message | Serialized) -> bytes:
+    # A small request can name one large part many times, so parts are measured before the join.
+    parts = message.parts if isinstance(message, Serialized) else [message.SerializeToString()]
+    if (size := sum(map(len, parts))) > LARGE_MESSAGE_BYTES_MAX:
         raise InvalidRequestError(
-            f"the answer has {len(data)} bytes, at most {LARGE_MESSAGE_BYTES_MAX} can be sent",
+            f"the answer has {size} bytes, at most {LARGE_MESSAGE_BYTES_MAX} can be sent",
             hint="ask for less in one request",
         )
-    return data
+    return b"".join(parts)
 
 
 def _stream(

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
+from typing import Final, NamedTuple
 
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire import limits
 from logd_wire.errors import ErrorCode, LogdError
+from logd_wire.joined import field_of
 
+from logd.metadata import PartitionImage
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.model.ids import format_id, parse_id
 from logd.node.caller import Caller
@@ -15,9 +18,13 @@ from logd.node.checks import (
     INT32_MAX,
     check_range,
 )
+from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
 from logd.node.large_batches import record_bytes_max
+from logd.node.topics import TopicService
+from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
+from logd.runtime.pacing import Pacer
 
 PROTOCOL_VERSION_MIN: Final = 1
 PROTOCOL_VERSION_MAX: Final = 1
@@ -33,11 +40,44 @@ LIMITS: Final = log_pb2.Limits(
 )
 
 
+class _Format(NamedTuple):
+    """A `TopicFormat` that makes each topic a GetMetadataResponse of its own."""
+
+    topics: TopicService
+    #: Of a `ClusterView`. The releases of its nodes bound the size of a job.
+    image: ClusterImage
+
+    def partitions(self, states: Sequence[PartitionImage]) -> bytes:
+        message = log_pb2.TopicMetadata()
+        for state in states:
+            message.partitions.add(
+                partition=state.partition,
+                leader_id=state.leader_id,
+                leader_epoch=state.leader_epoch,
+                replicas=state.replicas,
+                isr=state.isr,
+            )
+        return message.SerializeToString()
+
+    def topic(self, topic: TopicImage, partitions: bytes) -> bytes:
+        config = self.topics.config_of(topic)
+        message = log_pb2.TopicMetadata(
+            name=topic.name,
+            topic_id=topic.topic_id,
+            internal=topic.internal,
+            batch_bytes_max=config.max_message_bytes,
+            record_bytes_max=record_bytes_max(self.image, config),
+        )
+        number = log_pb2.GetMetadataResponse.TOPICS_FIELD_NUMBER
+        return b"".join(field_of(number, message.SerializeToString(), partitions))
+
+
 class HandshakeHandlers:
     """The calls of this family."""
 
     def __init__(self, edge: Edge) -> None:
         self._edge = edge
+        self._encoded: EncodedTopics | None = None
 
     async def hello(self, request: log_pb2.HelloRequest, caller: Caller) -> log_pb2.HelloResponse:
         """Check that both sides understand each other, and tell who answers."""
@@ -57,9 +97,7 @@ class HandshakeHandlers:
             limits=LIMITS,
         )
 
-    async def get_metadata(
-        self, request: log_pb2.GetMetadataRequest, caller: Caller
-    ) -> log_pb2.GetMetadataResponse:
+    async def get_metadata(self, request: log_pb2.GetMetadataRequest, caller: Caller) -> Serialized:
         """Describe the cluster and the topics asked for, each with its own error."""
         view, found = await self._edge.services.topics.metadata(
             caller,
@@ -69,45 +107,40 @@ class HandshakeHandlers:
             auto_create=request.allow_auto_create,
         )
         quorum = view.quorum
-        return log_pb2.GetMetadataResponse(
+        cluster = log_pb2.GetMetadataResponse(
             cluster_id=format_id(view.identity.cluster_id),
             controller_id=quorum.leader_id,
             controller_epoch=quorum.term,
             metadata_index=quorum.applied_index,
             nodes=nodes(self._edge, view.image),
-            topics=[self._answered(asked, answer, view.image) for asked, answer in found],
         )
+        parts = [cluster.SerializeToString()]
+        encoded, pacer = self._encoded_topics(view.image), Pacer(self._edge.clock, SLICE_PARTITIONS)
+        if request.all_topics:
+            parts.append(await encoded.listing(found, pacer))
+        else:
+            for asked, answer in found:
+                if isinstance(answer, LogdError):
+                    parts.append(_refusal(asked, answer))
+                    await pacer.count(TOPIC_COST)
+                else:
+                    parts.append(await encoded.topic(answer, pacer))
+        return Serialized(log_pb2.GetMetadataResponse, parts)
 
-    def _answered(
-        self, asked: str | bytes, answer: TopicImage | LogdError, image: ClusterImage
-    ) -> log_pb2.TopicMetadata:
-        if not isinstance(answer, LogdError):
-            return self._describe(answer, image)
-        if isinstance(asked, bytes):
-            return log_pb2.TopicMetadata(error=to_proto(answer), topic_id=asked[:16])
-        shown = asked[: limits.TOPIC_NAME_CHARACTERS_MAX]
-        return log_pb2.TopicMetadata(error=to_proto(answer), name=shown)
+    def _encoded_topics(self, image: ClusterImage) -> EncodedTopics:
+        wanted = _Format(self._edge.services.topics, image)
+        if self._encoded is None or self._encoded.format != wanted:
+            self._encoded = EncodedTopics(wanted, wanted.topics.name_of)
+        return self._encoded
 
-    def _describe(self, topic: TopicImage, image: ClusterImage) -> log_pb2.TopicMetadata:
-        """A topic as clients see it."""
-        config = self._edge.services.topics.config_of(topic)
-        return log_pb2.TopicMetadata(
-            name=topic.name,
-            topic_id=topic.topic_id,
-            internal=topic.internal,
-            partitions=[
-                log_pb2.PartitionMetadata(
-                    partition=state.partition,
-                    leader_id=state.leader_id,
-                    leader_epoch=state.leader_epoch,
-                    replicas=state.replicas,
-                    isr=state.isr,
-                )
-                for state in topic.partitions
-            ],
-            batch_bytes_max=config.max_message_bytes,
-            record_bytes_max=record_bytes_max(image, config),
-        )
+
+def _refusal(asked: str | bytes, error: LogdError) -> bytes:
+    response = log_pb2.GetMetadataResponse()
+    if isinstance(asked, bytes):
+        response.topics.add(error=to_proto(error), topic_id=asked[:16])
+    else:
+        response.topics.add(error=to_proto(error), name=asked[: limits.TOPIC_NAME_CHARACTERS_MAX])
+    return response.SerializeToString()
 
 
 def nodes(edge: Edge, image: ClusterImage) -> list[common_pb2.Node]:

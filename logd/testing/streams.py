@@ -21,7 +21,7 @@ from logd_wire.joined import Outgoing
 
 from logd.node.admission import shutting_down
 from logd.node.caller import Caller
-from logd.rpc.api import ClientGone, Methods, StreamMethod, UnaryMethod
+from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, UnaryMethod
 from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.parsing import parse_request
 
@@ -323,7 +323,7 @@ class ServerSide:
                 lambda body: call.fail(unpack_error(body, address)),
             )
         else:
-            kind = type(response)
+            kind = response.message_type if isinstance(response, Serialized) else type(response)
             self.connection.send(
                 False,
                 name,

@@ -19,6 +19,7 @@ from logd.model.access import (
     Rule,
 )
 from logd.node.caller import Caller
+from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.rpc.methods import build_methods
@@ -81,7 +82,10 @@ async def rpc(cluster, caller, method, /, *, node=1, **fields):
     name = f"/logd.v1.{method}"
     try:
         if unary := methods.unary.get(name):
-            return await unary.handler(unary.request_type(**fields), caller)
+            response = await unary.handler(unary.request_type(**fields), caller)
+            if isinstance(response, Serialized):
+                return response.message_type.FromString(response.SerializeToString())
+            return response
         streaming = methods.streams[name]
         stream = _OneExchange(caller, streaming.request_type(**fields))
         await streaming.handler(stream)

@@ -1,0 +1,99 @@
+"""Finds the topics that a caller asks for and may see."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from logd_wire.errors import LogdError, UnknownTopicError
+
+from logd.metadata import ClusterImage, TopicImage
+from logd.model.access import Mode, Operation
+from logd.model.ids import TopicId
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.caller import Caller
+from logd.node.cluster import ClusterView
+from logd.runtime.pacing import Pacer
+from logd.runtime.ports import Clock
+
+_TOPICS_AT_ONCE: Final = 150
+_LISTINGS_MAX: Final = 16
+
+#: A name or an id that was asked for, and its answer.
+Found = tuple[str | bytes, TopicImage | LogdError]
+Listing = Sequence[tuple[str, TopicImage]]
+
+
+class TopicFinder:
+    """The lookups of the topic service. The caller's login is checked before."""
+
+    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+        self._broker = broker
+        self._access = access
+        self._clock = clock
+        #: The image that `_listings` come from. It holds the users and rules too.
+        self._image: ClusterImage | None = None
+        self._listings: dict[str, Listing] = {}
+
+    async def visible(self, caller: Caller) -> Listing:
+        """All topics that the caller may see, by name."""
+        image = self._broker.image
+        if image is not self._image:
+            self._image, self._listings = image, {}
+        # If the image changes during a pause, this listing goes into a dict that nobody reads.
+        listings = self._listings
+        viewer = caller.principal if self._access.mode is Mode.ENFORCED else ""
+        if viewer in listings:
+            return listings[viewer]
+        listing = []
+        async for name in Pacer(self._clock, _TOPICS_AT_ONCE).each(sorted(image.topic_ids)):
+            topic = image.topic_named(name)
+            if self._access.may_see(caller, topic.topic_id):
+                listing.append((name, topic))
+        if len(listings) >= _LISTINGS_MAX:
+            del listings[next(iter(listings))]
+        return listings.setdefault(viewer, listing)
+
+    async def find(
+        self, caller: Caller, asked: Sequence[str | bytes], auto_create: bool
+    ) -> tuple[ClusterView, list[Found]]:
+        """The cluster, and the topics of these names and ids, all as of one moment."""
+        pacer = Pacer(self._clock, _TOPICS_AT_ONCE)
+        refusals: dict[str | bytes, LogdError] = {}
+        answers: dict[str | bytes, TopicImage | LogdError] = {}
+        async for each in pacer.each(dict.fromkeys(asked)):
+            try:
+                answers[each] = await self._authorized(caller, each, auto_create)
+            except LogdError as error:
+                # Its trace would tie this frame, and the request, into a reference cycle.
+                refusals[each] = error.with_traceback(None)
+        # A creation may have taken long: all are looked at again, in one image.
+        view, image = ClusterView.of(self._broker), self._broker.image
+        return view, [
+            (each, refusals.get(each) or _as_of(image, each, answers[each]))
+            async for each in pacer.each(asked)
+        ]
+
+    async def _authorized(
+        self, caller: Caller, asked: str | bytes, auto_create: bool
+    ) -> TopicImage | LogdError:
+        """Raises a refusal. Returns the error of a name that may yet get a topic."""
+        if isinstance(asked, bytes):
+            return self._access.topic(caller, Operation.DESCRIBE, asked)
+        image = self._broker.image
+        is_wanted = auto_create and image.stored_name(asked) not in image.topic_ids
+        self._access.check_topic(caller, Operation.DESCRIBE, asked)
+        if is_wanted and self._broker.config.topics.auto_create:
+            self._access.check_topic(caller, Operation.CREATE, asked)
+        [answer] = await self._broker.topics.metadata_for([asked], is_wanted)
+        return answer
+
+
+def _as_of(
+    image: ClusterImage, asked: str | bytes, answer: TopicImage | LogdError
+) -> TopicImage | LogdError:
+    try:
+        return image.topic_named(asked) if isinstance(asked, str) else image.topic(TopicId(asked))
+    except UnknownTopicError as error:
+        return (answer if isinstance(answer, LogdError) else error).with_traceback(None)

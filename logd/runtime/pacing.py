@@ -1,0 +1,61 @@
+"""Long work on the event loop, with pauses in which other requests are served.
+
+Work is counted and not timed, so that a simulation pauses at the same places in every run. Each
+user chooses a count that takes about a millisecond.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Generator, Iterable
+from typing import TypeVar
+
+from logd.runtime.ports import Clock
+
+T = TypeVar("T")
+
+#: A computation that yields where it wants a pause, and returns its result.
+Pausing = Generator[None, None, T]
+
+
+class Pacer:
+    """Counts the items of one request, and pauses after every `at_once` of them."""
+
+    __slots__ = ("_at_once", "_clock", "_done")
+
+    def __init__(self, clock: Clock, at_once: int) -> None:
+        self._clock = clock
+        self._at_once = at_once
+        self._done = 0
+
+    async def count(self, items: int = 1) -> None:
+        self._done += items
+        if self._done >= self._at_once:
+            self._done = 0
+            await self._clock.sleep_ms(0)
+
+    async def each(self, items: Iterable[T]) -> AsyncIterator[T]:
+        """`items` must not be a collection that others change during a pause."""
+        for item in items:
+            yield item
+            await self.count()
+
+
+async def paced(clock: Clock, work: Pausing[T]) -> T:
+    """The result of `work`, with its pauses."""
+    while True:
+        try:
+            next(work)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        await clock.sleep_ms(0)
+
+
+def unpaced(work: Pausing[T]) -> T:
+    """The result of `work`, without a pause."""
+    try:
+        while True:
+            next(work)
+    except StopIteration as end:
+        result: T = end.value
+        return result
