@@ -74,6 +74,7 @@ class WorkAttach(NamedTuple):
     held: tuple[int, ...] = ()
     batch_bytes_max: int = BATCH_BYTES_MAX
     worker: str = ""
+    patient: bool = False
 
     @property
     def bounded_worker(self) -> str:

@@ -61,7 +61,11 @@ class Ended:
     def placed(self, number: int, offset: int) -> None:
         """The turn with this number lies at this offset. Turns are placed in their order."""
         turns = self._turns
-        if turns and turns[-1] < 0:
+        if not turns or turns[-1] >= 0:
+            return
+        if turns[-1] == -number and len(turns) > 1 and turns[-2] >= 0:
+            turns[-1] = offset
+        else:
             start = bisect_left(turns, True, key=lambda turn: turn <= -number)
             size = turns[start:].count(-number)
             turns[start : start + size] = array("q", [offset]) * size
@@ -87,23 +91,35 @@ class Ended:
 
     def pop(self, count: int) -> list[int]:
         """Remove the oldest jobs."""
-        return self._remove_rows(list(islice(self._rows(), count)))
+        rows = slice(self._head, self._head + count)
+        oldest = self._offsets[rows].tolist()
+        if _REMOVED in oldest:
+            return self._remove_rows(list(islice(self._rows(), count)))
+        for offset in oldest:
+            del self._serial_of[offset]
+        self._offsets[rows] = array("q", [_REMOVED]) * len(oldest)
+        self._move_head(self._head + len(oldest))
+        return oldest
 
     def remove(self, offsets: Iterable[int]) -> None:
         self._remove_rows([bisect_left(self._serials, self._serial_of[each]) for each in offsets])
 
     def _remove_rows(self, rows: list[int]) -> list[int]:
-        offsets, head = self._offsets, self._head
+        offsets = self._offsets
         removed = [offsets[row] for row in rows]
         for row in rows:
             del self._serial_of[offsets[row]]
             offsets[row] = _REMOVED
+        self._move_head(self._head)
+        return removed
+
+    def _move_head(self, head: int) -> None:
+        offsets = self._offsets
         while head < len(offsets) and offsets[head] == _REMOVED:
             head += 1
         self._head = head
         if 2 * len(self) < len(offsets):
             self._take(self.columns())
-        return removed
 
     def before(self, serial: int) -> Iterator[tuple[int, int]]:
         """Serial numbers and offsets, latest first."""

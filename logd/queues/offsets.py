@@ -15,18 +15,27 @@ _PAGE_BYTES: Final = PAGE // 8
 
 def _masks_of(offsets: Sequence[int]) -> list[tuple[int, int]]:
     """Page and mask of each stretch of consecutive offsets within a page."""
+    if len(offsets) == 1:
+        return [(offsets[0] >> PAGE_BITS, 1 << offsets[0] % PAGE)]
     masks = []
-    start = end = offsets[0] if offsets else 0
-    for offset in chain(offsets, (-1,)):
-        if offset != end:
-            while start < end:
-                page, bit = divmod(start, PAGE)
-                size = min(end - start, PAGE - bit)
-                masks.append((page, ((1 << size) - 1) << bit))
-                start += size
-            start = offset
-        end = offset + 1
+    for start, end in _stretches(offsets):
+        for page in range(start >> PAGE_BITS, ((end - 1) >> PAGE_BITS) + 1):
+            low, high = max(start - page * PAGE, 0), min(end - page * PAGE, PAGE)
+            masks.append((page, (1 << high) - (1 << low)))
     return masks
+
+
+def _stretches(offsets: Sequence[int]) -> Iterator[tuple[int, int]]:
+    if isinstance(offsets, range) and offsets.step == 1 and offsets:
+        yield offsets.start, offsets.stop
+    elif offsets:
+        start = end = offsets[0]
+        for offset in offsets:
+            if offset != end:
+                yield start, end
+                start = offset
+            end = offset + 1
+        yield start, end
 
 
 class OffsetSet:

@@ -37,6 +37,8 @@ class Session:
     options: SessionOptions = WORKER
     #: The leader's own process holds the stream, so silence does not end the session.
     is_local: bool = False
+    #: Its worker does not wait for the confirmation of settlements.
+    is_patient: bool = False
     #: What operators see of it.
     worker: str = ""
 
@@ -93,6 +95,7 @@ class Sessions:
         session = Session(attach.session, attach.attempt, timeout_ms, now_ms + timeout_ms, True)
         self.add(session)
         session.options, session.worker, self.used_ms = options, attach.bounded_worker, now_ms
+        session.is_patient = attach.patient
         self._has_priorities = self._has_priorities or bool(options.priority)
         if options.consumes:
             self.consumers[session.id], self.had_consumer = session, True

@@ -433,11 +433,11 @@ class State:
         self.work += len(offsets)
         self.alive.remove(sorted(offsets))
         for column in (self.waiting.ranks, self.waiting.keys, self.waiting.sizes, self.expiries):
-            column.discard(offsets)
-        _discard(self.tries, offsets)
-        _discard(self.priorities, offsets)
-        _discard(self.progress, offsets)
-        _discard(self.pending_dead_letters, offsets)
+            if column.offsets:
+                column.discard(offsets)
+        for by_offset in (self.tries, self.priorities, self.progress, self.pending_dead_letters):
+            if by_offset:
+                _discard(by_offset, offsets)
         if self.flows.parents or self.flows.children:
             for offset in self.flows.forget(offsets):
                 self.forwards.report_gone(offset)

@@ -5,6 +5,7 @@ A step says all that applying it needs, so a log replays alike under any setting
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
@@ -332,47 +333,40 @@ class Turn(NamedTuple):
 
 def bytes_of(step: Step) -> int:
     """An upper bound of the encoded size."""
-    match step:
-        case Arrived():
-            size = 10 * sum(map(len, step[3:])) + sum(map(len, step.ids))
-            size += sum(map(_bytes_of_member, step.members))
-        case (
-            Leased() | Returned() | Revived() | Discarded() | Moved() | Cancelled() | Rescheduled()
-        ):
-            size = 10 * len(step.offsets)
-        case Moving() | Forwarding():
-            size = 10 * len(step.offsets) + sum([28 + 8 * len(to.offsets) for to in step.targets])
-        case Settled():
-            size = 14 * len(step.offsets) + sum(map(len, step.results))
-        case Retried():
-            size = sum([30 + 4 * len(job.error) for job in step.jobs])
-        case Failed():
-            size = sum([90 + 4 * (len(job.error) + len(job.traceback)) for job in step.jobs])
-        case Progressed():
-            size = sum([20 + len(job.value) for job in step.jobs])
-        case _:
-            size = _bytes_of_roles(step)
-    return 64 + size
+    columns = _COLUMN_BYTES.get(type(step))
+    return 64 + columns(step) if columns else 64
 
 
-def _bytes_of_member(member: Member) -> int:
-    return 32 + 2 * len(member.policies) + 18 * len(member.queues)
+def _bytes_of_arrived(step: Arrived) -> int:
+    if not any(step[3:]):
+        return 0
+    members = [32 + 2 * len(each.policies) + 18 * len(each.queues) for each in step.members]
+    return 10 * sum(map(len, step[3:])) + sum(map(len, step.ids)) + sum(members)
 
 
-def _bytes_of_roles(step: Step) -> int:
-    match step:
-        case Declared():
-            return len(step.name)
-        case Ticked():
-            return 32 * len(step.ticks)
-        case Staged():
-            return 4 * len(step.policies) + sum(map(len, step.policies))
-        case Reported():
-            return sum([48 + 4 * len(report.error) for report in step.reports])
-        case Forwarded():
-            return 10 * len(step.refused)
-        case _:
-            return 0
+def _bytes_of_move(step: Moving | Forwarding) -> int:
+    return 10 * len(step.offsets) + sum([28 + 8 * len(to.offsets) for to in step.targets])
+
+
+#: By the type of a step, the size of its fields of variable length.
+_COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
+    **dict.fromkeys(
+        (Leased, Returned, Revived, Discarded, Moved, Cancelled, Rescheduled),
+        lambda step: 10 * len(step.offsets),
+    ),
+    Arrived: _bytes_of_arrived,
+    Moving: _bytes_of_move,
+    Forwarding: _bytes_of_move,
+    Settled: lambda step: 14 * len(step.offsets) + sum(map(len, step.results)),
+    Retried: lambda step: sum([30 + 4 * len(job.error) for job in step.jobs]),
+    Failed: lambda step: sum([90 + 4 * (len(job.error) + len(job.traceback)) for job in step.jobs]),
+    Progressed: lambda step: sum([20 + len(job.value) for job in step.jobs]),
+    Declared: lambda step: len(step.name),
+    Ticked: lambda step: 32 * len(step.ticks),
+    Staged: lambda step: 4 * len(step.policies) + sum(map(len, step.policies)),
+    Reported: lambda step: sum([48 + 4 * len(report.error) for report in step.reports]),
+    Forwarded: lambda step: 10 * len(step.refused),
+}
 
 
 def split(step: Step, bytes_max: int) -> list[tuple[Step, int]]:

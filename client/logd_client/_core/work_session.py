@@ -145,13 +145,36 @@ class Run:
         return True
 
 
+class Linger:
+    """When a worker has last sent settlements, and until when it gathers the next.
+
+    All its sessions share it, so that the settlements of many queues share a message.
+    """
+
+    def __init__(self) -> None:
+        self._settled_ms = self.until_ms = -math.inf
+
+    def settled(self, now_ms: float, linger_ms: int) -> None:
+        """Only a busy worker lingers: a timer for each lone job would cost more than it saves."""
+        if self.until_ms <= now_ms < self._settled_ms + 2 * linger_ms:
+            self.until_ms = now_ms + linger_ms
+        self._settled_ms = now_ms
+
+
 class Session:
     """The state machine of a worker's session at one partition.
 
     Times are monotonic milliseconds.
     """
 
-    def __init__(self, number: int, timeout_ms: int, queue: str = "", partition: int = 0) -> None:
+    def __init__(
+        self,
+        number: int,
+        timeout_ms: int,
+        queue: str = "",
+        partition: int = 0,
+        linger: Linger | None = None,
+    ) -> None:
         self.number = number
         self.timeout_ms = timeout_ms
         self.queue = queue
@@ -179,9 +202,10 @@ class Session:
         self._pings: dict[int, float] = {}
         self._pinged_ms = -math.inf
         self._recovering = False
-        #: What the leader allows, when settlements were last sent, and until when the next wait.
+        #: What the leader allows, and until when settlements wait.
         self._linger_ms = 0
-        self._settled_ms = self._linger_until_ms = -math.inf
+        self._linger_until_ms = -math.inf
+        self._linger = linger or Linger()
         #: Runs of a limited queue whose start the leader waits to hear of.
         self._starting: list[Run] = []
         self._lost: list[Run] = []
@@ -311,6 +335,8 @@ class Session:
         self.limited, self._linger_ms = response.limited, response.linger_ms
         if not self._linger_ms or now_ms >= self.trusted_until_ms:
             self._linger_until_ms = -math.inf
+        elif not (self.held or self._answers or self._leaving or self._lost):
+            self._linger_until_ms = self._linger.until_ms
         offsets = response.offsets[:]
         if self._leaving or now_ms >= self.trusted_until_ms:
             self._answers.update(dict.fromkeys(offsets, RETURNED))
@@ -355,10 +381,9 @@ class Session:
         if has_news:
             self._fill(frame)
         if frame.settled:
-            # Only a busy session lingers: a timer for each lone job would cost more than it saves.
-            if now_ms < self._settled_ms + 2 * self._linger_ms and not self._answers:
-                self._linger_until_ms = now_ms + self._linger_ms
-            self._settled_ms = now_ms
+            self._linger.settled(now_ms, self._linger_ms)
+            if self._linger_ms and not self._answers:
+                self._linger_until_ms = self._linger.until_ms
         if first or frame.settled or frame.retried or frame.failed or frame.progress:
             self._unconfirmed.append((frame, now_ms))
         return frame
@@ -433,9 +458,9 @@ class Session:
 
     def next_ms(self, now_ms: float) -> float:
         """When a ping is due, the leases expire, a linger ends, or the leader counts as silent."""
-        times = [self.trusted_until_ms, self._linger_until_ms]
-        if self.connected:
-            times.append(self._ping_ms())
-        if self._pings:
-            times.append(now_ms + SILENT_MS)
-        return min([each for each in times if each > now_ms], default=math.inf)
+        next_ms = now_ms + SILENT_MS if self._pings else math.inf
+        ping_ms = self._ping_ms() if self.connected else math.inf
+        for each in (self.trusted_until_ms, self._linger_until_ms, ping_ms):
+            if now_ms < each < next_ms:
+                next_ms = each
+        return next_ms

@@ -141,6 +141,7 @@ def request_of(
                 partition=partition,
                 batch_bytes_max=BATCH_BYTES_MAX,
                 worker=worker,
+                patient=True,
                 **frame.attach._asdict(),
             )
         )

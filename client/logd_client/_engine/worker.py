@@ -16,7 +16,7 @@ from logd_wire.errors import LogdError
 from logd_client._core.job_types import Codec
 from logd_client._core.refusals import is_refusal
 from logd_client._core.work_agenda import Agenda
-from logd_client._core.work_session import RETURNED, SILENT_MS, Answer, Run, Session
+from logd_client._core.work_session import RETURNED, SILENT_MS, Answer, Linger, Run, Session
 from logd_client._core.work_shares import Shares
 from logd_client._core.work_windows import RECENT_MS
 from logd_client._engine.cluster import Cluster
@@ -84,8 +84,11 @@ class Worker:
         self._linked: dict[str, dict[int, WorkLink]] = {name: {} for name in queues}
         #: The sessions to which something has happened since they were attended to.
         self._touched: dict[Session, None] = {}
+        #: One of them has had a response, and does not linger.
+        self._is_pressing = False
         self._agenda = Agenda()
         self._windows = Shares()
+        self._linger = Linger()
         self._answers: deque[tuple[Run, Answer]] = deque()
         self._reports: deque[tuple[Run, bytes, bool]] = deque()
         self._has_warned_of_lines = False
@@ -195,6 +198,7 @@ class Worker:
     def received(self, link: WorkLink, runs: list[Run], batch: bytes) -> None:
         session = link.session
         self._touched[session] = None
+        self._is_pressing |= not session.lingers(self.now_ms())
         if runs:
             self._unanswered += len(runs)
             self._windows.of(session).arrived(session, len(runs), len(batch))
@@ -220,11 +224,10 @@ class Worker:
         if self._has_arrivals:
             self._has_arrivals = False
             self.news()
-        now_ms = self.now_ms()
-        for session in self._touched:
-            if not session.lingers(now_ms):
-                self._attend()
-                return
+        if self._is_pressing:
+            self._attend()
+        elif self._touched:
+            self._ring_by(self._linger.until_ms)
 
     def broken(self, link: WorkLink, error: LogdError) -> None:
         session = link.session
@@ -262,7 +265,7 @@ class Worker:
         self._attend()
 
     def _attend(self) -> None:
-        self._woken = False
+        self._woken = self._is_pressing = False
         if self._done.is_set():
             return
         now_ms = self.now_ms()
@@ -280,7 +283,10 @@ class Worker:
             if aborted or not self._unanswered:
                 hurries = aborted and not self._exact
                 times.append(self._leave(now_ms, _ABORT_MS if hurries else _LEAVE_MS))
-        touched, self._touched = self._touched | self._windows.changed, {}
+        touched, self._touched = self._touched, {}
+        # Most changes of a window are too small for a frame.
+        resized = [each for each in self._windows.changed if each not in touched]
+        touched |= {each: None for each in resized if each.has_frame(now_ms)}
         self._windows.changed.clear()
         for link in filter(None, map(self._links.get, touched)):
             self._agenda.add(link.session, link.attend(now_ms))
@@ -423,7 +429,9 @@ class Worker:
                 await self._drop(link)
         for partition in state.partitions:
             if partition not in linked and not self.stopping:
-                session = Session(self._session_number(), self._timeout_ms, name, partition)
+                session = Session(
+                    self._session_number(), self._timeout_ms, name, partition, self._linger
+                )
                 linked[partition] = self._links[session] = WorkLink(self, session, state.topic_id)
                 self._windows.add(session)
 

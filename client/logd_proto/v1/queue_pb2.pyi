@@ -36,7 +36,7 @@ class WorkRequest(_message.Message):
     def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ...) -> None: ...
 
 class WorkAttach(_message.Message):
-    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker")
+    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -45,6 +45,7 @@ class WorkAttach(_message.Message):
     HELD_FIELD_NUMBER: _ClassVar[int]
     BATCH_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
+    PATIENT_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     session: int
@@ -53,7 +54,8 @@ class WorkAttach(_message.Message):
     held: _containers.RepeatedScalarFieldContainer[int]
     batch_bytes_max: int
     worker: str
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ...) -> None: ...
+    patient: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ...) -> None: ...
 
 class JobRetry(_message.Message):
     __slots__ = ("offset", "delay_ms", "counts", "error")

@@ -26,6 +26,7 @@ from logd.runtime.queues.flows import Place
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import Admit, forwarded_roles, produced_roles
+from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
 from logd.runtime.records.outcomes import Answer, ProduceOutcome
 from logd.runtime.records.partition import Partition
@@ -60,6 +61,7 @@ class QueueCoordinator:
         )
         self._stopped = self._is_behind = self._is_following = False
         self._load_listeners: list[LoadListener] = []
+        self.scheduler = TurnScheduler(context.steady)
         self.watch = QueueWatch(
             metrics,
             context.clock,
@@ -79,7 +81,14 @@ class QueueCoordinator:
         """This node has begun to lead a partition."""
         if partition.config.queue is not None and partition.id.topic_id in self._image().topics:
             self._drivers.add(
-                QueueDriver(partition, self._context, self._image, self.watch, self._loaded)
+                QueueDriver(
+                    partition,
+                    self._context,
+                    self._image,
+                    self.watch,
+                    self._loaded,
+                    scheduler=self.scheduler,
+                )
             )
 
     def _loaded(self, partition: Partition, dispatcher: Dispatcher) -> None:

@@ -29,16 +29,17 @@ from logd.queues.steps import JobState, Turn
 from logd.queues.work import Reply
 from logd.runtime.queues.link import Budget, Frame, Link
 from logd.runtime.queues.listeners import QueueListener
+from logd.runtime.queues.turns import SETTLED_DELAY_MS, TurnScheduler
 from logd.runtime.records.disk_driver import ClockNow
 
-#: How long after the last commit settlements that nothing waits for may wait for the next jobs.
-SETTLED_DELAY_MS: Final = 5
-#: How long a busy worker may gather such settlements.
+#: How long a busy worker may gather settlements that nothing waits for.
 LINGER_MS: Final = 10
 #: For so long after a caller has waited for a result, workers hold no settlement back.
 _WATCHED_MS: Final = 1_000
 #: How long new jobs wait for a turn that has nothing to decide about them.
 ARRIVED_DELAY_MS: Final = 50
+#: What a turn costs beside its steps, in the unit of `State.work`.
+_TURN_WORK: Final = 20
 
 _Callers = list[asyncio.Future[LogdError | None]]
 
@@ -75,6 +76,7 @@ class Dispatcher:
 
     `request_tick` is called before each turn and at the end, for a store that calls `tick` only
     while the queue is active. `led_ms`: since when this node leads it, through any earlier loads.
+    Queues with the same `scheduler` take their turns together.
     """
 
     def __init__(
@@ -84,7 +86,12 @@ class Dispatcher:
         clock: ClockNow,
         request_tick: Callable[[], None] | None = None,
         led_ms: int = 0,
+        *,
+        scheduler: TurnScheduler | None = None,
     ) -> None:
+        self._scheduler = scheduler or TurnScheduler(clock)
+        #: The work of the last turn, and `State.work` at its end.
+        self.turn_work, self._worked = _TURN_WORK, queue.state.work
         self.queue = queue
         self.clock = clock
         self.led_ms = led_ms
@@ -106,6 +113,10 @@ class Dispatcher:
         self._watched_until_ms = 0
         #: Settlements have come during a commit. A sender's next jobs follow its end.
         self._holds_settlements = False
+        #: The open turn has only one frame of settlements, from a patient session.
+        self._may_hold_long = False
+        #: Until then, somebody follows the queue's events.
+        self._followed_until_ms = 0
         #: A turn is to be taken as soon as those before it are written.
         self._woken = False
         #: The last turn was not taken, because the store could not commit.
@@ -130,7 +141,7 @@ class Dispatcher:
         if not self._woken:
             self._woken = True
             if not self._unwritten:
-                self._loop.call_soon(self.take_turn)
+                self._scheduler.add(self)
 
     def arrived(self) -> None:
         """The queue has taken a producer's batch."""
@@ -170,6 +181,10 @@ class Dispatcher:
         if self.is_blocked or self._store.config is not self.queue.config:
             self.wake()
 
+    def take_turn_early(self) -> None:
+        """Take a turn that is due at once if the scheduler allows it, in order to share a sync."""
+        self._scheduler.take_early(self)
+
     def take_turn(self) -> None:
         """Take the turn that `wake` has asked for, unless it is taken or has to wait."""
         if self.closed or self._unwritten or not self._woken:
@@ -202,6 +217,9 @@ class Dispatcher:
                 listener.on_owed()
         turns, replies = queue.flush(everything=everything)
         self._appended += len(turns)
+        work = queue.state.work
+        self.turn_work, self._worked = _TURN_WORK + work - self._worked, work
+        self._scheduler.release(self)
         if replies or self._callers:
             self._let_linger(replies, now_ms)
             self._uncommitted.append((self._appended, replies, self._callers))
@@ -232,14 +250,20 @@ class Dispatcher:
             for notify in self._watchers.get(job, ()):
                 notify(offset)
         if self._woken and not self._unwritten:
-            self._loop.call_soon(self.take_turn)
+            self._scheduler.add(self)
 
     def committed(self) -> None:
         """One more turn is committed."""
         self._committed += 1
         if self._holds_settlements and self._committed == self._appended:
-            self._wake_within(SETTLED_DELAY_MS, self.clock.monotonic_ms())
+            self._log_settlements_later(self.clock.monotonic_ms())
         self._answer_committed()
+
+    def _log_settlements_later(self, now_ms: int) -> None:
+        if self._may_hold_long and now_ms >= self._followed_until_ms:
+            self._scheduler.hold(self, now_ms)
+        else:
+            self._wake_within(SETTLED_DELAY_MS, now_ms)
 
     def _answer_committed(self) -> None:
         while self._uncommitted and self._uncommitted[0][0] <= self._committed:
@@ -309,6 +333,10 @@ class Dispatcher:
                 if not self._watchers[offset]:
                     del self._watchers[offset]
 
+    def follow_until(self, until_ms: int) -> None:
+        """A caller waits for events until then, so settlements are logged promptly."""
+        self._followed_until_ms = max(self._followed_until_ms, until_ms + _WATCHED_MS)
+
     def _notify_watchers(self) -> None:
         for watchers in self._watchers.values():
             for notify in watchers:
@@ -339,17 +367,24 @@ class Dispatcher:
         return link
 
     def on_frame(self, session: Session, frame: WorkRequest, *, at_once: bool) -> None:
-        now_ms = self.clock.monotonic_ms()
-        self.queue.on_frame(session, frame, now_ms, self.clock.wall_ms())
-        if frame.only_offers and not (self.queue.state.waiting or self.queue.config.rate):
-            return
-        is_awaited = at_once or self._watchers or self.queue.state.waiting
-        if is_awaited or not frame.only_settles:
+        queue, now_ms = self.queue, self.clock.monotonic_ms()
+        # A worker sends no third frame of answers before its first is confirmed.
+        is_first = not queue.has_decided
+        queue.on_frame(session, frame, now_ms, self.clock.wall_ms())
+        if queue.state.waiting:
             self.wake()
-        elif self._committed < self._appended:
-            self._holds_settlements = True
+        elif not frame.only_settles:
+            if queue.config.rate or not frame.only_offers:
+                self.wake()
+        elif at_once or self._watchers:
+            self.wake()
         else:
-            self._wake_within(SETTLED_DELAY_MS, now_ms)
+            # A child's parent waits for its report.
+            self._may_hold_long = session.is_patient and is_first and not queue.state.forwards
+            if self._committed < self._appended:
+                self._holds_settlements = True
+            else:
+                self._log_settlements_later(now_ms)
 
     def detach(self, session: Session, *, broken: bool) -> None:
         self._links.pop(session, None)

@@ -36,6 +36,7 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.flows import Place
 from logd.runtime.queues.link import Frame
 from logd.runtime.queues.roles import stored_options
+from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
 from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
 from logd.runtime.records.disk_operations import Decide
@@ -83,9 +84,12 @@ class QueueDriver(Leadership[Dispatcher]):
         image: Callable[[], ClusterImage],
         watch: QueueWatch,
         on_loaded: LoadListener,
+        *,
+        scheduler: TurnScheduler,
     ) -> None:
         super().__init__(partition, context)
         self._image = image
+        self._scheduler = scheduler
         self._led_ms = context.steady.wall_ms()
         self._watch = watch
         self._on_loaded = on_loaded
@@ -163,7 +167,9 @@ class QueueDriver(Leadership[Dispatcher]):
             self._arrive(queue, *written)
         queue.lead(steady.monotonic_ms(), steady.wall_ms())
         self._since = _SinceCheckpoint(steady.monotonic_ms())
-        self._open = Dispatcher(queue, self, steady, self.stir, self._led_ms)
+        self._open = Dispatcher(
+            queue, self, steady, self.stir, self._led_ms, scheduler=self._scheduler
+        )
         self._watch.loaded(partition, queue, self._context.clock.monotonic_ns() - began_ns)
         self._on_loaded(partition, self._open)
         self._open.wake()
@@ -184,10 +190,10 @@ class QueueDriver(Leadership[Dispatcher]):
         if (dispatcher := self._machine) is None:
             return None
         if dispatcher.queue.sessions.with_capacity:
-            return dispatcher.take_turn
+            return dispatcher.take_turn_early
         for options in self.incoming:
             if options.ids:
-                return dispatcher.take_turn
+                return dispatcher.take_turn_early
         return None
 
     def on_written(self, batch: Buffer, appended: Appended, options: Options | None) -> None:

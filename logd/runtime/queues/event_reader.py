@@ -53,6 +53,7 @@ class EventReader:
                 cursor = await self._cursor_at(start)
             elif not wait_ms:
                 return self._page([], cursor, self._partition.high_watermark)
+        self._dispatcher.follow_until(deadline_ms)
         news = asyncio.Event()
         self._partition.listen(news.set)
         try:

@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError
 from logd.model.node_config import MetricsSection
 from logd.observe import Histogram
 from logd.observe.meters import OTHERS
-from logd.queues.listing import Counts, counts
+from logd.queues.listing import counts
 from logd.queues.queue import Queue
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.records.partition import Partition
@@ -50,8 +50,8 @@ class _Watched:
     oldest_waiting_ms: int = 0
     #: When that was measured; None: the queue has changed since.
     measured_ms: int | None = None
-    #: As of its last change.
-    counts: Counts | None = None
+    #: `State.work` at its last change.
+    work: int = -1
 
 
 class QueueWatch:
@@ -92,10 +92,10 @@ class QueueWatch:
 
     def changed(self, queue: Queue) -> None:
         """Another job may be the oldest that waits."""
-        watched, now = self._watched[queue], counts(queue)
-        if now == watched.counts:
+        watched = self._watched[queue]
+        if queue.state.work == watched.work:
             return
-        watched.counts, watched.measured_ms = now, None
+        watched.work, watched.measured_ms = queue.state.work, None
         if not queue.state.waiting:
             watched.oldest_waiting_ms = 0
             return
