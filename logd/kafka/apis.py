@@ -19,7 +19,7 @@ from logd.kafka import (
     users,
 )
 from logd.kafka.codec import Codec, Fields, with_encoded
-from logd.kafka.edge import Api, Call, FramesApi
+from logd.kafka.edge import AnyApi, Api, Call
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.transactions import admin, producer
@@ -61,7 +61,7 @@ def _api_keys(version: int) -> bytes:
     return b"".join(map(codec.encode, keys))
 
 
-APIS: Final[dict[str, Api | FramesApi]] = {
+APIS: Final[dict[str, AnyApi]] = {
     "ApiVersions": Api(api_versions, codec_of=with_encoded("api_keys")),
     **login.APIS,
     **metadata.APIS,

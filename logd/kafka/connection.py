@@ -5,6 +5,9 @@
 A request starts when those before it are answered, as on Kafka. The exception is a run of requests
 of one API whose responses wait in the outbox: consecutive Produce requests share syncs.
 Nothing is read while the connection waits for memory or for the client to take its responses.
+
+While the connection's task is idle, the socket's callback starts Produce and Fetch requests itself.
+It wakes the task only for what has to be awaited.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ import contextlib
 import math
 import mmap
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
 from functools import partial
 from typing import Final, NamedTuple
@@ -26,7 +29,7 @@ from logd_wire.records import Buffer
 from logd.kafka import framing, login
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, FramesApi, Pending, Session
+from logd.kafka.edge import AnyApi, Api, Call, FramesApi, Pending, Rest, Session
 from logd.kafka.errors import Code
 from logd.kafka.framing import Header
 from logd.kafka.outbox import Outbox, Owed
@@ -57,10 +60,15 @@ class Phase(Enum):
     SENDING = "did not read its responses"
 
 
+# Python 3.11 takes as long to look up a member of an enum as to call a function.
+_IDLE: Final = Phase.IDLE
+_WORKING: Final = Phase.WORKING
+
+
 class Shared(NamedTuple):
     """What the connections of a listener have in common."""
 
-    apis: Mapping[str, Api | FramesApi]
+    apis: Mapping[str, AnyApi]
     limits: LimitsSection
     arrivals: Arrivals
     buffer: memoryview
@@ -102,6 +110,13 @@ class Connection:
         self._stopping = False
         self._task: asyncio.Task[object] | None = None
         self._handler_waits = False
+        #: The APIs that the callback may start, by the keys and versions that the task has served.
+        self._known: dict[tuple[int, int], Schema] = {}
+        self._small_bytes = min(SMALL_FRAME_BYTES - INT32.size, shared.limits.kafka_frame_bytes)
+        self._owed_bytes_max = shared.limits.produce_bytes_per_connection
+        #: What the current request leaves for the task to await, or to raise.
+        self._rest: Rest | None = None
+        self._failure: Exception | None = None
         self._unsent_bytes: float = 0
         self._enter(Phase.WORKING)
         self.opened_ms = self.phase_since_ms
@@ -120,8 +135,12 @@ class Connection:
                 await self._serve()
         except Exception as error:
             self._log(presentable(error, "a Kafka request"))
-        self._task = None
+        self._task = self._failure = self.stream.on_bytes = None
+        self._handler_waits = False
         try:
+            if self._rest is not None:
+                self._rest.close()
+            self._after_response()
             await self._answer_all()
             self._enter(Phase.SENDING)
             if self._stopping and self._written is not None:
@@ -179,10 +198,15 @@ class Connection:
         stream, size_max = self.stream, self._shared.limits.kafka_frame_bytes
         served = 0
         while not self._stopping:
-            self._enter(Phase.IDLE)
-            while len(stream.received) < INT32.size:
+            if self.phase is not _IDLE:
+                self._enter(_IDLE)
+            if len(stream.received) < INT32.size:
                 served = 0
+                stream.on_bytes = self._serve_in_callback
                 await stream.more()
+                if self.phase is _WORKING:
+                    await self._finish()
+                continue
             size = framing.frame_size(stream.received, size_max)
             if len(stream.received) < framing.PREFIX.size:
                 self._enter(Phase.RECEIVING)
@@ -191,35 +215,90 @@ class Connection:
             if (served := served + 1) % _REQUESTS_PER_TURN == 0:
                 await self._clock.sleep_ms(0)
 
+    def _serve_in_callback(self) -> None:
+        """Start a small request that is here in full. Bytes that stay unread wake the task."""
+        stream = self.stream
+        received = stream.received
+        if self._handler_waits or self._stopping or len(received) < framing.PREFIX.size:
+            return
+        size, key, version = framing.PREFIX.unpack_from(received)
+        schema = self._known.get((key, version))
+        if (
+            schema is None
+            or not framing.FRAME_BYTES_MIN <= size <= self._small_bytes
+            or (schema is not self._written and self._outbox.weight)
+            or not (frame := stream.take(INT32.size + size))
+        ):
+            return
+        try:
+            login.check_login(self.session)
+            self._start(schema, frame)
+        except Exception as error:
+            self._failure = error
+        if self._failure or not self._handler_waits:
+            self._finish_in_callback()
+
     async def _serve_one(self, schema: Schema, size: int) -> None:
-        session, stream, is_small = self.session, self.stream, size <= SMALL_FRAME_BYTES
-        login.admit(session, schema.name, size)
+        stream, is_small = self.stream, size <= SMALL_FRAME_BYTES
+        login.admit(self.session, schema.name, size)
+        if not isinstance(self._shared.apis[schema.name], Api):
+            self._known[framing.PREFIX.unpack_from(stream.received)[1:]] = schema
         if schema is not self._written and self._outbox.weight:
             await self._answer_all()
         try:
-            await self._handle(
-                schema, (is_small and stream.take(size)) or await self._receive(size)
-            )
-            while self._owes_too_much():
-                await self._outbox.progress()
-            if stream.congested:
-                self._shared.arrivals.release(self)
-                self._enter(Phase.SENDING)
-                self._unsent_bytes = math.inf
-                await stream.drain()
-            if session.farewell:
-                raise AuthenticationError(session.farewell)
+            self._start(schema, (is_small and stream.take(size)) or await self._receive(size))
+            await self._finish()
         finally:
             if not is_small:
                 self._shared.arrivals.release(self)
-            if (after_response := session.after_response) is not None:
-                session.after_response = None
-                after_response()
+
+    async def _finish(self) -> None:
+        """Wait until the next request may start."""
+        stream = self.stream
+        if (rest := self._rest) is not None:
+            self._rest = None
+            await rest
+        while self._handler_waits and self._failure is None:
+            await stream.news()
+        if self._failure is not None:
+            raise self._failure
+        while self._owes_too_much():
+            await self._outbox.progress()
+        if stream.congested:
+            self._shared.arrivals.release(self)
+            self._enter(Phase.SENDING)
+            self._unsent_bytes = math.inf
+            await stream.drain()
+        if self.session.farewell:
+            raise AuthenticationError(self.session.farewell)
+        self._after_response()
+
+    def _finish_in_callback(self) -> None:
+        """Leave the task asleep, unless it is in `_finish` or would have work there."""
+        stream = self.stream
+        if (
+            stream.on_bytes is None
+            or self._rest
+            or self._failure
+            or stream.congested
+            or self._owes_too_much()
+        ):
+            self.phase = _WORKING
+            stream.wake()
+            return
+        if self.session.after_response is not None:
+            self._after_response()
+        self.phase, self.phase_since_ms = _IDLE, self._clock.monotonic_ms()
+
+    def _after_response(self) -> None:
+        if (after_response := self.session.after_response) is not None:
+            self.session.after_response = None
+            after_response()
 
     def _owes_too_much(self) -> bool:
         """A frame stays in memory as long as any of its batches does."""
-        outbox, bytes_max = self._outbox, self._shared.limits.produce_bytes_per_connection
-        return outbox.weight >= OWED_MAX or outbox.frame_bytes > bytes_max
+        outbox = self._outbox
+        return outbox.weight >= OWED_MAX or outbox.frame_bytes > self._owed_bytes_max
 
     async def _receive(self, size: int) -> Buffer:
         if size <= SMALL_FRAME_BYTES:
@@ -234,17 +313,23 @@ class Connection:
             await self.stream.read_into(frame[at : at + _STEP_BYTES])
         return frame
 
-    def _handle(self, schema: Schema, frame: Buffer) -> Awaitable[None]:
-        self.phase = Phase.WORKING
+    def _start(self, schema: Schema, frame: Buffer) -> None:
+        self.phase = _WORKING
         api = self._shared.apis[schema.name]
-        if isinstance(api, Api):
-            return self._call(api, frame)
-        self._written = schema
-        frames = [frame]
-        if self.stream.received:
-            room = OWED_MAX - self._outbox.weight - 1
-            frames += self.stream.read_alike(frame, room, self._shared.limits.kafka_frame_bytes)
-        return api.handler(self.session, frames, self._outbox)
+        if isinstance(api, FramesApi):
+            self._written = schema
+            frames = [frame]
+            if self.stream.received:
+                room = OWED_MAX - self._outbox.weight - 1
+                frames += self.stream.read_alike(frame, room, self._shared.limits.kafka_frame_bytes)
+            self._rest = api.handler(self.session, frames, self._outbox)
+        elif isinstance(api, Api):
+            self._rest = self._call(api, frame)
+        elif self.stream.ended or self._stopping:
+            raise EOFError
+        else:
+            self._handler_waits = True
+            api.handler(self.session, frame, self._reply)
 
     async def _call(self, api: Api, frame: Buffer) -> None:
         begun_ns = self._clock.monotonic_ns()
@@ -272,6 +357,21 @@ class Connection:
             self._outbox.add(_Later(response, encode, len(frame), self._outbox))
 
     # --- responses ---------------------------------------------------------------------------
+
+    def _reply(self, response: list[Buffer] | Exception) -> None:
+        if not self._handler_waits:
+            self._after_response()
+            return
+        self._handler_waits = False
+        try:
+            if isinstance(response, Exception):
+                raise response
+            # The response may be a refusal that a new login would not get.
+            login.check_login(self.session)
+            self.stream.write(response)
+        except Exception as error:
+            self._failure = error
+        self._finish_in_callback()
 
     async def _answer_all(self) -> None:
         if self._outbox:

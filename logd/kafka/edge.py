@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -159,10 +159,32 @@ class Api(NamedTuple):
     codec_of: CodecOf = codec.codec_of
 
 
+#: What a handler could not do without waiting. The connection's next request starts after it.
+Rest = Coroutine[Any, Any, None]
+
+
 class FramesApi(NamedTuple):
     """An API whose handler gets all requests that have arrived together, as frames.
 
-    It adds a response for each to the outbox, and counts its outcomes in `KafkaEdge.requests`.
+    It runs in the socket's callback, adds a response for each to the outbox, and counts its
+    outcomes in `KafkaEdge.requests`.
     """
 
-    handler: Callable[[Session, list[Buffer], Outbox], Awaitable[None]]
+    handler: Callable[[Session, list[Buffer], Outbox], Rest | None]
+
+
+#: Takes the frame of a response in parts, or an error that closes the connection. Never raises.
+Reply = Callable[[list[Buffer] | Exception], None]
+
+
+class CallbackApi(NamedTuple):
+    """An API whose handler gets one frame in the socket's callback, and replies then or later.
+
+    No other request starts meanwhile. If the client leaves or the node stops, the connection closes
+    without the reply. The handler counts its outcomes in `KafkaEdge.requests`.
+    """
+
+    handler: Callable[[Session, Buffer, Reply], None]
+
+
+AnyApi = Api | FramesApi | CallbackApi

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
 from struct import Struct
 from typing import Final, cast
 
@@ -11,7 +10,7 @@ from logd_wire.records import Buffer
 
 from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import FramesApi, KafkaEdge, Session
+from logd.kafka.edge import FramesApi, KafkaEdge, Rest, Session
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
 from logd.kafka.outbox import Outbox, Owed
@@ -209,7 +208,7 @@ def _is_passing(result: Result) -> bool:
     return isinstance(result, LogdError) and (result.retriable or isinstance(result, ChecksumError))
 
 
-def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Awaitable[None]:
+def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Rest | None:
     return session.state(_Producing).produce(session, frames, outbox)
 
 

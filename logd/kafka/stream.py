@@ -1,4 +1,4 @@
-"""The bytes of one connection, for one reading task.
+"""The bytes of one connection, for one reading task and a callback that stands in for it.
 
 Small frames arrive in a buffer that all connections share, so an idle connection has none. The
 socket writes a large frame straight into the memory from which its batches go to disk.
@@ -31,6 +31,8 @@ class Stream(asyncio.BufferedProtocol):
     def __init__(self, shared: memoryview, on_end: Callable[[], None]) -> None:
         self._shared = shared
         self._on_end = on_end
+        #: Called for new bytes in place of `wake`, until the next `wake`.
+        self.on_bytes: Callable[[], None] | None = None
         #: The unread bytes.
         self.received = bytearray()
         #: Reading pauses when `received` has this size.
@@ -59,10 +61,11 @@ class Stream(asyncio.BufferedProtocol):
     def take(self, size: int) -> bytes:
         """As `read`, without waiting: empty unless all of them are here."""
         self._ahead_max = SMALL_FRAME_BYTES
-        if len(self.received) < size:
+        received = self.received
+        if len(received) < size:
             return b""
-        data = bytes(self.received[:size])
-        del self.received[:size]
+        data = bytes(received if len(received) == size else received[:size])
+        del received[:size]
         return data
 
     def read_alike(self, frame: Buffer, count_max: int, size_max: int) -> list[Buffer]:
@@ -107,7 +110,7 @@ class Stream(asyncio.BufferedProtocol):
     async def drain(self) -> None:
         """Wait until the socket has taken nearly everything that was written."""
         while self.congested and not self._lost:
-            await self._news()
+            await self.news()
 
     async def linger(self) -> None:
         """End the output, and discard input until the client ends.
@@ -128,7 +131,7 @@ class Stream(asyncio.BufferedProtocol):
         """Send what is left, then close."""
         self.transport.close()
         while not self._lost:
-            await self._news()
+            await self.news()
 
     def more(self) -> asyncio.Future[None]:
         """Wait until `received` may have grown."""
@@ -137,13 +140,16 @@ class Stream(asyncio.BufferedProtocol):
         if self._paused and not self.transport.is_closing():
             self._paused = False
             self.transport.resume_reading()
-        return self._news()
+        return self.news()
 
-    def _news(self) -> asyncio.Future[None]:
+    def news(self) -> asyncio.Future[None]:
+        """Wait for the next `wake`."""
         self._waiter = asyncio.get_running_loop().create_future()
         return self._waiter
 
-    def _wake(self) -> None:
+    def wake(self) -> None:
+        """Let the task go on."""
+        self.on_bytes = None
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
@@ -153,7 +159,8 @@ class Stream(asyncio.BufferedProtocol):
         self.transport = cast("asyncio.Transport", transport)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._target or self._shared[: max(self._ahead_max - len(self.received), 1)]
+        room = self._ahead_max - len(self.received)
+        return self._target or self._shared[: room if room > 0 else 1]
 
     def buffer_updated(self, nbytes: int) -> None:
         if self._target:
@@ -162,22 +169,26 @@ class Stream(asyncio.BufferedProtocol):
                 return
         else:
             self.received += self._shared[:nbytes]
+            if self.on_bytes is not None:
+                self.on_bytes()
+                if not self.received:
+                    return
             if len(self.received) >= self._ahead_max and not self._paused:
                 self._paused = True
                 self.transport.pause_reading()
-        self._wake()
+        self.wake()
 
     def pause_writing(self) -> None:
         self.congested = True
 
     def resume_writing(self) -> None:
         self.congested = False
-        self._wake()
+        self.wake()
 
     def eof_received(self) -> None:
         self.ended = True
         self._on_end()
-        self._wake()
+        self.wake()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._lost = True

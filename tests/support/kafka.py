@@ -90,7 +90,8 @@ async def call_in(session, api, version, /, **fields):
     if isinstance(served, FramesApi):
         sent = []
         outbox = Outbox(session.edge.clock, sent.extend, sent.append)
-        await served.handler(session, [frame(api, version, **fields)], outbox)
+        if rest := served.handler(session, [frame(api, version, **fields)], outbox):
+            await rest
         await outbox.drain()
         outbox.close()
         return response_of(schema, version, b"".join(sent)[8:])
