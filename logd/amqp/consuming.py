@@ -14,14 +14,13 @@ from logd_wire.errors import LogdError, UnknownTopicError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
 from logd.amqp import methods
+from logd.amqp.deliveries import message_of
 from logd.amqp.edge import REPLY_TO, Context, Handlers
 from logd.amqp.errors import AmqpError, Code
 from logd.amqp.frames import with_content
 from logd.amqp.prefetch import Prefetch
 from logd.amqp.unacked import Settle, Source, Unacked
-from logd.model.amqp_properties import with_delivery_count
 from logd.model.amqp_values import Table, plain, to_text
-from logd.model.messages import to_message
 from logd.model.topology import QueueRef
 from logd.model.work import SessionOptions
 from logd.runtime.messages.subscription import Delivery, Subscription
@@ -219,21 +218,20 @@ class Consuming:
 
     def _frames(self, source: Source, deliveries: list[Delivery], waiting: int = 0) -> bytes:
         """Hand the messages over to the client, and return what tells it so."""
-        channel, frame_max, frames = self._context.number, self._session.negotiated.frame_max, []
-        name = source.queue.plain_name
-        for delivery in deliveries:
-            exchange, key, properties, body = to_message(delivery.record, name)
-            tag, again = self.unacked.add(source, delivery), delivery.earlier > 0
-            if again:
-                properties = with_delivery_count(properties, delivery.earlier)
-            if source.tag:
-                method = methods.deliver(channel, source.tag, tag, again, exchange, key)
-            else:
-                method = methods.encode(channel, "basic.get-ok", tag, again, exchange, key, waiting)
-            frames.append(with_content(method, channel, properties, body, frame_max))
+        channel, frame_max = self._context.number, self._session.negotiated.frame_max
+        name, tag = source.queue.plain_name, self.unacked.add(source, deliveries)
+        if source.tag:
+            frames = self._session.edge.deliveries.encode(
+                deliveries, name, source.tag, first_tag=tag, channel=channel, frame_max=frame_max
+            )
+        else:
+            exchange, key, properties, body = message_of(deliveries[0], name)
+            again = deliveries[0].earlier > 0
+            method = methods.encode(channel, "basic.get-ok", tag, again, exchange, key, waiting)
+            frames = with_content(method, channel, properties, body, frame_max)
         if source.no_ack:
             source.subscription.ack(deliveries)
-        return b"".join(frames)
+        return frames
 
     # --- gets --------------------------------------------------------------------------------
 

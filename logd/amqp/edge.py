@@ -16,6 +16,7 @@ from typing import Any, Final
 from logd_wire.limits import MIB
 
 from logd.amqp import methods
+from logd.amqp.deliveries import DeliveryEncoder
 from logd.amqp.errors import AmqpError, Code
 from logd.amqp.handshake import Negotiated
 from logd.amqp.memory import Unfinished
@@ -48,6 +49,7 @@ class AmqpEdge:
         self.limits = limits
         self.warn = Warnings(logging.getLogger("logd.amqp"), clock)
         self.buffer = memoryview(bytearray(READ_BYTES))
+        self.deliveries = DeliveryEncoder()
         self.unfinished = Unfinished(limits.produce_bytes // 2, clock.monotonic_ms)
         #: Of commands that wait for their turn.
         self.backlog_bytes = 0

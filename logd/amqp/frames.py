@@ -2,12 +2,14 @@
 
     a method frame                                          -> a command
     basic.publish -> a content header -> body frames ...    -> a command with its message
+    basic.ack, basic.ack ... of one channel                 -> a command with a list of tags
 
 The frames of different channels may interleave, so each channel has its own incomplete message.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from struct import Struct
@@ -25,7 +27,7 @@ HEARTBEAT: Final = FRAME.pack(_HEARTBEAT, 0, 0) + END
 FRAME_BYTES_MIN: Final = 4 * KIB
 FRAME_BYTES_MAX: Final = 128 * KIB
 HANDSHAKE_FRAME_BYTES: Final = 8 * KIB
-_OVERHEAD: Final = FRAME.size + len(END)
+OVERHEAD: Final = FRAME.size + len(END)
 #: Class, weight and the size of the body.
 _CONTENT: Final = Struct(">HHQ")
 _CONTENT_FRAME: Final = Struct(">BHIHHQ")
@@ -34,6 +36,15 @@ _BASIC: Final = 60
 COMMAND_BYTES: Final = 400
 #: A decoded table takes up to so many times its bytes.
 _DECODED: Final = 32
+#: Two or more frames of basic.ack on the same channel, each for one delivery.
+_ACKS: Final = re.compile(
+    rb"(\x01..\0\0\0\x0d\0\x3c\0\x50).{8}\0\xce(?:\1.{8}\0\xce){1,255}", re.DOTALL
+)
+_ACK_TAG: Final = Struct(">11xQ2x")
+_ACK_BYTES: Final = _ACK_TAG.size - OVERHEAD
+_PUBLISH_IDS: Final = b"\0\x3c\0\x28"
+#: The end of a frame, and the start of the next.
+_NEXT_FRAME: Final = Struct(">BBHI")
 
 #: Channel, method, arguments and size in memory. The arguments of basic.publish end with the
 #: properties and the body, or with the size of a body that is too large.
@@ -90,21 +101,63 @@ class Assembler:
             end = at + 7 + size
             # As RabbitMQ does, tolerate clients that leave the framing out of the limit.
             if size > self.frame_max:
-                text = f"a frame has {size + _OVERHEAD} bytes, over frame_max {self.frame_max}"
+                text = f"a frame has {size + OVERHEAD} bytes, over frame_max {self.frame_max}"
                 raise AmqpError(Code.FRAME_ERROR, text)
             if end >= length:
-                self._needed = size + _OVERHEAD
+                self._needed = size + OVERHEAD
                 break
             if data[end] != 0xCE:
                 raise AmqpError(Code.FRAME_ERROR, "a frame does not end with the octet 206")
-            payload, at = data[at + 7 : end], end + 1
+            payload = data[at + 7 : end]
             if channel in contents:
-                command = self._continue(kind, channel, payload)
+                command, at = self._continue(kind, channel, payload), end + 1
+            elif (
+                kind == METHOD
+                and 0 < channel <= self.channel_max
+                and (whole := self._whole(data, at, channel, payload))
+            ):
+                command, at = whole
             else:
-                command = self._begin(kind, channel, payload)
+                command, at = self._begin(kind, channel, payload), end + 1
             if command:
                 yield command
         self._rest += data[at:]
+
+    def _whole(
+        self, data: bytes, at: int, channel: int, payload: bytes
+    ) -> tuple[Command, int] | None:
+        """The acks or the message in three frames that begin with this method, and their end.
+
+        None leaves the frames to be read one by one, which also finds what is wrong with them.
+        """
+        size = len(payload)
+        if payload[:4] != _PUBLISH_IDS:
+            if size != _ACK_BYTES or not (acks := _ACKS.match(data, at)):
+                return None
+            tags = [tag for (tag,) in _ACK_TAG.iter_unpack(acks[0])]
+            memory = COMMAND_BYTES + 2 * _ACK_TAG.size * len(tags)
+            return (channel, "basic.ack", (tags, False), memory), acks.end()
+        at += size + OVERHEAD
+        if at + _CONTENT_FRAME.size > len(data):
+            return None
+        kind, number, header_bytes, class_id, _, body_bytes = _CONTENT_FRAME.unpack_from(data, at)
+        header_end = at + 7 + header_bytes
+        end = header_end + OVERHEAD + body_bytes
+        if not (
+            (kind, number, class_id) == (HEADER, channel, _BASIC)
+            and 14 <= header_bytes <= self.frame_max
+            and 0 < body_bytes <= self.frame_max
+            and body_bytes <= self.usual_bytes
+            and end < len(data)
+            and _NEXT_FRAME.unpack_from(data, header_end) == (0xCE, BODY, channel, body_bytes)
+            and data[end] == 0xCE
+        ):
+            return None
+        if payload != self._publish[0]:
+            self._publish = payload, methods.decode(payload)[1]
+        content = data[at + _CONTENT_FRAME.size : header_end], data[end - body_bytes : end]
+        memory = COMMAND_BYTES + size + header_bytes + body_bytes
+        return (channel, PUBLISH, self._publish[1] + content, memory), end + 1
 
     def _begin(self, kind: int, channel: int, payload: bytes) -> Command | None:
         if kind != METHOD:
@@ -184,14 +237,15 @@ def with_content(
     method: bytes, channel: int, properties: bytes, body: bytes, frame_max: int
 ) -> bytes:
     """The frame `method`, followed by those of its message."""
-    size, step = len(body), frame_max - _OVERHEAD
-    header = _CONTENT_FRAME.pack(HEADER, channel, 12 + len(properties), _BASIC, 0, size)
-    if 0 < size <= step:
-        return b"".join(
-            (method, header, properties, END, FRAME.pack(BODY, channel, size), body, END)
-        )
-    parts: list[bytes | memoryview] = [method, header, properties, END]
-    for at in range(0, size, step):
+    header = _CONTENT_FRAME.pack(HEADER, channel, 12 + len(properties), _BASIC, 0, len(body))
+    return b"".join((method, header, properties, END, *body_frames(channel, body, frame_max)))
+
+
+def body_frames(channel: int, body: bytes, frame_max: int) -> list[bytes | memoryview]:
+    """The frames of a body, in parts that are to be joined."""
+    step = frame_max - OVERHEAD
+    parts: list[bytes | memoryview] = []
+    for at in range(0, len(body), step):
         part = memoryview(body)[at : at + step]
         parts += FRAME.pack(BODY, channel, len(part)), part, END
-    return b"".join(parts)
+    return parts

@@ -93,8 +93,6 @@ _BY_ID: Final = {_IDS.pack(*each[:2]): (name, each[2]) for name, each in METHODS
 _SIZES: Final = {"B": 1, "H": 2, "I": 4, "Q": 8}
 _OCTETS: Final = [bytes([number]) for number in range(256)]
 _ACK: Final = struct.Struct(">BHIHHQ?c")
-_DELIVER: Final = struct.Struct(">BHIHHB")
-_DELIVERY: Final = struct.Struct(">Q?B")
 
 
 def id_of(name: str) -> tuple[int, int]:
@@ -113,7 +111,7 @@ def decode(payload: bytes) -> tuple[str, tuple[Any, ...]]:
     if layout == "Q1" and len(payload) == 13:
         return name, (int.from_bytes(payload[4:12]), payload[12] & 1 == 1)
     try:
-        values, end = _fields(layout, payload)
+        values, end = _publish_fields(payload) if name == PUBLISH else _fields(layout, payload)
     except IndexError:
         end = -1
     except MalformedError as error:
@@ -121,6 +119,14 @@ def decode(payload: bytes) -> tuple[str, tuple[Any, ...]]:
     if end != len(payload):
         raise AmqpError(Code.FRAME_ERROR, f"the fields of {name} do not fit its frame", id_of(name))
     return name, tuple(values)
+
+
+def _publish_fields(data: bytes) -> tuple[list[Any], int]:
+    """A faster `_fields` of basic.publish."""
+    key_at = 7 + data[6]
+    bits_at = key_at + 1 + data[key_at]
+    bits = data[bits_at]
+    return [data[7:key_at], data[key_at + 1 : bits_at], bits & 1 == 1, bits & 2 == 2], bits_at + 1
 
 
 def _fields(layout: str, data: bytes) -> tuple[list[Any], int]:
@@ -175,13 +181,3 @@ def encode(channel: int, name: str, *arguments: Any) -> bytes:
 def ack(channel: int, tag: int, multiple: bool) -> bytes:
     """A faster `encode` of basic.ack."""
     return _ACK.pack(METHOD, channel, 13, 60, 80, tag, multiple, END)
-
-
-def deliver(
-    channel: int, consumer: bytes, tag: int, again: bool, exchange: bytes, key: bytes
-) -> bytes:
-    """A faster `encode` of basic.deliver."""
-    size = 16 + len(consumer) + len(exchange) + len(key)
-    start = _DELIVER.pack(METHOD, channel, size, 60, 60, len(consumer))
-    middle = _DELIVERY.pack(tag, again, len(exchange))
-    return b"".join((start, consumer, middle, exchange, _OCTETS[len(key)], key, END))

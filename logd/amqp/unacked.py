@@ -10,15 +10,13 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import groupby
-from operator import itemgetter
 
 from logd_wire.errors import LogdError
 
 from logd.amqp.edge import Handlers
 from logd.amqp.errors import AmqpError, Code
 from logd.model.topology import QueueRef
-from logd.runtime.messages.subscription import Delivery, Subscription
+from logd.runtime.messages.subscription import Delivered, Delivery, Subscription
 
 
 @dataclass(slots=True, eq=False)
@@ -37,8 +35,8 @@ class Source:
 
 
 #: `Subscription.ack`, `requeue` or `reject`.
-Settle = Callable[[Subscription, list[Delivery]], None]
-_Entry = tuple[Source, Delivery, int]
+Settle = Callable[[Subscription, list[Delivered]], None]
+_Entry = tuple[Source, Delivered, int]
 
 
 class Unacked:
@@ -57,13 +55,15 @@ class Unacked:
     def handlers(self) -> Handlers:
         return {"basic.ack": self._answer, "basic.nack": self._nack, "basic.reject": self._reject}
 
-    def add(self, source: Source, delivery: Delivery) -> int:
-        """Return the tag of a new delivery."""
-        tag = self._tag = self._tag + 1
+    def add(self, source: Source, deliveries: list[Delivery]) -> int:
+        """Give consecutive tags to new deliveries, and return the first."""
+        entries, first = self._entries, self._tag + 1
+        self._tag += len(deliveries)
         if not source.no_ack:
-            source.unacked += 1
-            self._entries[tag] = source, delivery.without_record(), tag
-        return tag
+            source.unacked += len(deliveries)
+            for tag, each in enumerate(deliveries, first):
+                entries[tag] = source, each.without_record(), tag
+        return first
 
     def clear(self) -> None:
         self._entries.clear()
@@ -78,18 +78,25 @@ class Unacked:
     def _nack(self, tag: int, multiple: bool, requeue: bool) -> None:
         self._answer(tag, multiple, Subscription.requeue if requeue else Subscription.reject)
 
-    def _answer(self, tag: int, multiple: bool, settle: Settle = Subscription.ack) -> None:
-        if tag not in self._entries and (tag or not multiple):
-            raise AmqpError(Code.PRECONDITION_FAILED, f"unknown delivery tag {tag}")
-        if not (multiple or self.is_transactional):
-            source, delivery, _ = self._entries.pop(tag)
-            self._settle(source, settle, [delivery])
-            return
-        entries = self._take_up_to(tag or self._tag) if multiple else [self._entries.pop(tag)]
-        if not self.is_transactional:
-            self._apply(settle, entries)
-        elif entries:
-            self._uncommitted.append((settle, entries))
+    def _answer(
+        self, tag: int | list[int], multiple: bool, settle: Settle = Subscription.ack
+    ) -> None:
+        """A list has the tags of consecutive acks. Those before an unknown one take effect."""
+        entries: list[_Entry] = []
+        try:
+            if isinstance(tag, list):
+                entries += map(self._entries.pop, tag)
+            elif multiple and (not tag or tag in self._entries):
+                entries = self._take_up_to(tag or self._tag)
+            else:
+                entries = [self._entries.pop(tag)]
+        except KeyError as unknown:
+            raise AmqpError(Code.PRECONDITION_FAILED, f"unknown delivery tag {unknown}") from None
+        finally:
+            if not self.is_transactional:
+                self._apply(settle, entries)
+            elif entries:
+                self._uncommitted.append((settle, entries))
 
     def _take_up_to(self, tag: int) -> list[_Entry]:
         entries, taken = self._entries, []
@@ -98,13 +105,16 @@ class Unacked:
         return taken
 
     def _apply(self, settle: Settle, entries: list[_Entry]) -> None:
-        for source, some in groupby(entries, itemgetter(0)):
-            self._settle(source, settle, [entry[1] for entry in some])
-
-    def _settle(self, source: Source, settle: Settle, deliveries: list[Delivery]) -> None:
-        settle(source.subscription, deliveries)
-        source.unacked -= len(deliveries)
-        self._answered(source, settle, len(deliveries))
+        by_source: dict[Source, list[Delivered]] = {}
+        for source, delivery, _ in entries:
+            if source in by_source:
+                by_source[source].append(delivery)
+            else:
+                by_source[source] = [delivery]
+        for source, deliveries in by_source.items():
+            settle(source.subscription, deliveries)
+            source.unacked -= len(deliveries)
+            self._answered(source, settle, len(deliveries))
 
     async def commit(self) -> None:
         answers, self._uncommitted = self._uncommitted, []

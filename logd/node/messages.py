@@ -4,21 +4,19 @@
 
 `route` checks a message and finds its queues. `try_send` passes it on without waiting, and `send`
 is the path for a message that has to wait. A message is on the budget once for each queue, until
-that queue has it or has refused it.
+that queue has it or has refused it. Consecutive messages to the same queues travel as one parcel.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import groupby
-from operator import attrgetter
 from typing import Final, Protocol
 
 from logd_wire.errors import InvalidRequestError, LogdError, OutcomeUnknownError
-from logd_wire.limits import MIB
-from logd_wire.records import WireRecord
+from logd_wire.limits import KIB, MIB
+from logd_wire.records import Headers, WireRecord
 
 from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
@@ -33,7 +31,7 @@ from logd.node.caller import Caller, ForbiddenError
 from logd.node.large_batches import body_bytes_max
 from logd.node.quorum_queues import QuorumQueues
 from logd.node.topology import TopologyService
-from logd.runtime.messages.outbox import is_overflow
+from logd.runtime.messages.outbox import Parcel, is_overflow
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.ports import Clock
 from logd.runtime.records.large_level import LARGE_LEVEL, admit_jobs
@@ -45,6 +43,10 @@ _OVERHEAD_BYTES: Final = 600
 _AT_ONCE_BYTES_MAX: Final = 4 * MIB
 #: The record of such a message needs no cluster level.
 _SURELY_SMALL_BYTES: Final = MIB // 2
+#: A parcel grows up to this size. Its messages are confirmed together.
+_PARCEL_BYTES_MAX: Final = 128 * KIB
+#: `send` lets the loop go on after so many queues.
+_QUEUES_PER_STEP: Final = 64
 _DESTINATIONS_REMEMBERED_MAX: Final = 100
 
 
@@ -69,6 +71,7 @@ class RoutedMessage:
     delayed: Mapping[bytes, WireRecord] | None = None
     #: Why a queue may lack the message.
     error: LogdError | None = None
+    #: Its parcels that are under way, and one more during `send`.
     unanswered: int = 0
 
     @property
@@ -112,34 +115,85 @@ class MessageService:
         )
 
 
-class _PendingPublishes:
-    """The messages of one session that one queue has not answered yet. It answers in order."""
+class _RoutedParcel(Parcel):
+    """A parcel with the messages that its records stand for."""
 
-    __slots__ = ("answered", "count", "queue", "session")
+    __slots__ = ("messages", "pending", "queues", "room", "size")
+    sender: MessageSession
 
-    def __init__(self, session: MessageSession, queue: QueueRef) -> None:
-        self.session, self.queue = session, queue
-        self.count = self.answered = 0
+    def __init__(self, session: MessageSession, queues: Sequence[QueueRef], together: bool) -> None:
+        Parcel.__init__(self, session, [], together)
+        self.queues = queues
+        self.messages: list[RoutedMessage] = []
+        #: An ordered set of the ids of the queues that have not answered all messages.
+        self.pending: dict[bytes, None] = {}
+        #: What is on the budget for each queue, and up to which size later messages may join.
+        self.size, self.room = 0, 0 if together else _PARCEL_BYTES_MAX
 
-    def sent(self, messages: Sequence[RoutedMessage], error: LogdError | None, /) -> None:
-        self.answered += len(messages)
-        self.session._sent(self, messages)
-        _answer(messages, error)
+    def add(self, routed: RoutedMessage, record: WireRecord) -> None:
+        routed.unanswered += 1
+        self.size += routed.size
+        self.messages.append(routed)
+        self.records.append(record)
 
-    def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
-        self.session._block(self, is_blocked)
+    def waits_for_memory(self) -> bool:
+        """Clients that give up must not fill the produce budget with waiting messages."""
+        return self.messages[0].is_unconfirmed and not self.sender._is_closed
+
+    def sent(self, queue_id: bytes, start: int, end: int, error: LogdError | None) -> None:
+        session, messages = self.sender, self.messages
+        if end - start == len(messages) and self.size <= _PARCEL_BYTES_MAX:
+            session._budget.release(self.size)
+        else:
+            session._budget.release_each([routed.size for routed in messages[start:end]])
+        if error:
+            _refuse(messages[start:end], error)
+        if end == len(messages):
+            del self.pending[queue_id]
+            if session._newest.get(queue_id) is self:
+                del session._newest[queue_id]
+            session._changed.set()
+            if not self.pending:
+                _answer(messages)
 
 
-def _answer(messages: Sequence[RoutedMessage], error: LogdError | None) -> None:
-    finished = []
+def _refuse(messages: Sequence[RoutedMessage], error: LogdError) -> None:
     for routed in messages:
-        if error and (routed.error is None or routed.has_overflowed):
+        if routed.error is None or routed.has_overflowed:
             routed.error = error
+
+
+def _answer(messages: Sequence[RoutedMessage]) -> None:
+    finished: list[RoutedMessage] = []
+    for routed in messages:
         routed.unanswered -= 1
         if not routed.unanswered:
+            if finished and routed.done != finished[0].done:
+                finished[0].done(finished)
+                finished = []
             finished.append(routed)
-    for done, some in groupby(finished, attrgetter("done")):
-        done(list(some))
+    if finished:
+        finished[0].done(finished)
+
+
+def _record_for(routed: RoutedMessage, queue: QueueRef) -> WireRecord:
+    late = routed.delayed and routed.delayed.get(queue.queue_id)
+    return ranked(late or routed.record, routed.priority, queue)
+
+
+def _variants(routed: RoutedMessage) -> Iterable[tuple[WireRecord, Sequence[QueueRef]]]:
+    """The records of a message, each with its queues. Only priorities and delays make several."""
+    if not (routed.priority or routed.delayed):
+        for queue in routed.queues:
+            if queue.config.max_priority > 0:
+                break
+        else:
+            return ((routed.record, routed.queues),)
+    variants: dict[Headers, tuple[WireRecord, list[QueueRef]]] = {}
+    for queue in routed.queues:
+        record = _record_for(routed, queue)
+        variants.setdefault(record.headers, (record, []))[1].append(queue)
+    return variants.values()
 
 
 class MessageSession:
@@ -164,10 +218,12 @@ class MessageSession:
         self._broker = broker
         self._access = access
         self._topology = topology
-        self._wall_ms = clock.wall_ms
+        self._clock = clock
         self._budget = broker.produce_budget(access.budget_holder(caller))
-        self._pending: dict[bytes, _PendingPublishes] = {}
-        self._blocked: set[_PendingPublishes] = set()
+        #: By queue id: the last parcel, until that queue has answered it.
+        self._newest: dict[bytes, _RoutedParcel] = {}
+        #: The ids of the queues at which messages wait for room.
+        self._blocked: set[bytes] = set()
         self._is_closed = False
         self._changed = Signal()
         #: Destinations that the caller may publish to under `_rights` and `_names`.
@@ -181,10 +237,6 @@ class MessageSession:
         self._is_closed = True
         self._access.watchers.pop(self._client.rights_changed, None)
         await self._topology.release(self.owner)
-
-    def _is_open(self) -> bool:
-        """Clients that give up must not fill the produce budget with waiting messages."""
-        return not self._is_closed
 
     # --- publishing --------------------------------------------------------------------------
 
@@ -200,7 +252,7 @@ class MessageSession:
         more_keys = () if handling is USUAL else handling.more_keys
         destination = (exchange, key, *more_keys)
         self._check(destination)
-        record = to_record(message, handling, self._wall_ms())
+        record = to_record(message, handling, self._clock.wall_ms())
         exchange = self.caller.full_name(exchange) if exchange else self._default_exchange
         queues = route(self._broker.image.topology, exchange, key, message.properties, more_keys)
         size = _OVERHEAD_BYTES + len(message.properties) + len(message.body) + 64 * len(more_keys)
@@ -247,8 +299,17 @@ class MessageSession:
         size = routed.size * len(routed.queues)
         if self._blocked or size > _AT_ONCE_BYTES_MAX or not self._budget.try_acquire(size):
             return False
-        for queue in routed.queues:
-            self._send(routed, queue, self._pending_for(queue), False)
+        for record, queues in _variants(routed):
+            parcel = self._newest.get(queues[0].queue_id)
+            if (
+                parcel is None
+                or parcel.is_taken
+                or parcel.size + routed.size > parcel.room
+                or parcel.messages[0].is_unconfirmed != routed.is_unconfirmed
+                or (parcel.queues is not queues and parcel.queues != queues)
+            ):
+                parcel = self._new_parcel(queues, together=False)
+            parcel.add(routed, record)
         return True
 
     async def send(self, messages: Sequence[RoutedMessage], *, together: bool = False) -> None:
@@ -263,20 +324,24 @@ class MessageSession:
                 by_queue.setdefault(queue.queue_id, (queue, []))[1].append(routed)
         error: LogdError | None = OutcomeUnknownError("its channel was closed")
         try:
-            for target, some in by_queue.values():
+            for number, (target, some) in enumerate(by_queue.values(), 1):
+                if number % _QUEUES_PER_STEP == 0:
+                    await self._clock.sleep_ms(0)
                 has_priority = any(routed.priority for routed in some)
                 queue = await self.quorum_queues.with_type(target) if has_priority else target
                 await admit_jobs(self._broker, (ranked(m.record, m.priority, queue) for m in some))
                 await self._admit(some)
-                pending = _PendingPublishes(self, queue) if together else self._pending_for(queue)
+                parcel = self._new_parcel((queue,), together=together)
                 for routed in some:
-                    self._send(routed, queue, pending, together)
+                    parcel.add(routed, _record_for(routed, queue))
             error = None
         except LogdError as refusal:
             error = refusal
             raise
         finally:
-            _answer(messages, error)
+            if error:
+                _refuse(messages, error)
+            _answer(messages)
 
     async def _admit(self, messages: Sequence[RoutedMessage]) -> None:
         while self._blocked:
@@ -290,37 +355,27 @@ class MessageSession:
             self._budget.release_each(sizes)
             raise
 
-    def _pending_for(self, queue: QueueRef) -> _PendingPublishes:
-        pending = self._pending.get(queue.queue_id)
-        if pending is None:
-            pending = self._pending[queue.queue_id] = _PendingPublishes(self, queue)
-        return pending
+    def _new_parcel(self, queues: Sequence[QueueRef], *, together: bool) -> _RoutedParcel:
+        """Send a parcel, which the caller fills before the loop goes on."""
+        parcel, newest = _RoutedParcel(self, queues, together), self._newest
+        for queue in queues:
+            queue_id = queue.queue_id
+            if queue_id in newest:
+                # A message that joined the older parcel would overtake this one.
+                newest[queue_id].room = 0
+            newest[queue_id], parcel.pending[queue_id] = parcel, None
+        self._broker.messages.send(parcel.pending, parcel)
+        return parcel
 
-    def _send(
-        self, routed: RoutedMessage, queue: QueueRef, pending: _PendingPublishes, together: bool
-    ) -> None:
-        routed.unanswered += 1
-        pending.count += 1
-        late = routed.delayed and routed.delayed.get(queue.queue_id)
-        record = ranked(late or routed.record, routed.priority, queue)
-        waits = self._is_open if routed.is_unconfirmed else None
-        self._broker.messages.send(queue, record, pending, routed, together=together, waits=waits)
-
-    def _sent(self, pending: _PendingPublishes, messages: Sequence[RoutedMessage]) -> None:
-        self._budget.release_each([routed.size for routed in messages])
-        if (
-            pending.answered == pending.count
-            and self._pending.get(pending.queue.queue_id) is pending
-        ):
-            del self._pending[pending.queue.queue_id]
-        self._changed.set()
-
-    def _block(self, pending: _PendingPublishes, is_blocked: bool) -> None:
+    def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
+        """See `Sender`."""
         was_blocked = bool(self._blocked)
-        (self._blocked.add if is_blocked else self._blocked.discard)(pending)
-        if was_blocked != bool(self._blocked):
-            low_on = "disk" if pending.queue.durable else "memory"
-            self._client.blocked(None if was_blocked else low_on)
+        (self._blocked.add if is_blocked else self._blocked.discard)(queue_id)
+        if is_blocked and not was_blocked:
+            queue = self._topology.current.queue_by_id(queue_id)
+            self._client.blocked("disk" if queue and queue.durable else "memory")
+        elif was_blocked and not self._blocked:
+            self._client.blocked(None)
         self._changed.set()
 
     async def flushed(self, name: str, *, to_count: bool = False) -> None:
@@ -330,9 +385,9 @@ class MessageSession:
         in memory waits on: the publisher would take it for a loss, and not notice the block.
         """
         queue = self._topology.current.queue_named(self.caller.full_name(name))
-        if queue and (pending := self._pending.get(queue.queue_id)):
-            count, waits_on = pending.count, to_count and not queue.durable
-            while pending.answered < count and (waits_on or pending not in self._blocked):
+        if queue and (parcel := self._newest.get(queue.queue_id)):
+            queue_id, waits_on = queue.queue_id, to_count and not queue.durable
+            while queue_id in parcel.pending and (waits_on or queue_id not in self._blocked):
                 await self._changed.next.wait()
 
     # --- consuming ---------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from tests.integration.node.test_messages import Client
 from tests.security.test_every_call_needs_its_right import codes_in, kafka
 from tests.support.flows import Queues, batch_of, flow, node, record
 from tests.support.kafka import producing
+from tests.support.parcels import send_record
 from tests.support.rights import ANN, errors_in, rpc, secure, services_of
 
 FLOW = flow(node("a/0/p", node("b/0/m", node("c/0/x"))))
@@ -89,10 +90,8 @@ def test_the_headers_of_an_amqp_message_make_no_flow_and_no_report():
         assert await queues.state("b/0/m") == "held"
         assert [(await queues.call("counts", name)).waiting for name in "bc"] == [7, 1]
 
-        client, refusal = Client(cluster), asyncio.get_running_loop().create_future()
-        client.messages.send(
-            queues.broker.image.topology.queue_named("b"), FORGED[0], client, refusal
-        )
+        client, queue = Client(cluster), queues.broker.image.topology.queue_named("b")
+        refusal = send_record(client.messages, queue, FORGED[0], client)
         assert "only producers may" in str(await refusal)
 
     run(scenario)

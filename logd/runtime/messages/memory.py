@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Sequence
+from itertools import repeat, takewhile
+from operator import itemgetter
+from typing import Final, cast
 
-from logd_wire import WireRecord, decode_batch, verify_produced_batch
+from logd_wire import decode_batch, verify_produced_batch
 from logd_wire.errors import DataLossError, LogdError, OverloadedError
 
 from logd.model.queue_config import QueueConfig
 from logd.queues.lengths import check_room
 from logd.queues.queue import Queue
 from logd.queues.steps import Turn
+from logd.runtime.messages.shared_batches import Encodable, SharedDecoder, SharedEncoder
 from logd.runtime.queues.dispatcher import Dispatcher
-from logd.runtime.queues.link import FRAME_BYTES, Frame, frame_of
+from logd.runtime.queues.link import FRAME_BYTES, Frame
 from logd.runtime.queues.options import options_of
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.disk_driver import ClockNow
@@ -25,24 +28,42 @@ _HEADER_BYTES: Final = 100
 #: Producers are nodes, and queues that send dead letters.
 _PRODUCERS_MAX: Final = 1_000
 
+#: A record with its size in memory in place of its offset, so that several queues can hold it.
+SizedRecord = Encodable
+_size_of: Final = itemgetter(0)
 
-def _size_of(record: WireRecord) -> int:
-    size = _RECORD_BYTES + len(record.key or b"") + len(record.value or b"")
-    for _, value in record.headers:
-        size += _HEADER_BYTES + len(value or b"")
-    return size
+
+def sized_records(batch: bytes) -> list[SizedRecord]:
+    """The records of a verified batch."""
+    records = []
+    for _, timestamp, key, value, headers in decode_batch(batch, verify=False):
+        size = _RECORD_BYTES + len(key or b"") + len(value or b"")
+        for _name, text in headers:
+            size += _HEADER_BYTES + len(text or b"")
+        records.append((size, max(timestamp, 0), key, value, headers))
+    return records
 
 
 class MemoryQueue:
     """A queue whose records are in this node's memory, and the `Store` of its dispatcher.
 
-    All such queues of a node share the budget.
+    All such queues of a node share the budget. Each is charged for the records that it holds, even
+    where others hold the same objects.
     """
 
-    def __init__(self, config: QueueConfig, budget: ByteBudget, clock: ClockNow) -> None:
+    def __init__(
+        self,
+        config: QueueConfig,
+        budget: ByteBudget,
+        clock: ClockNow,
+        decoder: SharedDecoder[list[SizedRecord]],
+        encoder: SharedEncoder,
+    ) -> None:
         self.config = config
         self._budget = budget
-        self._records: dict[int, WireRecord] = {}
+        self._decoder = decoder
+        self._encoder = encoder
+        self._records: dict[int, SizedRecord] = {}
         self._producers = ProducerState(_PRODUCERS_MAX)
         self.dispatcher = Dispatcher(Queue(config), self, clock)
         self.dispatcher.queue.state.on_gone = self._forget
@@ -53,7 +74,7 @@ class MemoryQueue:
         header, queue = verify_produced_batch(batch), self.dispatcher.queue
         if self._producers.check(header) is not None:
             return
-        options, records = options_of(batch, self.config), decode_batch(batch)
+        options, records = options_of(batch, self.config, header), self._decoder.decode(batch)
         options.ids = ()
         check_room(queue.state, self.config, options, ())
         budget, size = self._budget, sum(map(_size_of, records))
@@ -72,7 +93,7 @@ class MemoryQueue:
         self.dispatcher.wake()
 
     def _forget(self, offsets: Sequence[int]) -> None:
-        records = (self._records.pop(offset, None) for offset in offsets)
+        records = map(self._records.pop, offsets, repeat(None))
         self._budget.release(sum(map(_size_of, filter(None, records))))
 
     def close(self, error: LogdError) -> None:
@@ -93,13 +114,14 @@ class MemoryQueue:
 
     def cached_frame(self, offsets: Sequence[int]) -> Frame | None:
         first = self._records.get(offsets[0])
-        return frame_of(self._read(offsets)) if first and _size_of(first) <= FRAME_BYTES else None
+        return self._frame(offsets) if first and _size_of(first) <= FRAME_BYTES else None
 
     async def frame(self, offsets: Sequence[int]) -> Frame:
-        return frame_of(self._read(offsets))
+        return self._frame(offsets)
 
-    def _read(self, offsets: Sequence[int]) -> Iterator[WireRecord]:
-        for offset in offsets:
-            if offset not in self._records:
-                raise DataLossError(f"message {offset} is gone")
-            yield self._records[offset]
+    def _frame(self, offsets: Sequence[int]) -> Frame:
+        records = cast("list[SizedRecord]", list(takewhile(bool, map(self._records.get, offsets))))
+        if not records:
+            raise DataLossError(f"message {offsets[0]} is gone")
+        builder = self._encoder.encode(records, FRAME_BYTES)
+        return builder.build(), builder.count

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Iterable
 from functools import partial
 from itertools import chain
 from typing import Final
 
-from logd_wire import WireRecord
+from logd_wire import decode_batch
 from logd_wire.errors import LogdError, ShuttingDownError
 
 from logd.metadata import ClusterImage, DeleteQueue
@@ -21,14 +22,16 @@ from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.topology import QueueRef
 from logd.model.work import SessionOptions
+from logd.runtime.messages.agenda import Agenda
 from logd.runtime.messages.dead_letters import DeadLetterMover
 from logd.runtime.messages.expiry import QueueExpiry
 from logd.runtime.messages.forwarder import Forwarder
 from logd.runtime.messages.local_queues import LocalQueues
-from logd.runtime.messages.memory import MemoryQueue
-from logd.runtime.messages.outbox import NewProducer, Outbox, Sender, WaitsForMemory
+from logd.runtime.messages.memory import MemoryQueue, sized_records
+from logd.runtime.messages.outbox import NewProducer, Outbox, Parcel
 from logd.runtime.messages.relay import QueueGoneError, Relay
 from logd.runtime.messages.relay_server import serve_relay
+from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.ports import Ports
 from logd.runtime.queues.dispatcher import Dispatcher
@@ -68,6 +71,10 @@ class Messages:
             self._own_id, local, lambda: metadata.image, ports.transport, ports.clock
         )
         self.memory = ByteBudget(config.limits.memory_queue_bytes)
+        self._appends = Agenda()
+        self._encoder = SharedEncoder()
+        self._arrivals = SharedDecoder(sized_records)
+        self._deliveries = SharedDecoder(partial(decode_batch, verify=False))
         self._outboxes: dict[bytes, Outbox] = {}
         self._subscriptions: dict[bytes, dict[Subscription, None]] = {}
         self._expiries: dict[QueueExpiry, None] = {}
@@ -86,22 +93,15 @@ class Messages:
 
     # --- clients -----------------------------------------------------------------------------
 
-    def send(
-        self,
-        queue: QueueRef,
-        record: WireRecord,
-        sender: Sender,
-        token: object,
-        *,
-        together: bool = False,
-        waits: WaitsForMemory = None,
-    ) -> None:
-        """`together`: a sender's consecutive messages with this mark share a batch, up to 1 MiB."""
-        outbox = self._outboxes.get(queue.queue_id)
-        if outbox is None:
-            outbox = Outbox(queue.queue_id, self._relay, self._new_producer)
-            self._outboxes[queue.queue_id] = outbox
-        outbox.add(record, sender, token, together, waits)
+    def send(self, queue_ids: Iterable[bytes], parcel: Parcel) -> None:
+        """Each queue answers its parcels in order, and never within this call."""
+        outboxes = self._outboxes
+        for queue_id in queue_ids:
+            if queue_id not in outboxes:
+                outboxes[queue_id] = Outbox(
+                    queue_id, self._relay, self._new_producer, self._appends, self._encoder
+                )
+            outboxes[queue_id].add(parcel)
 
     async def counts(self, queue: QueueRef) -> Done:
         """Waiting messages and consumers, after all that this node's clients have answered."""
@@ -131,6 +131,7 @@ class Messages:
             options,
             self._relay,
             self._local.budget,
+            decode=self._deliveries.decode,
             on_end=partial(self._forget, queue.queue_id),
             after_stop=partial(self._delete_if_unused, queue) if may_delete else None,
             worker=worker,
@@ -197,7 +198,9 @@ class Messages:
         for queue_id in chain.from_iterable(topology.in_memory.get(self._own_id, {}).values()):
             if queue_id not in in_memory:
                 config = topology.queues_by_id[queue_id].config
-                in_memory[queue_id] = MemoryQueue(config, self.memory, self._steady)
+                in_memory[queue_id] = MemoryQueue(
+                    config, self.memory, self._steady, self._arrivals, self._encoder
+                )
                 self._on_loaded(queue_id, in_memory[queue_id].dispatcher)
 
     def _on_partition_loaded(self, partition: Partition, dispatcher: Dispatcher) -> None:

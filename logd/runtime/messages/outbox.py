@@ -3,19 +3,20 @@
 One batch is in flight, and the next gathers meanwhile. It is repeated with its sequence number
 until it is committed, so a failover doubles nothing. After a batch is given up, a new producer
 epoch keeps the next one from being taken for it.
+
+Messages come in parcels. All queues of a fanout hold the same parcel, so a queue's work is for each
+parcel and not for each message, and equal batches are encoded once.
 """
 
 from __future__ import annotations
 
-import asyncio
+from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from itertools import islice
-from operator import itemgetter
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
-from logd_wire import BatchBuilder, Compression, WireRecord
+from logd_wire import BatchBuilder, WireRecord
 from logd_wire.errors import (
     ErrorCode,
     LogdError,
@@ -24,6 +25,7 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import BATCH_RECORDS_MAX, KIB, MIB
 
+from logd.runtime.messages.agenda import Agenda
 from logd.runtime.messages.relay import (
     ATTEMPT_MS,
     RETRY_TIMEOUT_MS,
@@ -34,27 +36,46 @@ from logd.runtime.messages.relay import (
     error_of,
     no_answer,
 )
+from logd.runtime.messages.shared_batches import SharedEncoder
 from logd.runtime.relay_frames import Answer, Append, Done
 
 NewProducer = Callable[[], Awaitable[tuple[int, int]]]
-#: Whether a message waits, at present, where memory is full. Otherwise it is refused.
-WaitsForMemory = Callable[[], bool] | None
 
 BATCH_BYTES: Final = 256 * KIB
+#: A batch with so many messages takes no further parcel, which bounds the step that makes it.
+BATCH_MESSAGES: Final = 2_000
 EPOCH_MAX: Final = 2**15 - 1
 _MAYBE_APPENDED: Final = (ErrorCode.OUTCOME_UNKNOWN, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 
 
 class Sender(Protocol):
-    """The receiver of the results of messages. It knows each by the token that it gave."""
-
-    def sent(self, tokens: Sequence[Any], error: LogdError | None, /) -> None:
-        """These messages are committed, or given up: then they may be in the queue or not."""
-        ...
+    """The client from which parcels come."""
 
     def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
         """Messages of this sender wait for room on a disk or in memory, or no longer."""
         ...
+
+
+class Parcel(ABC):
+    """Consecutive messages of one sender to the same queues, and the receiver of their results."""
+
+    __slots__ = ("is_taken", "records", "sender", "together")
+
+    def __init__(self, sender: Sender, records: list[WireRecord], together: bool = False) -> None:
+        self.sender = sender
+        #: The sender may add more until a queue has taken the parcel into a batch.
+        self.records = records
+        self.is_taken = False
+        #: Its messages get a batch of their own, up to 1 MiB.
+        self.together = together
+
+    @abstractmethod
+    def sent(self, queue_id: bytes, start: int, end: int, error: LogdError | None) -> None:
+        """These records are committed, or given up: then they may be in the queue or not."""
+
+    def waits_for_memory(self) -> bool:
+        """Whether it waits, at present, where memory is full. Otherwise it is refused."""
+        return False
 
 
 def is_overflow(error: LogdError | None) -> bool:
@@ -82,56 +103,68 @@ class Outbox:
     It has a task only while it waits to try again, or for a producer id.
     """
 
-    def __init__(self, queue_id: bytes, relay: Relay, new_producer: NewProducer) -> None:
+    def __init__(
+        self,
+        queue_id: bytes,
+        relay: Relay,
+        new_producer: NewProducer,
+        agenda: Agenda,
+        encoder: SharedEncoder,
+    ) -> None:
         self._queue_id = queue_id
         self._relay = relay
         self._new_producer = new_producer
-        self._loop = asyncio.get_running_loop()
-        #: The flag says whether a record shares a batch with its neighbours of that sender.
-        self._waiting: deque[tuple[Sender, object, WireRecord, bool, WaitsForMemory]] = deque()
+        self._agenda = agenda
+        self._encoder = encoder
+        self._waiting: deque[Parcel] = deque()
+        #: How many messages of the first parcel have their result.
+        self._answered = 0
+        #: The last batch had no room for all that this queue had taken.
+        self._is_cut = False
         self._flight: _InFlightBatch | None = None
         self._is_busy = self._has_alarm = False
         self._producer_id, self._epoch, self._sequence = -1, EPOCH_MAX + 1, 0
         self._blocked: dict[Sender, None] = {}
 
-    def add(
-        self,
-        record: WireRecord,
-        sender: Sender,
-        token: object,
-        together: bool,
-        waits: WaitsForMemory,
-    ) -> None:
-        self._waiting.append((sender, token, record, together, waits))
+    def add(self, parcel: Parcel) -> None:
+        self._waiting.append(parcel)
         if not self._is_busy:
             self._is_busy = True
-            self._loop.call_soon(self._begin)
+            self._agenda.add(parcel.sender, self._begin)
 
-    def _begin(self, at_most: int = BATCH_RECORDS_MAX) -> None:
+    def _begin(self, at_most: int = BATCH_RECORDS_MAX) -> int:
+        """Send the next batch, and return how many messages it has."""
+        together, records = self._waiting[0].together, self._take(at_most)
         try:
-            builder = self._batch(at_most)
+            builder = self._encoder.encode(records, MIB if together else BATCH_BYTES)
         except LogdError as error:
             self._give_up(1, error)
-            return
+            return 1
+        self._is_cut = builder.count < len(records)
         now_ms = self._relay.clock.monotonic_ms()
-        self._flight = _InFlightBatch(builder, now_ms + RETRY_TIMEOUT_MS, not self._waiting[0][3])
+        self._flight = _InFlightBatch(builder, now_ms + RETRY_TIMEOUT_MS, not together)
         self._attempt(self._flight, now_ms)
+        return builder.count
 
-    def _batch(self, at_most: int) -> BatchBuilder:
-        first, _, _, is_unit, _ = self._waiting[0]
-        builder = BatchBuilder(Compression.NONE, MIB if is_unit else BATCH_BYTES)
-        try:
-            for sender, _, record, together, _ in islice(self._waiting, at_most):
-                if together != is_unit or (together and sender is not first):
-                    break
-                if builder.append(*record[1:]) < 0:
-                    break
-        except LogdError:
-            if not builder.count:
-                raise
-        # A closed builder makes its batch without a copy.
-        builder.close()
-        return builder
+    def _take(self, at_most: int) -> list[WireRecord]:
+        """The records that the next batch may have.
+
+        A queue that is behind another one of its fanout stops where that one has stopped. Their
+        batches are then equal, and the newest parcel goes on growing.
+        """
+        parcels = iter(self._waiting)
+        first = next(parcels)
+        is_behind, first.is_taken = first.is_taken and not self._is_cut, True
+        records = first.records[self._answered : self._answered + at_most]
+        for parcel in () if first.together else parcels:
+            if parcel.together or len(records) >= BATCH_MESSAGES:
+                break
+            if is_behind and not parcel.is_taken:
+                break
+            parcel.is_taken = True
+            records += parcel.records
+        del records[at_most:]
+        return records
 
     def _attempt(self, flight: _InFlightBatch, now_ms: int) -> None:
         relay = self._relay
@@ -208,19 +241,27 @@ class Outbox:
 
     def _give_up(self, count: int, error: LogdError) -> None:
         if isinstance(error, QueueGoneError):
-            self._complete(len(self._waiting), None)
+            self._complete(self._count(), None)
             return
         self._epoch, self._sequence = self._epoch + 1, 0
         is_unreachable = error.retriable and not isinstance(error, OverloadedError)
-        self._complete(len(self._waiting) if is_unreachable else count, error)
+        self._complete(self._count() if is_unreachable else count, error)
+
+    def _count(self) -> int:
+        return sum(len(parcel.records) for parcel in self._waiting) - self._answered
 
     def _waits_for_room(self, error: LogdError, count: int) -> bool:
         if isinstance(error, OverloadedError) and not is_overflow(error):
-            return any(waits and waits() for *_, waits in islice(self._waiting, count))
+            count += self._answered
+            for parcel in self._waiting:
+                if parcel.waits_for_memory():
+                    return True
+                if (count := count - len(parcel.records)) <= 0:
+                    break
         return isinstance(error, StorageFullError)
 
     def _block(self) -> None:
-        for sender in dict.fromkeys(map(itemgetter(0), self._waiting)):
+        for sender in dict.fromkeys(parcel.sender for parcel in self._waiting):
             if sender not in self._blocked:
                 self._blocked[sender] = None
                 sender.blocked(self._queue_id, True)
@@ -230,14 +271,19 @@ class Outbox:
             self._blocked.popitem()[0].blocked(self._queue_id, False)
         waiting, self._flight = self._waiting, None
         while count:
-            sender, tokens = waiting[0][0], []
-            while count and waiting[0][0] is sender:
-                tokens.append(waiting.popleft()[1])
-                count -= 1
-            sender.sent(tokens, error)
+            parcel, start = waiting[0], self._answered
+            # One that is given up may never have been in a batch.
+            parcel.is_taken, end = True, len(parcel.records)
+            if start + count < end:
+                end = self._answered = start + count
+            else:
+                self._answered = 0
+                waiting.popleft()
+            count -= end - start
+            parcel.sent(self._queue_id, start, end, error)
         self._is_busy = bool(waiting)
         if waiting:
-            self._loop.call_soon(self._begin)
+            self._agenda.add(waiting[0].sender, self._begin)
 
 
 def _fitting(error: LogdError, count: int) -> int:

@@ -13,11 +13,12 @@ import asyncio
 import contextlib
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from itertools import repeat
 from operator import add
 from typing import Final, NamedTuple
 
-from logd_wire import WireRecord, decode_batch
+from logd_wire import WireRecord
 from logd_wire.errors import LogdError, OutcomeUnknownError
 
 from logd.model.work import (
@@ -43,7 +44,6 @@ _AHEAD_MAX: Final = 4_000
 #: Acks wait so long for others while their client holds so many messages, and four times theirs.
 _LINGER_S: Final = 0.01
 _LINGER_HELD_MIN: Final = 64
-_NO_RECORD: Final = WireRecord(0, 0, None, None)
 
 #: By offset; None settles the job.
 _Answers = dict[int, JobRetry | JobFailure | None]
@@ -59,9 +59,16 @@ class Delivery(NamedTuple):
     #: Tells this delivery from others of the same message.
     lease: int
 
-    def without_record(self) -> Delivery:
-        """All that an answer needs."""
-        return Delivery(self.offset, _NO_RECORD, self.earlier, self.lease)
+    def without_record(self) -> Delivered:
+        return self.offset, None, self.earlier, self.lease
+
+
+#: Makes a `Delivery` of a tuple. The class's own constructor runs Python code for each.
+_as_delivery: Final[Callable[[tuple[int, WireRecord, int, int]], Delivery]] = partial(
+    tuple.__new__, Delivery
+)
+#: All that an answer needs: a `Delivery`, or its fields without the record.
+Delivered = tuple[int, WireRecord | None, int, int]
 
 
 class Subscription:
@@ -78,6 +85,7 @@ class Subscription:
         relay: Relay,
         budget: ByteBudget,
         *,
+        decode: Callable[[bytes], Iterable[WireRecord]],
         on_end: Callable[[Subscription], None],
         after_stop: Callable[[], Awaitable[None]] | None,
         worker: str = "",
@@ -86,6 +94,7 @@ class Subscription:
         self._attach = WorkAttach(queue_id, 0, session, 0, TIMEOUT_MS, worker=worker)
         self._options = options
         self._relay = relay
+        self._decode = decode
         self._budget = Account(budget)
         self._loop = asyncio.get_running_loop()
         self._changed = Signal()
@@ -151,27 +160,27 @@ class Subscription:
         self._budget.release(self._taken_bytes)
         self._taken_bytes = 0
 
-    def ack(self, deliveries: Iterable[Delivery]) -> None:
+    def ack(self, deliveries: Iterable[Delivered]) -> None:
         self._answers |= dict.fromkeys(self._release(deliveries))
         if len(self._held) < max(_LINGER_HELD_MIN, 4 * len(self._answers)):
             self._flush_soon()
         elif self._linger is None:
             self._linger = self._loop.call_later(_LINGER_S, self._flush)
 
-    def requeue(self, deliveries: Iterable[Delivery]) -> None:
+    def requeue(self, deliveries: Iterable[Delivered]) -> None:
         self._answers |= {at: JobRetry(at) for at in self._release(deliveries)}
         self._flush_soon()
 
-    def give_back(self, deliveries: Iterable[Delivery]) -> None:
+    def give_back(self, deliveries: Iterable[Delivered]) -> None:
         """The client has not seen these."""
         self._answers |= {at: JobRetry(at, counts=False) for at in self._release(deliveries)}
         self._flush_soon()
 
-    def reject(self, deliveries: Iterable[Delivery]) -> None:
+    def reject(self, deliveries: Iterable[Delivered]) -> None:
         self._answers |= {at: JobFailure(at, "rejected") for at in self._release(deliveries)}
         self._flush_soon()
 
-    def _release(self, deliveries: Iterable[Delivery]) -> list[int]:
+    def _release(self, deliveries: Iterable[Delivered]) -> list[int]:
         held = self._held
         return [at for at, _, _, lease in deliveries if held.get(at) == lease and held.pop(at)]
 
@@ -398,8 +407,8 @@ class Subscription:
         self._set_alarm()
         self._used_bytes += size
         earlier = map(add, response.failures, response.losses) if response.failures else repeat(0)
-        records = decode_batch(response.records, verify=False)
-        deliveries = list(map(Delivery, offsets, records, earlier, repeat(response.lease)))
+        fields = zip(offsets, self._decode(response.records), earlier, repeat(response.lease))
+        deliveries = list(map(_as_delivery, fields))
         self._held |= dict.fromkeys(offsets, response.lease)
         if not (self._lacks_memory and self._options.consumes) and self._acquire_memory(size):
             self._inbox += deliveries

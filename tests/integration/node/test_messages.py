@@ -13,6 +13,7 @@ from logd.model.work import SessionOptions
 from logd.runtime.messages.relay import ATTEMPT_MS
 from logd.runtime.messages.relay_server import RelayServerStream
 from logd.testing import run
+from tests.support.parcels import send_record
 
 TO_DEAD = {"dead_letter.exchange": "amq.default", "dead_letter.routing_key": "dead"}
 
@@ -36,14 +37,8 @@ class Client:
         return self.broker.image.topic(queue.queue_id).partition(0).leader_id
 
     async def send(self, queue, *values):
-        tokens = [asyncio.get_running_loop().create_future() for _ in values]
-        for value, token in zip(values, tokens, strict=True):
-            self.messages.send(queue, WireRecord(0, 1, b"", value), self, token)
-        return await asyncio.gather(*tokens)
-
-    def sent(self, tokens, error):
-        for token in tokens:
-            token.set_result(error)
+        records = [WireRecord(0, 1, b"", value) for value in values]
+        return await asyncio.gather(*[send_record(self.messages, queue, r, self) for r in records])
 
     async def consume(self, queue, window, **terms):
         made = await self.messages.subscribe(queue, SessionOptions(**terms))

@@ -17,6 +17,7 @@ from logd.model.work import SessionOptions
 from logd.testing import run
 from tests.integration.runtime.test_clusters import broker, formed
 from tests.support.loops import until
+from tests.support.parcels import send_record
 
 LARGE = random.Random(1).randbytes(9 * MIB)
 TEN = {"max.message.bytes": "10MiB"}
@@ -219,11 +220,10 @@ def test_no_message_between_nodes_holds_a_large_batch():
         subscription.set_window(3)
         sent, got = [b"before", LARGE, b"after"], []
         for value in sent:
-            sender = Mock(sent=lambda _, error: errors.append(error))
-            messages.send(queue, WireRecord(0, 1, None, value), sender, None)
+            errors.append(send_record(messages, queue, WireRecord(0, 1, None, value), Mock()))
         while len(got) < 3:
             got += [each.record.value for each in await subscription.receive()]
-        assert got == sent and not any(errors)
+        assert got == sent and not any(await asyncio.gather(*errors))
         assert MIB < max(sizes) < 2 * MIB
 
     run(scenario, nodes=3, limit_s=120)
