@@ -63,6 +63,14 @@ static PyMethodDef speed_methods[] = {
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,
      "partition_for_key($module, key, partitions, /)\n--\n\n"
      "Return the partition in 0 to `partitions` - 1 that the Java client would choose."},
+    {"stamp_run", speed_stamp_run, METH_VARARGS,
+     "stamp_run($module, batches, start, end, producers, open, place, /)\n--\n\n"
+     "Return the run of producers' batches that begins at an index, or None."},
+    {"copied_run", speed_copied_run, METH_VARARGS,
+     "copied_run($module, batches, start, end, /)\n--\n\n"
+     "Return the run of a replica's batches that begins at a byte, or None."},
+    {"pwrite_each", speed_pwrite_each, METH_O,
+     "pwrite_each($module, writes, /)\n--\n\nWrite to many files, with one release of the GIL."},
     {"call_back", (PyCFunction)(void (*)(void))speed_call_back, METH_FASTCALL,
      "call_back($module, calls, count, outcome, on_raised, /)\n--\n\n"
      "Call the callbacks of a batch of `count` records, in their order."},
@@ -144,6 +152,10 @@ static int find_objects(PyObject *module, speed_state *state)
     state->empty_tuple = PyTuple_New(0);
     state->ignore = PyObject_GetAttrString(module, "_ignore");
     if (!state->no_compression || !state->empty_tuple || !state->ignore)
+        return -1;
+    state->epoch_name = PyUnicode_InternFromString("epoch");
+    state->window_name = PyUnicode_InternFromString("window");
+    if (!state->epoch_name || !state->window_name)
         return -1;
     /* decode_batch fills a WireRecord as the tuple that it is. */
     if (!speed_is_plain_tuple(state->wire_record)) {

@@ -63,6 +63,8 @@ typedef struct {
     PyObject *urandom;
     PyObject *time_ns;
     PyObject *empty_tuple;
+    PyObject *epoch_name;
+    PyObject *window_name;
     PyObject *ignore; /* a callable that takes anything and returns None */
     PyTypeObject *builder_type;
     PyTypeObject *receipt_type;
@@ -215,6 +217,11 @@ PyTypeObject *speed_fields_type(PyObject *module);
 /* flat.c */
 PyObject *speed_pack_flat(PyObject *module, PyObject *args);
 PyObject *speed_unpack_flat(PyObject *module, PyObject *args);
+
+/* runs.c */
+PyObject *speed_stamp_run(PyObject *module, PyObject *args);
+PyObject *speed_copied_run(PyObject *module, PyObject *args);
+PyObject *speed_pwrite_each(PyObject *module, PyObject *writes);
 
 /* receipts.c */
 extern PyType_Spec speed_receipt_spec;

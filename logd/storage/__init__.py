@@ -67,6 +67,7 @@ from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
 from logd.storage.replay import Replay
 from logd.storage.retention import DeletedSegment, Moment, RetentionStatus
+from logd.storage.runs import PlannedRun, write_runs
 from logd.storage.segment_reader import ReadResult
 from logd.storage.sync import SyncPoint
 from logd.storage.writing import Appended, AppendedWithTime
@@ -105,6 +106,7 @@ __all__ = [
     "NeededOffsets",
     "OpenTransaction",
     "PartitionLog",
+    "PlannedRun",
     "ReadResult",
     "RealFiles",
     "RecoveryReport",
@@ -131,5 +133,6 @@ __all__ = [
     "store_clock",
     "store_high_watermarks",
     "write_atomic",
+    "write_runs",
     "write_synced",
 ]

@@ -6,31 +6,48 @@ from bisect import bisect_right
 from operator import itemgetter
 
 from logd_wire import BatchHeader, empty_batch, read_header, verify_batch
-from logd_wire.batch import STAMP
-from logd_wire.errors import CorruptBatchError
+from logd_wire.batch import INT64_MAX, STAMP
+from logd_wire.errors import CorruptBatchError, StorageFullError
 
 from logd.storage.partition_log import PartitionLog
 from logd.storage.reader import AppendTimes
+from logd.storage.runs import PlannedRun
 
 
 def append_copied(
-    log: PartitionLog, batches: bytes, *, append_ms: int, earlier: AppendTimes = ()
+    log: PartitionLog,
+    batches: bytes,
+    *,
+    append_ms: int,
+    earlier: AppendTimes = (),
+    plan: PlannedRun | None = None,
 ) -> int:
     """Append whole batches that another replica stored one after the other; return the new end.
 
     What is here already, at the beginning, is passed over; of an empty batch, which stands for what
     was compacted there, a part may be. An empty log that starts inside of the first batch takes it
     whole. Every batch is verified before it is written. Not durable yet. `append_ms` is the time of
-    the batches that `earlier` does not cover.
+    the batches that `earlier` does not cover. `plan`: of the first batches.
     Raises CorruptBatchError (the batches before it are kept), NotLeaderError (an epoch that is
     over), StorageFullError, StorageFailedError and OSError.
     """
-    position, end = 0, log.written_end
+    position, end, runs_fit = 0, log.written_end, True
     while position < len(batches):
+        if plan is None and runs_fit:
+            plan = log.plan_copy(batches, position, *_time_at(end, earlier, append_ms))
+        if plan is not None:
+            try:
+                log.add_run(plan)
+                position += len(plan.run[0])
+            except StorageFullError:
+                # Its first batches may fit.
+                runs_fit = False
+            end, plan = log.written_end, None
+            continue
         header = _verified(batches, position, end)
         behind, next_offset = position + header.size, header.next_offset
         if next_offset > end:
-            time_ms = _time_of(header, earlier, append_ms) if earlier else append_ms
+            time_ms, _ = _time_at(header.base_offset, earlier, append_ms)
             is_all = behind - position == len(batches)
             batch = batches if is_all else memoryview(batches)[position:behind]
             if header.base_offset == end:
@@ -50,9 +67,10 @@ def append_copied(
     return end
 
 
-def _time_of(header: BatchHeader, earlier: AppendTimes, last_ms: int) -> int:
-    at = bisect_right(earlier, header.base_offset, key=itemgetter(0))
-    return earlier[at][1] if at < len(earlier) else last_ms
+def _time_at(offset: int, earlier: AppendTimes, last_ms: int) -> tuple[int, int]:
+    """Return the append time of a batch that begins at `offset`, and the last such offset."""
+    at = bisect_right(earlier, offset, key=itemgetter(0)) if earlier else 0
+    return (earlier[at][1], earlier[at][0] - 1) if at < len(earlier) else (last_ms, INT64_MAX)
 
 
 def begins_epoch(log: PartitionLog, batches: bytes) -> bool:

@@ -51,6 +51,10 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
+#: A file, bytes for it, and their position.
+Write = tuple[File, bytes, int]
+
+
 class Lock(Protocol):
     """A held lock; ends with the process or with `release`."""
 
@@ -64,6 +68,10 @@ class Files(Protocol):
         self, path: str, *, create: bool = False, exclusive: bool = False, read_only: bool = False
     ) -> File:
         """Open a file; `create` makes it where it is missing, `exclusive` insists on making it."""
+        ...
+
+    def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
+        """Write to files that were opened here; return what each `pwrite` returns or raises."""
         ...
 
     def list_dir(self, path: str) -> list[Entry]:

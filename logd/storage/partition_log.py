@@ -34,6 +34,7 @@ from logd.storage.reader import LogView
 from logd.storage.recovery import Recovered, Recovery, RecoveryReport
 from logd.storage.retention import DeletedSegment, Moment
 from logd.storage.retention_check import RetentionCheck
+from logd.storage.runs import RunLog
 from logd.storage.segment import Segment, SegmentIndex
 from logd.storage.segment_list import SegmentList
 from logd.storage.snapshots import SnapshotFiles
@@ -49,7 +50,7 @@ from logd.storage.writing import (
 )
 
 
-class PartitionLog:
+class PartitionLog(RunLog):
     """The writer's side of one partition's log. Made by `create_log` or `open`; `close` ends it."""
 
     def __init__(self, context: LogContext, config: LogConfig, found: Recovered) -> None:

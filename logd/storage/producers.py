@@ -23,7 +23,7 @@ from __future__ import annotations
 
 import struct
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -36,6 +36,7 @@ from logd_wire.errors import (
     OutOfOrderSequenceError,
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
+from logd_wire.runs import Sequenced
 
 from logd.storage.files import Files, read_all
 from logd.storage.open_transactions import OpenTransactions
@@ -106,6 +107,8 @@ class ProducerState:
     def __init__(self, ids_max: int) -> None:
         self.ids_max = ids_max
         self._producers: OrderedDict[int, _Producer] = OrderedDict()
+        #: For `stamp_run`, which reads the `epoch` and `window` of each.
+        self.by_id: Mapping[int, _Producer] = self._producers
         self.transactions = OpenTransactions()
         self._open = self.transactions.by_producer
 
@@ -148,25 +151,30 @@ class ProducerState:
 
     def record(self, header: BatchHeader, base_offset: int, append_time_ms: int) -> None:
         """Remember a batch that was appended."""
-        producer_id = header.producer_id
         # A copied or recovered batch may know its time better than the caller does.
         time_ms = header.max_timestamp if header.attributes & APPEND_TIME_BIT else append_time_ms
         batch = _BATCH.pack(header.base_sequence, header.last_sequence, base_offset, time_ms)
         if header.attributes & TRANSACTIONAL_BIT:
             self.transactions.add_batch(header, base_offset, append_time_ms)
-        producer = self._producers.get(producer_id)
-        if producer is None:
-            self._producers[producer_id] = _Producer(header.producer_epoch, append_time_ms, batch)
-            if len(self._producers) > self.ids_max:
-                self._forget_idle(1)
-            return
-        if producer.epoch == header.producer_epoch:
-            producer.window = producer.window[-_KEPT_BYTES:] + batch
-        else:
-            producer.epoch = header.producer_epoch
-            producer.window = batch
-        producer.last_ms = append_time_ms
-        self._producers.move_to_end(producer_id)
+        self.remember(((header.producer_id, header.producer_epoch, batch),), append_time_ms)
+
+    def remember(self, batches: Iterable[Sequenced], append_time_ms: int) -> None:
+        """Put batches that were appended into the windows of their producers."""
+        producers = self._producers
+        for producer_id, epoch, batch in batches:
+            producer = producers.get(producer_id)
+            if producer is None:
+                producers[producer_id] = _Producer(epoch, append_time_ms, batch)
+                if len(producers) > self.ids_max:
+                    self._forget_idle(1)
+                continue
+            if producer.epoch == epoch:
+                producer.window = producer.window[-_KEPT_BYTES:] + batch
+            else:
+                producer.epoch = epoch
+                producer.window = batch
+            producer.last_ms = append_time_ms
+            producers.move_to_end(producer_id)
 
     def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
         """Remember a marker that was appended. An id without state stays without."""

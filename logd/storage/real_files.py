@@ -10,8 +10,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import cast
 
-from logd.storage.files import Entry, parent_and_name
+from logd_wire.runs import pwrite_each
+
+from logd.storage.files import Entry, Write, parent_and_name
 
 #: Whoever opens a partition, or makes one, uses several of its files in a row.
 _DIRECTORIES_KEPT = 32
@@ -199,6 +202,14 @@ class RealFiles:
                 # Only its owner may ask for that.
                 fd = os.open(name, flags, 0o600, dir_fd=parent.fd)
         return RealFile(fd, path, self._synced)
+
+    def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
+        real = cast("Sequence[tuple[RealFile, bytes, int]]", writes)
+        results = pwrite_each([(file._fd, data, position) for file, data, position in real])
+        return [
+            result if result >= 0 else OSError(-result, os.strerror(-result), real[at][0]._path)
+            for at, result in enumerate(results)
+        ]
 
     def list_dir(self, path: str) -> list[Entry]:
         directory = self._directories.get(path)

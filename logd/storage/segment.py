@@ -21,6 +21,7 @@ from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import CONTROL_BIT
 from logd_wire.checksum import crc32c
 from logd_wire.control import read_marker
+from logd_wire.runs import RunCounts
 
 from logd.storage.aborted import ABORTED_MAGIC, ABORTED_SUFFIX, AbortedIndex, payload_bytes
 from logd.storage.files import Files, join
@@ -209,6 +210,21 @@ class Segment:
         self.last_position = position
         self.size = position + header.batch_length + 12
         self.next_offset = base_offset + header.last_offset_delta + 1
+        self.sidecars_stale = True
+
+    def add_run(self, counts: RunCounts, size: int, append_ms: int) -> None:
+        """As `add` for each batch of a run, which follows a batch of the same leader epoch."""
+        heads, entries, next_offset, self.max_timestamp, self.last_position, self.last_crc = counts
+        for offset, position, max_timestamp in entries:
+            assert self.index is not None, "a run is planned with the index in memory"
+            before_ms = self.last_append_ms if position == self.size else append_ms
+            self.index.add(offset - self.base_offset, position, max_timestamp, before_ms)
+            self.indexed_position = position
+        self.last_append_ms = append_ms
+        self.batches += len(heads) // HEAD_BYTES
+        self.header_crc = crc32c(heads, self.header_crc)
+        self.size += size
+        self.next_offset = next_offset
         self.sidecars_stale = True
 
     def add_found(self, found: Found, append_ms: int, index_interval: int) -> None:

@@ -87,18 +87,12 @@ class BatchWriter:
 
         Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
         """
-        handle = self._handle or self.open(segment)
         base_offset, position, sync = segment.next_offset, segment.size, self._sync
         head = _HEAD.pack(base_offset, header.batch_length, leader_epoch, header.magic, header.crc)
         staged = sync.staged
         copy = head + batch[HEAD_BYTES:] if staged and len(batch) <= RECENT_BYTES_MAX else b""
         parts = (copy,) if copy else (head, memoryview(batch)[HEAD_BYTES:])
-        try:
-            written = handle.file.pwrite(parts, position)
-            if written != len(batch):
-                _write_rest(handle, parts, position, written)
-        except OSError as error:
-            raise self._cut_back(handle, position, error) from error
+        self.write(segment, parts, len(batch), 0)
         segment.add(
             header,
             base_offset,
@@ -108,12 +102,29 @@ class BatchWriter:
             header_crc=crc32c(head, segment.header_crc),
             index_interval=self._context.index_interval,
         )
-        sync.dirty[segment] = handle
         newest = (base_offset, segment.next_offset, copy)
         segment.recent = (*segment.recent[1 - RECENT_BATCHES :], newest) if copy else ()
-        if staged is not None:
+
+    def write(
+        self, segment: Segment, parts: Sequence[bytes | memoryview], size: int, begun: int | OSError
+    ) -> None:
+        """Write `size` bytes behind the segment's last batch, for the next sync. Raises as `add`.
+
+        `begun`: how many of them are written already, or the error of that write.
+        """
+        handle, position, sync = self._handle or self.open(segment), segment.size, self._sync
+        try:
+            if isinstance(begun, OSError):
+                raise begun
+            written = begun or handle.file.pwrite(parts, position)
+            if written != size:
+                _write_rest(handle, parts, position, written)
+        except OSError as error:
+            raise self._cut_back(handle, position, error) from error
+        sync.dirty[segment] = handle
+        if (staged := sync.staged) is not None:
             staged.parts += parts
-            staged.size = segment.size - staged.position
+            staged.size += size
             if staged.size > STAGED_BYTES_MAX:
                 sync.staged = None
 

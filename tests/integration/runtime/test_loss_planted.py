@@ -167,7 +167,7 @@ BUGS = (
         "r18",
         ON_DISK,
         "logd/storage/writing.py",
-        "            if written != len(batch):\n",
+        "            if written != size:\n",
         "            if written < 0:\n",
     ),
 )

@@ -1,0 +1,73 @@
+"""Compiled shortcuts for a node that appends many small batches.
+
+A run is adjacent batches that one write adds to a segment. The node's append of a single batch is
+the definition. A run ends before the first batch that is out of the ordinary: invalid,
+transactional, or beyond the segment's bounds. None stands for a run without batches, and is always
+the answer where the compiled codec is not in use. The node then appends that batch alone.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from logd_wire._codec import CODEC
+from logd_wire.records import Buffer
+
+__all__ = ["Run", "RunCounts", "SegmentEnd", "Sequenced", "copied_run", "pwrite_each", "stamp_run"]
+
+#: Next offset, largest offset allowed; size, largest size allowed; position of the last index
+#: entry, bytes between two entries; largest timestamp; leader epoch; append time.
+SegmentEnd = tuple[int, int, int, int, int, int, int, int, int]
+#: A batch with a sequence: producer id, producer epoch, and its entry for the producer's window.
+Sequenced = tuple[int, int, bytes]
+#: What a segment counts: the batches' heads up to their CRC, joined; index entries of offset,
+#: position and the largest timestamp before; next offset; largest timestamp; position and CRC of
+#: the last batch.
+RunCounts = tuple[bytes, list[tuple[int, int, int]], int, int, int, int]
+#: The bytes to write; where each stamped batch lies; those with a sequence; append time; counts.
+Run = tuple[bytes, Sequence[Any], list[Sequenced], int, RunCounts]
+
+
+def pure_pwrite_each(writes: Sequence[tuple[int, bytes, int]], /) -> list[int]:
+    """Do one pwrite for each (descriptor, data, position); return its count, or minus its errno.
+
+    The compiled twin releases the GIL once for all of them.
+    """
+    results = []
+    for write in writes:
+        try:
+            results.append(os.pwrite(*write))
+        except OSError as error:
+            results.append(-(error.errno or errno.EIO))
+    return results
+
+
+if TYPE_CHECKING or CODEC == "pure":
+    pwrite_each = pure_pwrite_each
+
+    def stamp_run(
+        _batches: list[Buffer],
+        _start: int,
+        _end: SegmentEnd,
+        _producers: Mapping[int, Any],
+        _open: Mapping[int, Any],
+        _place: type,
+        /,
+    ) -> Run | None:
+        """Join and stamp verified batches from the index `_start` on.
+
+        The run also ends before a batch that is large, lacks its largest timestamp, is of a
+        producer in `_open`, or does not continue the `epoch` and `window` of one in `_producers`.
+        `_place` is the class of the tuples (base offset, next offset, append time, False).
+        """
+        return None
+
+    def copied_run(_batches: bytes, _start: int, _end: SegmentEnd, /) -> Run | None:
+        """Verify stamped batches from the byte `_start` on: CRC, offsets and leader epoch."""
+        return None
+
+else:
+    from logd_wire._speed import copied_run, pwrite_each, stamp_run

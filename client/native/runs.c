@@ -1,0 +1,344 @@
+/* Runs of batches on their way into a segment; logd_wire/runs.py says what the functions do. */
+
+#include "speed.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+enum { TRANSACTIONAL = 0x10, SEQUENCE_MASK = 0x7FFFFFFF, WINDOW_ENTRY_BYTES = 24 };
+/* Copying a larger batch into a run costs more than a write of its own. */
+enum { JOINED_BYTES_MAX = 16 * 1024 };
+
+/* A run that grows. The numbers up to `append_ms` begin as those of `runs.SegmentEnd`. */
+typedef struct {
+    int64_t offset, offset_max, position, position_max, indexed, interval, max_timestamp;
+    int64_t leader_epoch, append_ms;
+    int64_t last_position;
+    Py_ssize_t count;
+    PyObject *index, *sequenced;
+} run;
+
+static int begin_run(run *it, PyObject *end)
+{
+    int64_t *const numbers[] = {&it->offset,        &it->offset_max,   &it->position,
+                                &it->position_max,  &it->indexed,      &it->interval,
+                                &it->max_timestamp, &it->leader_epoch, &it->append_ms};
+    const Py_ssize_t count = sizeof numbers / sizeof numbers[0];
+    if (PyTuple_GET_SIZE(end) != count) {
+        PyErr_SetString(PyExc_TypeError, "the end of a segment is nine numbers");
+        return -1;
+    }
+    for (Py_ssize_t i = 0; i < count; i++)
+        if ((*numbers[i] = PyLong_AsLongLong(PyTuple_GET_ITEM(end, i))) == -1 && PyErr_Occurred())
+            return -1;
+    it->index = PyList_New(0);
+    it->sequenced = PyList_New(0);
+    return it->index && it->sequenced ? 0 : -1;
+}
+
+/* Takes the reference to `item`, which may be NULL with an exception. */
+static int push(PyObject *list, PyObject *item)
+{
+    int result = item == NULL ? -1 : PyList_Append(list, item);
+    Py_XDECREF(item);
+    return result;
+}
+
+static int64_t size_at(const uint8_t *batch)
+{
+    return (int64_t)(int32_t)get_be(batch + 8, 4) + LENGTH_PREFIX_BYTES;
+}
+
+/* Reads the batch at the start of `available` bytes. Returns its size, or 0 if it ends the run. */
+static int64_t look(const speed_state *state, const run *it, const uint8_t *batch,
+                    Py_ssize_t available, batch_fields *fields)
+{
+    if (available < FIXED_BYTES)
+        return 0;
+    const batch_fields f = *fields = (batch_fields){
+        .base_offset = (int64_t)get_be(batch, 8),
+        .leader_epoch = (int32_t)get_be(batch + 12, 4),
+        .attributes = (int16_t)get_be(batch + 21, 2),
+        .last_offset_delta = (int32_t)get_be(batch + 23, 4),
+        .base_timestamp = (int64_t)get_be(batch + 27, 8),
+        .max_timestamp = (int64_t)get_be(batch + 35, 8),
+        .producer_id = (int64_t)get_be(batch + 43, 8),
+        .producer_epoch = (int16_t)get_be(batch + 51, 2),
+        .base_sequence = (int32_t)get_be(batch + 53, 4),
+        .records_count = (int32_t)get_be(batch + 57, 4),
+    };
+    const int64_t size = size_at(batch), delta = f.last_offset_delta;
+    const int is_valid = batch[16] == MAGIC && size >= FIXED_BYTES && size <= available
+                         && size <= state->batch_bytes_max && delta >= 0
+                         && delta < state->records_max && f.records_count >= 0
+                         && f.records_count <= delta + 1
+                         && (f.attributes & CODEC_MASK) <= CODEC_LAST && f.producer_id >= -1
+                         && f.producer_epoch >= -1 && f.base_sequence >= -1;
+    const int fits = (wide)it->position + size <= it->position_max
+                     && (wide)it->offset + delta <= it->offset_max
+                     && (wide)it->offset + delta < INT64_MAX;
+    return is_valid && fits && !(f.attributes & TRANSACTIONAL) ? size : 0;
+}
+
+static int has_sequence(const batch_fields *fields)
+{
+    return fields->producer_id >= 0 && fields->base_sequence >= 0;
+}
+
+static int count_batch(run *it, const batch_fields *fields, int64_t size)
+{
+    if ((wide)it->position - it->indexed >= it->interval) {
+        if (push(it->index, Py_BuildValue("LLL", (long long)it->offset, (long long)it->position,
+                                          (long long)it->max_timestamp)) < 0)
+            return -1;
+        it->indexed = it->position;
+    }
+    if (has_sequence(fields)) {
+        uint8_t entry[WINDOW_ENTRY_BYTES];
+        const uint64_t first = (uint64_t)fields->base_sequence;
+        const int knows_time = fields->attributes & APPEND_TIME_BIT;
+        put_be(entry, first, 4);
+        put_be(entry + 4, (first + (uint64_t)fields->last_offset_delta) & SEQUENCE_MASK, 4);
+        put_be(entry + 8, (uint64_t)it->offset, 8);
+        put_be(entry + 16, (uint64_t)(knows_time ? fields->max_timestamp : it->append_ms), 8);
+        if (push(it->sequenced, Py_BuildValue("Liy#", (long long)fields->producer_id,
+                                              (int)fields->producer_epoch, entry,
+                                              (Py_ssize_t)sizeof entry)) < 0)
+            return -1;
+    }
+    if (fields->max_timestamp > it->max_timestamp)
+        it->max_timestamp = fields->max_timestamp;
+    it->last_position = it->position;
+    it->position += size;
+    it->offset += (int64_t)fields->last_offset_delta + 1;
+    it->count++;
+    return 0;
+}
+
+/* The `runs.Run` of the counted batches, which lie at `bytes` in `data`. */
+static PyObject *end_run(const run *it, PyObject *data, const uint8_t *bytes, PyObject *places)
+{
+    PyObject *heads = PyBytes_FromStringAndSize(NULL, it->count * CRC_POSITION);
+    if (heads == NULL)
+        return NULL;
+    uint64_t last_crc = 0;
+    for (Py_ssize_t i = 0; i < it->count; i++, bytes += size_at(bytes)) {
+        memcpy(PyBytes_AS_STRING(heads) + i * CRC_POSITION, bytes, CRC_POSITION);
+        last_crc = get_be(bytes + CRC_FIELD_POSITION, 4);
+    }
+    return Py_BuildValue("OOOL(NOLLLL)", data, places, it->sequenced, (long long)it->append_ms,
+                         heads, it->index, (long long)it->offset, (long long)it->max_timestamp,
+                         (long long)it->last_position, (long long)last_crc);
+}
+
+static int continues(const batch_fields *fields, PyObject *epoch, PyObject *window)
+{
+    int overflow;
+    if (!PyLong_Check(epoch) || !PyBytes_Check(window)
+        || PyBytes_GET_SIZE(window) < WINDOW_ENTRY_BYTES
+        || PyLong_AsLongAndOverflow(epoch, &overflow) != fields->producer_epoch)
+        return 0;
+    const char *newest = PyBytes_AS_STRING(window) + PyBytes_GET_SIZE(window) - WINDOW_ENTRY_BYTES;
+    const uint64_t expected = (get_be((const uint8_t *)newest + 4, 4) + 1) & SEQUENCE_MASK;
+    return expected == (uint64_t)fields->base_sequence;
+}
+
+/* The producers of a log, by id. `in_run` has the newest item of `run.sequenced` of each. */
+typedef struct {
+    PyObject *known, *open, *in_run;
+} producers;
+
+/* 1: the batch is the next of its producer, or the first; -1: an exception is set. */
+static int is_next(const speed_state *state, const producers *all, PyObject *id,
+                   const batch_fields *fields)
+{
+    PyObject *found = PyDict_GetItem(all->in_run, id);
+    if (found != NULL)
+        return continues(fields, PyTuple_GET_ITEM(found, 1), PyTuple_GET_ITEM(found, 2));
+    if (PyDict_GetItem(all->open, id) != NULL)
+        return 0;
+    if ((found = Py_XNewRef(PyDict_GetItem(all->known, id))) == NULL)
+        return 1;
+    PyObject *epoch = PyObject_GetAttr(found, state->epoch_name);
+    PyObject *window = epoch ? PyObject_GetAttr(found, state->window_name) : NULL;
+    int result = window ? continues(fields, epoch, window) : -1;
+    Py_XDECREF(epoch);
+    Py_XDECREF(window);
+    Py_DECREF(found);
+    return result;
+}
+
+/* 1: the batch is counted; 0: it ends the run; -1: an exception is set. */
+static int admit(const speed_state *state, run *it, const producers *all,
+                 const batch_fields *fields, int64_t size)
+{
+    if (!has_sequence(fields))
+        return count_batch(it, fields, size) < 0 ? -1 : 1;
+    PyObject *id = PyLong_FromLongLong(fields->producer_id);
+    int result = id ? is_next(state, all, id, fields) : -1;
+    const Py_ssize_t at = PyList_GET_SIZE(it->sequenced);
+    if (result > 0
+        && (count_batch(it, fields, size) < 0
+            || PyDict_SetItem(all->in_run, id, PyList_GET_ITEM(it->sequenced, at)) < 0))
+        result = -1;
+    Py_XDECREF(id);
+    return result;
+}
+
+/* Copies a batch behind those in `area`. Returns its size; 0: it ends the run; -1: an exception. */
+static Py_ssize_t copy_behind(byte_area *area, PyObject *batch)
+{
+    Py_buffer view;
+    if (PyObject_GetBuffer(batch, &view, PyBUF_SIMPLE) < 0)
+        return -1;
+    Py_ssize_t size = view.len <= JOINED_BYTES_MAX ? view.len : 0;
+    if (size && speed_reserve(area, (size_t)size) < 0)
+        size = -1;
+    if (size > 0)
+        memcpy(area->bytes + area->size, view.buf, (size_t)size);
+    PyBuffer_Release(&view);
+    return size;
+}
+
+static PyObject *new_place(PyTypeObject *type, int64_t base, int64_t next, PyObject *append_ms)
+{
+    PyObject *place = type->tp_alloc(type, 4);
+    if (place == NULL)
+        return NULL;
+    PyTuple_SET_ITEM(place, 0, PyLong_FromLongLong(base));
+    PyTuple_SET_ITEM(place, 1, PyLong_FromLongLong(next));
+    PyTuple_SET_ITEM(place, 2, Py_NewRef(append_ms));
+    PyTuple_SET_ITEM(place, 3, Py_NewRef(Py_False));
+    if (!PyTuple_GET_ITEM(place, 0) || !PyTuple_GET_ITEM(place, 1))
+        Py_CLEAR(place);
+    return place;
+}
+
+PyObject *speed_stamp_run(PyObject *module, PyObject *args)
+{
+    const speed_state *state = PyModule_GetState(module);
+    PyObject *batches, *end, *type, *places = NULL, *data = NULL, *result = NULL;
+    Py_ssize_t at;
+    producers all = {0};
+    run it = {0};
+    byte_area area = {0};
+    if (!PyArg_ParseTuple(args, "O!nO!O!O!O", &PyList_Type, &batches, &at, &PyTuple_Type, &end,
+                          &PyDict_Type, &all.known, &PyDict_Type, &all.open, &type))
+        return NULL;
+    if (at < 0 || !speed_is_plain_tuple(type))
+        Py_RETURN_NONE;
+    if (begin_run(&it, end) < 0 || !(places = PyList_New(0)) || !(all.in_run = PyDict_New()))
+        goto done;
+    for (; at < PyList_GET_SIZE(batches); at++) {
+        const Py_ssize_t size = copy_behind(&area, PyList_GET_ITEM(batches, at));
+        if (size <= 0)
+            break;
+        uint8_t *batch = area.bytes + area.size;
+        const int64_t base = it.offset;
+        batch_fields fields = {0};
+        if (look(state, &it, batch, size, &fields) != size
+            || fields.max_timestamp < fields.base_timestamp
+            || admit(state, &it, &all, &fields, size) <= 0)
+            break;
+        put_be(batch, (uint64_t)base, 8);
+        put_be(batch + 12, (uint64_t)it.leader_epoch, 4);
+        area.size += (size_t)size;
+        PyObject *append_ms = PyTuple_GET_ITEM(end, 8);
+        if (push(places, new_place((PyTypeObject *)type, base, it.offset, append_ms)) < 0)
+            break;
+    }
+    if (PyErr_Occurred())
+        goto done;
+    if (!it.count)
+        result = Py_NewRef(Py_None);
+    else if ((data = PyBytes_FromStringAndSize((char *)area.bytes, (Py_ssize_t)area.size)))
+        result = end_run(&it, data, area.bytes, places);
+done:
+    speed_release(&area);
+    Py_XDECREF(data);
+    Py_XDECREF(places);
+    Py_XDECREF(all.in_run);
+    Py_XDECREF(it.index);
+    Py_XDECREF(it.sequenced);
+    return result;
+}
+
+PyObject *speed_copied_run(PyObject *module, PyObject *args)
+{
+    speed_state *state = PyModule_GetState(module);
+    PyObject *batches, *end, *data = NULL, *result = NULL;
+    Py_ssize_t start;
+    run it = {0};
+    if (!PyArg_ParseTuple(args, "OnO!", &batches, &start, &PyTuple_Type, &end))
+        return NULL;
+    if (!PyBytes_CheckExact(batches) || start < 0 || start > PyBytes_GET_SIZE(batches))
+        Py_RETURN_NONE;
+    if (begin_run(&it, end) < 0)
+        goto done;
+    const uint8_t *bytes = (const uint8_t *)PyBytes_AS_STRING(batches);
+    Py_ssize_t at = start;
+    for (;;) {
+        batch_fields fields = {0};
+        uint32_t crc;
+        const int64_t size = look(state, &it, bytes + at, PyBytes_GET_SIZE(batches) - at, &fields);
+        if (!size || fields.base_offset != it.offset || fields.leader_epoch != it.leader_epoch
+            || speed_crc(state, bytes + at + CRC_POSITION, (size_t)size - CRC_POSITION, &crc) < 0
+            || crc != get_be(bytes + at + CRC_FIELD_POSITION, 4)
+            || count_batch(&it, &fields, size) < 0)
+            break;
+        at += size;
+    }
+    if (PyErr_Occurred())
+        goto done;
+    if (!it.count)
+        result = Py_NewRef(Py_None);
+    else if ((data = PySequence_GetSlice(batches, start, at)))
+        result = end_run(&it, data, bytes + start, state->empty_tuple);
+done:
+    Py_XDECREF(data);
+    Py_XDECREF(it.index);
+    Py_XDECREF(it.sequenced);
+    return result;
+}
+
+PyObject *speed_pwrite_each(PyObject *module, PyObject *given)
+{
+    (void)module;
+    /* This tuple keeps the bytes alive while other threads run. */
+    PyObject *writes = PySequence_Tuple(given), *results = NULL;
+    if (writes == NULL)
+        return NULL;
+    const Py_ssize_t count = PyTuple_GET_SIZE(writes);
+    struct {
+        int fd;
+        PyObject *data;
+        long long position;
+        ssize_t result;
+    } *each = PyMem_Calloc((size_t)count, sizeof *each);
+    if (each == NULL) {
+        PyErr_NoMemory();
+        goto done;
+    }
+    for (Py_ssize_t i = 0; i < count; i++)
+        if (!PyArg_ParseTuple(PyTuple_GET_ITEM(writes, i), "iSL", &each[i].fd, &each[i].data,
+                              &each[i].position))
+            goto done;
+    Py_BEGIN_ALLOW_THREADS
+    for (Py_ssize_t i = 0; i < count; i++) {
+        ssize_t written;
+        do
+            written = pwrite(each[i].fd, PyBytes_AS_STRING(each[i].data),
+                             (size_t)PyBytes_GET_SIZE(each[i].data), each[i].position);
+        while (written < 0 && errno == EINTR);
+        each[i].result = written < 0 ? -errno : written;
+    }
+    Py_END_ALLOW_THREADS
+    results = PyList_New(0);
+    for (Py_ssize_t i = 0; results != NULL && i < count; i++)
+        if (push(results, PyLong_FromSsize_t(each[i].result)) < 0)
+            Py_CLEAR(results);
+done:
+    PyMem_Free(each);
+    Py_DECREF(writes);
+    return results;
+}

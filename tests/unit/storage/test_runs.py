@@ -1,0 +1,177 @@
+"""Runs against their definition, the append of one batch after the other."""
+
+from __future__ import annotations
+
+import errno
+import os
+import random
+from dataclasses import replace
+
+import pytest
+from logd_wire import CODEC, iter_headers, read_header, stamp
+from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT, HEADER, TRANSACTIONAL_BIT
+from logd_wire.checksum import crc32c
+from logd_wire.control import encode_marker
+from logd_wire.errors import CorruptBatchError, LogdError, StorageFailedError, StorageFullError
+from logd_wire.runs import pure_pwrite_each, pwrite_each
+
+from logd.storage import MemoryFiles, RealFiles, append_copied, create_log, write_runs
+from logd.storage.files import read_all
+from tests.unit.storage.kit import (
+    CONFIG,
+    DIRECTORY,
+    NOW_MS,
+    append,
+    create,
+    make_batch,
+    read_from,
+    sync,
+)
+
+compiled = pytest.mark.skipif(CODEC == "pure", reason="the pure codec makes no runs")
+
+
+def changed(batch, **fields):
+    batch = HEADER.pack(*read_header(batch)._replace(**fields)) + batch[HEADER.size :]
+    return batch[:17] + crc32c(batch[21:]).to_bytes(4) + batch[21:]
+
+
+def draw_batch(rng, log):
+    """Mostly the next batch of a producer; also repeats, gaps, other epochs and transactions."""
+    producer_id = rng.randrange(-1, 4)
+    known = {each.producer_id: each for each in log.producers()}.get(producer_id)
+    epoch, last = (known.epoch, known.last_sequence) if known else (1, 2**31 - 4)
+    if known and known.open_from >= 0 and rng.random() < 0.5:
+        return encode_marker(producer_id, epoch + rng.randrange(2), rng.random() < 0.5, 0)
+    sequence = rng.choice([last + 1] * 12 + [last, last + 2, 0]) % 2**31
+    producer = (producer_id, max(epoch + rng.choice([0] * 12 + [-1, 1]), 0), sequence)
+    batch = make_batch(
+        rng.choice([1, 1, 3]),
+        size=rng.choice([1, 50] * 20 + [1100, 17_000]),
+        timestamp=rng.randrange(5000),
+        producer=producer if producer_id >= 0 else (-1, -1, -1),
+    )
+    flag = TRANSACTIONAL_BIT if producer_id >= 0 else CONTROL_BIT
+    return changed(batch, attributes=rng.choice([0] * 20 + [flag, APPEND_TIME_BIT]))
+
+
+def append_run(log, batches, epoch=0, now_ms=NOW_MS, plan=None):
+    results = log.append_run(batches, list(map(read_header, batches)), epoch, now_ms, plan)
+    return [type(each) if isinstance(each, LogdError) else each for each in results]
+
+
+def closed_files(log):
+    log.close(clean=True)
+    files = log.journaling.context.files
+    return {name: read_all(files, f"{DIRECTORY}/{name}") for name, *_ in files.list_dir(DIRECTORY)}
+
+
+def in_memory(log):
+    staged = log.journaling.sync.staged
+    journaled = staged and (staged.position, staged.size, b"".join(staged.parts))
+    return journaled, log.cleaning_inputs().segments[-1].recent, log.view.written_end_offset
+
+
+@pytest.mark.parametrize("seed", range(24))
+def test_runs_store_and_answer_what_single_appends_do(seed):
+    rng = random.Random(seed)
+    ids_max = (100, 2, 100, 0)[seed % 4]
+    config = replace(
+        CONFIG, segment_bytes=4000, producer_ids_max=ids_max, uses_append_time=seed % 7 == 6
+    )
+    single, by_run, single_copy, copy_by_run = (create(config=config) for _ in range(4))
+    now_ms = NOW_MS
+    for _ in range(30):
+        now_ms += rng.choice([0, 5, 5, -3, 4000])
+        epoch = max(single.leader_epoch + rng.choice([0] * 8 + [-1, 1]), 0)
+        for log in (single, by_run):
+            sync(log)
+            log.stage()
+        batches, expected, start = [], [], single.written_end
+        for _ in range(rng.randrange(1, 12)):
+            batches.append(draw_batch(rng, single))
+            try:
+                expected.append(append(single, batches[-1], leader_epoch=epoch, now_ms=now_ms))
+            except LogdError as error:
+                expected.append(type(error))
+        assert append_run(by_run, batches, epoch, now_ms) == expected
+        assert in_memory(by_run) == in_memory(single)
+
+        chunk, border = b"".join(each.data for each in read_from(single.view, start)), start + 4
+        append_copied(copy_by_run, chunk, append_ms=now_ms, earlier=((border, now_ms - 2),))
+        for at, header in iter_headers(chunk):
+            append_ms = now_ms - 2 * (header.base_offset < border)
+            single_copy.append_stored(chunk[at : at + header.size], header, append_ms=append_ms)
+    assert closed_files(by_run) == closed_files(single)
+    assert closed_files(copy_by_run) == closed_files(single_copy)
+
+
+def test_a_copied_run_ends_before_a_batch_that_does_not_verify():
+    first, second, third = (stamp(make_batch(size=1), offset, 0) for offset in range(3))
+    bad = [third[:size] for size in range(1, len(third))]
+    bad += [third[:at] + bytes([third[at] ^ 0x80]) + third[at + 1 :] for at in range(16, 69)]
+    negative = ("batch_length", "leader_epoch", "last_offset_delta", "records_count")
+    negative += ("producer_id", "producer_epoch", "base_sequence")
+    bad += [changed(third, **{name: -2}) for name in negative]
+    high = {"base_offset": 3, "attributes": 5, "records_count": 2, "last_offset_delta": 2**31 - 1}
+    bad += [changed(third, **{name: value}) for name, value in high.items()]
+    for batch in bad:
+        log = create()
+        with pytest.raises(CorruptBatchError):
+            append_copied(log, first + second + batch, append_ms=NOW_MS)
+        assert log.written_end == 2
+
+
+@compiled
+def test_a_run_is_one_write():
+    files, seen = MemoryFiles(), []
+    log = create(files)
+    append(log, make_batch())
+    files.before = lambda operation, _: seen.append(operation)
+    append_run(log, [make_batch(producer=(number % 2, 0, number // 2)) for number in range(6)])
+    append_copied(log, b"".join(stamp(make_batch(), at, 0) for at in (7, 8, 9)), append_ms=NOW_MS)
+    assert (seen, log.written_end) == (["pwrite"] * 2, 10)
+
+
+def planned_logs(files, batches):
+    logs = [create_log(files, name, CONFIG) for name in "ab"]
+    for log in logs:
+        append(log, make_batch())
+    return logs, [log.plan_run(batches, 0, 0, NOW_MS) for log in logs]
+
+
+@compiled
+@pytest.mark.parametrize("room", [0, 150])
+def test_a_full_disk_refuses_a_whole_run_and_no_other(room):
+    files, batches = MemoryFiles(), [make_batch(producer=(7, 0, at)) for at in range(2)]
+    (fits, full), plans = planned_logs(files, batches)
+    files.capacity += len(b"".join(batches)) + room - files.free_bytes()
+    write_runs(plans)
+    assert [each.base_offset for each in append_run(fits, batches, plan=plans[0])] == [1, 2]
+    assert append_run(full, batches, plan=plans[1]) == [StorageFullError] * 2
+    assert files.size(f"b/{0:020d}.log") == len(make_batch())
+    files.capacity += 1000
+    assert append_run(full, batches) == [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False)]
+
+
+@compiled
+def test_a_failed_write_names_its_file_and_ends_its_log(tmp_path):
+    batches = [make_batch(fill=1)]
+    (broken, sound), plans = planned_logs(RealFiles(tmp_path), batches)
+    plans[0].write[0].close()
+    write_runs(plans)
+    with pytest.raises(OSError, match=r"a/0+\.log") as raised:
+        append_run(broken, batches, plan=plans[0])
+    assert raised.value is plans[0].written, "it is not tried again"
+    assert append_run(broken, batches) == [StorageFailedError]
+    append_run(sound, batches, plan=plans[1])
+    assert read_from(sound.view, 1)[0].data == stamp(batches[0], 1, 0)
+
+
+@pytest.mark.parametrize("write", [pure_pwrite_each, pwrite_each], ids=["pure", "in use"])
+def test_each_write_has_its_own_result(write, tmp_path):
+    fd = os.open(tmp_path / "file", os.O_RDWR | os.O_CREAT)
+    assert write([(fd, b"abc", 2), (-1, b"x", 0), (fd, b"d", 0)]) == [3, -errno.EBADF, 1]
+    assert write([]) == []
+    os.close(fd)
+    assert (tmp_path / "file").read_bytes() == b"d\0abc"
