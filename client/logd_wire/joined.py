@@ -32,8 +32,8 @@ class JoinedMessage:
     __slots__ = ("_entry_tag", "_parts", "_payload_tag")
 
     def __init__(self, entries: int, payload: int, others: bytes = b"") -> None:
-        self._entry_tag = _varint(entries << 3 | _LENGTH_DELIMITED)
-        self._payload_tag = _varint(payload << 3 | _LENGTH_DELIMITED)
+        self._entry_tag = varint(entries << 3 | _LENGTH_DELIMITED)
+        self._payload_tag = varint(payload << 3 | _LENGTH_DELIMITED)
         self._parts: list[bytes] = [others] if others else []
 
     def __bool__(self) -> bool:
@@ -42,8 +42,8 @@ class JoinedMessage:
     def add(self, entry: Outgoing, payload: bytes) -> None:
         """Add an entry; `entry` holds all of it but the payload."""
         rest = entry.SerializeToString()
-        head = self._payload_tag + _varint(len(payload))
-        length = _varint(len(rest) + len(head) + len(payload))
+        head = self._payload_tag + varint(len(payload))
+        length = varint(len(rest) + len(head) + len(payload))
         self._parts += (self._entry_tag + length + rest + head, payload)
 
     def SerializeToString(self, *, deterministic: bool = False) -> bytes:
@@ -61,12 +61,12 @@ class Template:
     __slots__ = ("_entry_tag", "_head")
 
     def __init__(self, entries: int, payload: int, entry: Outgoing) -> None:
-        self._entry_tag = _varint(entries << 3 | _LENGTH_DELIMITED)
-        self._head = entry.SerializeToString() + _varint(payload << 3 | _LENGTH_DELIMITED)
+        self._entry_tag = varint(entries << 3 | _LENGTH_DELIMITED)
+        self._head = entry.SerializeToString() + varint(payload << 3 | _LENGTH_DELIMITED)
 
     def filled(self, payload: bytes) -> bytes:
-        entry = self._head + _varint(len(payload)) + payload
-        return self._entry_tag + _varint(len(entry)) + entry
+        entry = self._head + varint(len(payload)) + payload
+        return self._entry_tag + varint(len(entry)) + entry
 
 
 def with_records(
@@ -93,10 +93,10 @@ def with_records(
 
 def field_of(number: int, *parts: bytes) -> tuple[bytes, ...]:
     """The parts of a field that holds bytes, or a message, with this content."""
-    return _varint(number << 3 | _LENGTH_DELIMITED) + _varint(sum(map(len, parts))), *parts
+    return varint(number << 3 | _LENGTH_DELIMITED) + varint(sum(map(len, parts))), *parts
 
 
-def _varint(value: int) -> bytes:
+def varint(value: int) -> bytes:
     encoded = bytearray()
     while value > 0x7F:
         encoded.append(value & 0x7F | 0x80)

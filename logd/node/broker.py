@@ -62,6 +62,7 @@ from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Answer, Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.read_once import read_once, wait_for_records
+from logd.runtime.records.waiting_readers import WaitingReaders
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.transactions.coordinator import TransactionCoordinator
@@ -123,6 +124,7 @@ class Broker:
         self._produce_budget = ByteBudget(config.limits.produce_bytes)
         # Streams of one holder share its budget, which goes when the last of them does.
         self._connection_budgets: WeakValueDictionary[str, ConnectionBudget] = WeakValueDictionary()
+        self._readers = WaitingReaders(self._clock)
         self._fetch_budget = ByteBudget(config.limits.fetch_bytes)
         self._producer_ids = ProducerIdPool()
         self._producer_ids_lock = asyncio.Lock()
@@ -302,6 +304,7 @@ class Broker:
             clock=self._clock,
             budget=self._fetch_budget,
             meter=self._meters.requests.of("Fetch"),
+            readers=self._readers,
         )
 
     def once_fetcher(self) -> OnceFetcher:

@@ -73,6 +73,7 @@ class Reader:
         self.remove = session.remove
         self.grant = session.grant
         self.sent = session.sent
+        self.push_to = session.push_to
         self.next_frames = session.next_frames
         access.watchers[self._check_again] = None
 

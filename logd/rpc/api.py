@@ -50,6 +50,13 @@ class ServerCall(Protocol):
         """Waits while the client does not read."""
         ...
 
+    def offer(self, message: bytes) -> bool:
+        """Send without waiting. False: nothing was sent, and `send` has to.
+
+        It takes no message while an earlier one is still in memory.
+        """
+        ...
+
     def stop(self) -> None:
         """Make a stream's `receive` raise ShuttingDownError from now on."""
         ...
@@ -73,6 +80,10 @@ class ServerStream(Protocol):
 
     async def write(self, message: Outgoing) -> None:
         """Send one response; waits while the client does not read."""
+        ...
+
+    def offer(self, message: bytes) -> bool:
+        """As `ServerCall.offer`, for an encoded response. Any callback may call it."""
         ...
 
 

@@ -205,6 +205,10 @@ class _MessageStream:
         self._memory.requested(len(data))
         return parse_request(self._request_type, data)
 
+    def offer(self, message: bytes) -> bool:
+        login = self._login
+        return (not login.provisional or login.holds()) and self._call.offer(message)
+
     async def write(self, message: Outgoing) -> None:
         self._check_login()
         data = message.SerializeToString()

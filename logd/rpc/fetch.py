@@ -7,18 +7,21 @@ not read stalls the write here, and with it the reading from disk.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from functools import lru_cache
 from typing import Final
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError
-from logd_wire.joined import Outgoing, with_records
+from logd_wire.joined import Outgoing, varint, with_records
 from logd_wire.limits import MIB
 
 from logd.node.incidents import presentable
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
-from logd.runtime.records.fetch_session import FetchFrame
+from logd.runtime.records.fetch_frames import FetchFrame
+from logd.runtime.records.fetch_session import PUSHED_FRAMES_MAX
 from logd.runtime.signal import until_either_ends
 
 METHOD: Final = "/logd.v1.Log/Fetch"
@@ -43,6 +46,7 @@ class FetchStream:
 
     async def run(self) -> None:
         """Serve the stream until the client ends its side, leaves, or errs."""
+        self._reader.push_to(self._offer)
         try:
             await until_either_ends(self._apply_requests(), self._push_frames())
         finally:
@@ -92,6 +96,13 @@ class FetchStream:
         async with self._write_lock:
             await self._stream.write(response)
 
+    def _offer(self, frames: list[tuple[int, FetchFrame]]) -> bool:
+        parts: list[bytes] = []
+        for subscription_id, frame in frames:
+            shared = _shared_part(frame)
+            parts += (_own_part(subscription_id, len(shared)), shared)
+        return self._stream.offer(b"".join(parts))
+
     async def _push_frames(self) -> None:
         while frames := await self._reader.next_frames():
             frames.reverse()
@@ -112,25 +123,47 @@ def next_response(frames: list[FetchFrame]) -> Outgoing:
         frame = frames.pop()
         size += len(frame.records) + FRAME_OVERHEAD_BYTES
         taken.append(frame.records)
-        entry = add(
-            subscription_id=frame.subscription_id,
-            error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
-            high_watermark=frame.high_watermark,
-            log_start_offset=frame.log_start_offset,
-            next_offset=frame.next_offset,
-            leader_epoch=frame.leader_epoch,
-            preferred_replica=-1,
-        )
-        if frame.stable_end is not None:
-            entry.stable_end = frame.stable_end
-        for each in frame.aborted:
-            entry.aborted.add(
-                producer_id=each.producer_id,
-                first_offset=each.first_offset,
-                marker_offset=each.marker_offset,
-            )
-            size += ABORTED_BYTES
+        size += ABORTED_BYTES * len(frame.aborted)
+        _entry(add, frame).subscription_id = frame.subscription_id
     return with_records(response, "partitions", taken)
+
+
+def _entry(
+    make: Callable[..., log_pb2.FetchedPartition], frame: FetchFrame
+) -> log_pb2.FetchedPartition:
+    """All of a frame but its subscription id and its records."""
+    entry = make(
+        error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
+        high_watermark=frame.high_watermark,
+        log_start_offset=frame.log_start_offset,
+        next_offset=frame.next_offset,
+        leader_epoch=frame.leader_epoch,
+        preferred_replica=-1,
+    )
+    if frame.stable_end is not None:
+        entry.stable_end = frame.stable_end
+    for each in frame.aborted:
+        entry.aborted.add(
+            producer_id=each.producer_id,
+            first_offset=each.first_offset,
+            marker_offset=each.marker_offset,
+        )
+    return entry
+
+
+@lru_cache(maxsize=PUSHED_FRAMES_MAX)
+def _shared_part(frame: FetchFrame) -> bytes:
+    """The fields of an entry that are the same on every stream."""
+    entry = _entry(log_pb2.FetchedPartition, frame)
+    entry.records = frame.records
+    return entry.SerializeToString()
+
+
+@lru_cache(maxsize=1_024)
+def _own_part(subscription_id: int, shared_bytes: int) -> bytes:
+    """What precedes them: the tag and length of `partitions`, and `subscription_id`."""
+    own = b"\x08" + varint(subscription_id)
+    return b"\x0a" + varint(len(own) + shared_bytes) + own
 
 
 class FetchHandlers:

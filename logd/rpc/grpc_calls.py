@@ -94,6 +94,10 @@ class GrpcCall:
         except grpc.aio.BaseError:
             raise ClientGone from None
 
+    def offer(self, message: bytes) -> bool:
+        """grpcio sends only from a task."""
+        return False
+
     def stop(self) -> None:
         pass
 

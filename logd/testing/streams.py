@@ -109,6 +109,11 @@ class _Window:
             raise self._failure
         self._unread += count
 
+    def try_acquire(self, count: int) -> bool:
+        if fits := self._failure is None and self._unread + count <= self._size:
+            self._unread += count
+        return fits
+
     def release(self, count: int) -> None:
         self._unread -= count
         self._changed.set()
@@ -241,6 +246,14 @@ class _NodeStream:
     async def write(self, message: Outgoing) -> None:
         data = message.SerializeToString(deterministic=True)
         await self.window.acquire(len(data))
+        self._send(data)
+
+    def offer(self, message: bytes) -> bool:
+        if fits := self.window.try_acquire(len(message)):
+            self._send(message)
+        return fits
+
+    def _send(self, data: bytes) -> None:
         client = self._client
         response_type = self._method.response_type
         self._side.connection.send(

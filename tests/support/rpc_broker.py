@@ -127,6 +127,9 @@ class MemorySession:
     def remove(self, subscription_id: int) -> None:
         self._subscriptions.pop(subscription_id, None)
 
+    def push_to(self, offer: Any) -> None:
+        """All its frames come from `next_frames`."""
+
     def grant(self, credit_bytes: int) -> None:
         self._credit += credit_bytes
         self._wake.set()

@@ -311,6 +311,14 @@ class Http2Call:
             self._writer = connection.loop.create_future()
             await self._writer
 
+    def offer(self, message: bytes) -> bool:
+        if self._is_sending or self._state.is_ended:
+            return False
+        if not self._connection.write(self._state, message):
+            self._is_sending = True
+            self._connection.flush()
+        return True
+
     def stop(self) -> None:
         self._is_stopped = True
         _wake(self._reader)

@@ -10,27 +10,37 @@ part, but never the reserve of the others.
 
 Only subscriptions are looked at where something happened since, or whose turn it is to be read:
 what a record costs does not grow with the partitions that a stream reads.
+
+A stream that has caught up is not woken for a few fresh records. `WaitingReaders` calls `_push`,
+which offers the edge the same frames as those of the other streams at that place.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable
 from functools import partial
 from itertools import islice
-from typing import NamedTuple
 
-from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, RecordTooLargeError
-from logd_wire.isolation import Aborted
+from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB, MIB
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import Account, ByteBudget
+from logd.runtime.records.fetch_frames import (
+    FetchFrame,
+    Read,
+    Subscription,
+    error_frame,
+    frame_of,
+    read_some,
+    read_to_end,
+    too_large,
+)
 from logd.runtime.records.partition import Partition
-from logd.storage import LogView
+from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
 
 #: What a session may hold without asking the shared budget.
 RESERVE_BYTES = 128 * KIB
@@ -49,55 +59,17 @@ TURN_PUSHES = 64
 SHARE_BYTES_MIN = 4 * KIB
 #: Partitions that one push reads at most.
 READS_MAX = 256
-
-
-class FetchFrame(NamedTuple):
-    """Whole batches of one partition, or the error that ended its subscription."""
-
-    subscription_id: int
-    error: LogdError | None
-    records: bytes
-    high_watermark: int
-    log_start_offset: int
-    next_offset: int
-    leader_epoch: int
-    #: For a `read_committed` reader, where it is below the high watermark.
-    stable_end: int | None = None
-    aborted: Sequence[Aborted] = ()
-
-
-@dataclass(slots=True)
-class _Subscription:
-    """A stream's position in one partition."""
-
-    id: int
-    partition: Partition
-    offset: int
-    #: Called by the partition whenever there may be something new.
-    listener: Callable[[], None]
-    #: Whether its isolation level is `read_committed`.
-    committed: bool
-    #: Readable end and start offset that the client was told last.
-    told: tuple[int, int] = (-1, -1)
-    #: `Partition.appended_bytes` when this reader had caught up last, or as if it had.
-    seen_bytes: int = 0
-    #: Whether it got everything that there was when it was looked at last.
-    caught_up: bool = False
-
-    @property
-    def has_more(self) -> bool:
-        """Whether there is something to read, or to refuse."""
-        return not self.partition.is_ahead(self.offset, self.committed)
-
-
-#: One read to do: whose, of what, from which offset up to which. Taken on the loop.
-_Read = tuple[_Subscription, LogView, int, int]
+#: Frames that are offered at once.
+PUSHED_FRAMES_MAX = 128
 
 
 #: Finds the partition that a client names, or raises LogdError.
 FindPartition = Callable[[TopicPartitionId, int], Partition]
 #: Raises LogdError when a partition may not be read here any more.
 CheckPartition = Callable[[Partition], None]
+#: Sends frames without waiting, or returns False. They are shared, so each comes with the id of
+#: this stream's subscription, which replaces its own.
+Offer = Callable[[list[tuple[int, FetchFrame]]], bool]
 
 
 class FetchSession:
@@ -112,20 +84,22 @@ class FetchSession:
         clock: Clock,
         budget: ByteBudget,
         meter: ApiMeter,
+        readers: WaitingReaders,
     ) -> None:
+        self._readers = readers
         self._find = find
         self._check = check
         self._disk = disk
         self._clock = clock
         self._budget = Account(budget)
         self._meter = meter
-        self._subscriptions: dict[int, _Subscription] = {}
+        self._subscriptions: dict[int, Subscription] = {}
         #: Those that have more to read; who was served last is last.
-        self._behind: dict[int, _Subscription] = {}
+        self._behind: dict[int, Subscription] = {}
         #: How many of them the next push tries: few after one that had room for few.
         self._reads_max = READS_MAX
         #: Those to look at.
-        self._touched: dict[int, _Subscription] = {}
+        self._touched: dict[int, Subscription] = {}
         self._failed: list[FetchFrame] = []
         self._credit = 0
         #: Credit granted after data was pushed: so much has been read for sure.
@@ -138,6 +112,12 @@ class FetchSession:
         #: When there was something to read for the frames on their way; None: they are only news.
         self._read_from_ns: int | None = None
         self._wake = asyncio.Event()
+        self._offer: Offer | None = None
+        #: Whether `next_frames` waits with nothing to do, and whether `_push` is queued.
+        self._is_idle = self._is_queued = False
+        #: What the edge could not send at once, or a defect of `_push`: both for `next_frames`.
+        self._declined: list[FetchFrame] = []
+        self._defect: Exception | None = None
         self._closed = False
         self.configure(min_bytes=0, max_wait_ms=0, partition_max_bytes=0)
 
@@ -177,12 +157,12 @@ class FetchSession:
         try:
             led = self._find(TopicPartitionId(TopicId(topic_id), partition), leader_epoch)
         except LogdError as error:
-            self._failed.append(_error_frame(subscription_id, error, offset))
+            self._failed.append(error_frame(subscription_id, error, offset))
         else:
             listener = partial(self._touch, subscription_id)
             # What was there before this node began, or led, was not counted as it came.
             lacks_bytes = led.view.size_from(offset) if self._min_bytes > 1 else 0
-            self._subscriptions[subscription_id] = _Subscription(
+            self._subscriptions[subscription_id] = Subscription(
                 subscription_id,
                 led,
                 offset,
@@ -190,13 +170,68 @@ class FetchSession:
                 self._committed,
                 seen_bytes=led.appended_bytes - lacks_bytes,
             )
-            led.listen(listener)
+            self._readers.reads.join(led, listener)
             self._touch(subscription_id)
         self._wake.set()
 
     def _touch(self, subscription_id: int) -> None:
-        self._touched[subscription_id] = self._subscriptions[subscription_id]
-        self._wake.set()
+        subscription = self._touched[subscription_id] = self._subscriptions[subscription_id]
+        if not self._is_idle:
+            self._wake.set()
+        elif not self._is_queued:
+            self._is_queued = True
+            self._readers.queue(subscription.partition, self._push)
+
+    def push_to(self, offer: Offer) -> None:
+        """While `next_frames` waits, fresh frames go to `offer` first."""
+        self._offer = offer
+
+    def _push(self) -> None:
+        self._is_queued = False
+        if self._offer is None or not self._is_idle or self._wake.is_set():
+            return
+        begun_ns = self._clock.monotonic_ns()
+        try:
+            if frames := self._fresh_frames():
+                if self._offer(frames):
+                    self._meter.succeeded(self._clock.monotonic_ns() - begun_ns)
+                else:
+                    self._read_from_ns = begun_ns
+                    self._declined = [each._replace(subscription_id=own) for own, each in frames]
+        except Exception as error:
+            self._defect = error
+        if self._touched or self._declined or self._defect:
+            self._wake.set()
+
+    def _fresh_frames(self) -> list[tuple[int, FetchFrame]]:
+        """Whatever is not fresh, small and within the stream's limits stays touched."""
+        readers, frames = self._readers, []
+        left = room = min(self._credit, self._frame_bytes_max, RECENT_BYTES_MAX)
+        for item in self._touched.values():
+            if not item.caught_up or left <= 0:
+                break
+            place = item.partition, item.offset, item.committed
+            frame = readers.frames.get(place)
+            if frame is None:
+                try:
+                    self._check(item.partition)
+                    frame = read_to_end(readers.reads, item, RECENT_BYTES_MAX)
+                except LogdError:
+                    break
+                if frame is None:
+                    break
+                readers.frames[place] = frame
+            if len(frame.records) > left:
+                break
+            left -= len(frame.records)
+            frames.append((item.id, item.tell(frame)))
+            if len(frames) == PUSHED_FRAMES_MAX:
+                break
+        for own, _ in frames:
+            del self._touched[own]
+        self._credit -= room - left
+        readers.work += len(frames) + (room - left) // BYTES_PER_WORK
+        return frames
 
     def remove(self, subscription_id: int) -> None:
         """Stop reading; unknown ids are ignored (the subscription may have just failed)."""
@@ -204,7 +239,7 @@ class FetchSession:
         if subscription is not None:
             self._touched.pop(subscription_id, None)
             self._behind.pop(subscription_id, None)
-            subscription.partition.unlisten(subscription.listener)
+            self._readers.reads.leave(subscription.partition, subscription.listener)
 
     def end_refused(self, check: CheckPartition) -> None:
         """End each subscription for which `check` raises, also if it is idle or being read."""
@@ -213,7 +248,7 @@ class FetchSession:
                 check(subscription.partition)
             except LogdError as error:
                 self.remove(subscription.id)
-                self._failed.append(_error_frame(subscription.id, error, subscription.offset))
+                self._failed.append(error_frame(subscription.id, error, subscription.offset))
                 self._wake.set()
 
     def grant(self, credit_bytes: int) -> None:
@@ -221,13 +256,14 @@ class FetchSession:
         self._credit += credit_bytes
         if self._pushed:
             self._proven_bytes += credit_bytes
-        self._wake.set()
+        if not self._is_idle:
+            self._wake.set()
 
     def close(self) -> None:
         """Give everything back; `next_frames` then returns an empty list at once."""
-        self._closed = True
+        self._closed, self._offer = True, None
         for subscription in self._subscriptions.values():
-            subscription.partition.unlisten(subscription.listener)
+            self._readers.reads.leave(subscription.partition, subscription.listener)
         self._subscriptions.clear()
         self._touched.clear()
         self._behind.clear()
@@ -251,8 +287,19 @@ class FetchSession:
                 self._looked_ms = self._clock.monotonic_ms()
                 self._pushed = True
                 return frames
-            await self._wake.wait()
+            self._is_idle = (
+                bool(self._offer) and self._min_bytes == 1 and not (self._behind or self._touched)
+            )
+            try:
+                await self._wake.wait()
+            finally:
+                self._is_idle = False
             self._looked_ms = self._clock.monotonic_ms()
+            if self._defect is not None:
+                raise self._defect
+            if self._declined and not self._closed:
+                frames, self._declined = self._declined, []
+                return frames
         # Closed while a read was under way: what it borrowed goes back too.
         self._give_back()
         return []
@@ -278,7 +325,7 @@ class FetchSession:
                 self._check(subscription.partition)
             except LogdError as error:
                 self.remove(subscription.id)
-                frames.append(_error_frame(subscription.id, error, subscription.offset))
+                frames.append(error_frame(subscription.id, error, subscription.offset))
         return frames
 
     def _count_failures(self, frames: list[FetchFrame]) -> None:
@@ -308,7 +355,8 @@ class FetchSession:
         while not self._closed:
             now = min(room, RECENT_BYTES_MAX) if recent else room
             reads, share = self._plan(ready, now)
-            results = await self._disk.read(partial(_read_some, reads, share, now), recent=recent)
+            work = partial(read_some, self._readers.reads, reads, share, now)
+            results = await self._disk.read(work, recent=recent)
             is_full = len(results) < len(reads)
             self._reads_max = min(2 * len(results), READS_MAX) if is_full else READS_MAX
             sizes = [len(result[0]) for result in results if isinstance(result, tuple)]
@@ -327,7 +375,7 @@ class FetchSession:
             self._borrowed = room = size
         return []
 
-    def _are_recent(self, ready: list[_Subscription]) -> bool:
+    def _are_recent(self, ready: list[Subscription]) -> bool:
         """Whether all that these lack is little, and came since they were looked at last."""
         if self._clock.monotonic_ms() - self._looked_ms > RECENT_MS:
             return False
@@ -338,7 +386,7 @@ class FetchSession:
                 return False
         return True
 
-    def _plan(self, ready: list[_Subscription], room: int) -> tuple[list[_Read], int]:
+    def _plan(self, ready: list[Subscription], room: int) -> tuple[list[Read], int]:
         """Share `room` bytes among the partitions that have data; the rest waits its turn."""
         behind = max(len(self._behind), 1)
         large = min(room // FRAMES_PER_PUSH, room * TURN_PUSHES // behind)
@@ -350,7 +398,7 @@ class FetchSession:
         return reads, share
 
     def _frames(
-        self, reads: list[_Read], results: list[tuple[bytes, int] | LogdError]
+        self, reads: list[Read], results: list[tuple[bytes, int] | LogdError]
     ) -> list[FetchFrame]:
         """What was read; those of `reads` that were not come first next time."""
         frames = []
@@ -360,7 +408,7 @@ class FetchSession:
                 frames.append(self._frame(read, result))
         return frames
 
-    def _ready(self) -> list[_Subscription]:
+    def _ready(self) -> list[Subscription]:
         """Queue those that have got something to read; return those whose turn it is."""
         for subscription in list(self._touched.values()):
             if subscription.has_more:
@@ -395,50 +443,25 @@ class FetchSession:
             return wanted
         return RESERVE_BYTES
 
-    def _frame(self, read: _Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
+    def _frame(self, read: Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
         subscription, view, offset, limit_offset = read
         if isinstance(result, LogdError):
             self.remove(subscription.id)
             error = subscription.partition.read_failed(result)
-            return _error_frame(subscription.id, error, offset)
+            return error_frame(subscription.id, error, offset)
         records, next_offset = result
         if len(records) > self._batch_bytes_max:
             self.remove(subscription.id)
-            return _error_frame(subscription.id, _too_large(len(records), next_offset), offset)
+            return error_frame(subscription.id, too_large(len(records), next_offset), offset)
         self._credit -= len(records)
-        subscription.partition.traffic.fetched(next_offset - offset, len(records))
-        subscription.offset = next_offset
+        aborted = view.aborted(offset, next_offset) if subscription.committed else ()
         # What has come during the read is recent too.
         subscription.caught_up = next_offset >= limit_offset
+        frame = subscription.tell(frame_of(subscription, records, next_offset, aborted))
         self._behind.pop(subscription.id, None)
         if subscription.has_more:
             self._behind[subscription.id] = subscription
-        aborted = view.aborted(offset, next_offset) if subscription.committed else ()
-        return self._told(subscription, records, aborted)
-
-    def _told(
-        self, subscription: _Subscription, records: bytes, aborted: Sequence[Aborted] = ()
-    ) -> FetchFrame:
-        partition = subscription.partition
-        end = partition.readable_end(subscription.committed)
-        high_watermark, start = partition.high_watermark, partition.view.start_offset
-        subscription.told = (end, start)
-        if subscription.offset >= high_watermark:
-            subscription.seen_bytes = partition.appended_bytes
-            subscription.caught_up = True
-        offset, epoch = subscription.offset, partition.leader_epoch
-        stable_end = end if end < high_watermark else None
-        return FetchFrame(
-            subscription.id,
-            None,
-            records,
-            high_watermark,
-            start,
-            offset,
-            epoch,
-            stable_end,
-            aborted,
-        )
+        return frame
 
     def _news(self) -> list[FetchFrame]:
         """Leave alone who has everything; frames without records for those who do not know it."""
@@ -454,38 +477,6 @@ class FetchSession:
             end = partition.readable_end(subscription.committed)
             is_new = subscription.told != (end, partition.view.start_offset)
             if is_new and 0 <= end <= subscription.offset <= partition.high_watermark:
-                frames.append(self._told(subscription, b""))
+                frame = frame_of(subscription, b"", subscription.offset, ())
+                frames.append(subscription.tell(frame))
         return frames
-
-
-def _error_frame(subscription_id: int, error: LogdError, offset: int) -> FetchFrame:
-    return FetchFrame(subscription_id, error, b"", -1, -1, offset, -1)
-
-
-def _too_large(size: int, next_offset: int) -> LogdError:
-    error = RecordTooLargeError(
-        f"the next batch has {size} bytes, more than this client reads",
-        code=ErrorCode.BATCH_TOO_LARGE,
-        hint=f"upgrade the client, or seek to offset {next_offset}",
-    )
-    error.next_offset = next_offset
-    return error
-
-
-def _read_some(
-    reads: list[_Read], bytes_max: int, room: int
-) -> list[tuple[bytes, int] | LogdError]:
-    """Read one frame of each while another like the last fits into `room`; on a reader thread. A
-    batch comes whole, however large: the last frame alone may go beyond the room."""
-    results: list[tuple[bytes, int] | LogdError] = []
-    for _, view, offset, limit_offset in reads:
-        try:
-            result = view.read(offset, bytes_max=min(bytes_max, room), limit_offset=limit_offset)
-        except LogdError as error:
-            results.append(error)
-            continue
-        results.append(result)
-        room -= len(result.records)
-        if room < len(result.records):
-            break
-    return results

@@ -30,6 +30,7 @@ from logd.runtime.records.fetch_session import (
     FetchSession,
 )
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.waiting_readers import WaitingReaders
 from logd.storage import LogConfig, MemoryFiles, create_log
 from tests.support.loops import settle
 from tests.support.partitions import alone
@@ -74,6 +75,10 @@ class Node:
         self.disk = InlineDisk()
         self.budget = ByteBudget(budget_bytes)
         self.now_ms = 0
+        self.clock: Any = SimpleNamespace(
+            monotonic_ms=lambda: self.now_ms, monotonic_ns=lambda: self.now_ms * 1_000_000
+        )
+        self.readers = WaitingReaders(self.clock)
         self.traffic, self.meter = Traffic(), ApiMeter()
         self.partitions: dict[TopicPartitionId, Partition] = {}
 
@@ -93,16 +98,14 @@ class Node:
 
     def session(self, check: CheckPartition = Partition.check_readable) -> FetchSession:
         disk: Any = self.disk
-        clock: Any = SimpleNamespace(
-            monotonic_ms=lambda: self.now_ms, monotonic_ns=lambda: self.now_ms * 1_000_000
-        )
         return FetchSession(
             find=self._find,
             check=check,
             disk=disk,
-            clock=clock,
+            clock=self.clock,
             budget=self.budget,
             meter=self.meter,
+            readers=self.readers,
         )
 
     def _find(self, key: TopicPartitionId, _leader_epoch: int) -> Partition:
