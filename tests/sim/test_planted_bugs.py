@@ -40,7 +40,7 @@ BUGS = (
         "        points = written.points\n",
         "        points = written.points\n"
         "        for operation in self.operations:\n"
-        "            if operation.is_append and operation.result is not None:\n"
+        "            if operation.is_append and operation.results:\n"
         "                operation.answer()\n",
         "power_loss",
         "ack-before-sync",

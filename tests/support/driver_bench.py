@@ -99,6 +99,7 @@ class FakeLog:
 
     def __init__(self) -> None:
         self.written = 0
+        self.runs: list[int] = []
         self.fail_append: OSError | None = None
         self.fail_sync: OSError | None = None
         self.synced: list[int] = []
@@ -110,11 +111,12 @@ class FakeLog:
             start_offset=0, durable_end_offset=self.durable_end, written_end_offset=self.written
         )
 
-    def append(self, _batch: bytes, _header: Any, *, leader_epoch: int, now_ms: int) -> int:
+    def append_run(self, batches, _headers, _leader_epoch, _now_ms) -> list[Offset]:
         if self.fail_append is not None:
             raise self.fail_append
-        self.written += 1
-        return Offset(self.written - 1)
+        self.runs.append(len(batches))
+        self.written += len(batches)
+        return [Offset(each) for each in range(self.written - len(batches), self.written)]
 
     def prepare_sync(self) -> SimpleNamespace | None:
         end = self.written
@@ -155,10 +157,11 @@ class Target:
         if batch == b"refused":
             raise InvalidRecordError("not this one")
 
-    def settle(self, queued: QueuedAppend, appended: Any) -> None:
-        self.answered_bytes += len(queued.batch)
-        self.durable_when_answered.append(self.log.view.durable_end_offset)
-        queued.reply(appended)
+    def settle(self, queued: QueuedAppend) -> None:
+        for (batch, _, _, reply, _), appended in zip(queued.entries, queued.results, strict=True):
+            self.answered_bytes += len(batch)
+            self.durable_when_answered.append(self.log.view.durable_end_offset)
+            reply(appended)
 
     def written(self) -> None:
         self.told_written.append(self.log.view.written_end_offset)
@@ -169,7 +172,7 @@ class Target:
 
 def append(driver, target, batch, header, control=None) -> asyncio.Future[Any]:
     answer = asyncio.get_running_loop().create_future()
-    driver.submit(QueuedAppend(target, batch, header, 0, -1, reply_to(answer), len(batch), control))
+    driver.append(target, 0, (batch, header, -1, reply_to(answer), None), control)
     return answer
 
 

@@ -130,8 +130,8 @@ MUTANTS = (
     Mutant(
         "duplicates-told-as-written",
         "records/disk_operations",
-        " and not each.result.duplicate",
-        "",
+        "if not result.duplicate:",
+        "if result:",
         f"{_COUNTER}::test_duplicates_and_refused_batches_are_not_told",
     ),
 )

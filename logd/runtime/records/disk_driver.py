@@ -1,6 +1,6 @@
 """The one writer of a data directory: gathers appends into rounds, syncs, acknowledges.
 
-A round is everything that queued up while the last one ran:
+A round is what queued up while the last one ran, as far as `disk_queue` lets it in:
 
     gather -> write all batches -> sync the journal, and logs with large batches -> answer
            +-> work apart, beside the rounds: what touches one log and waits for the disk
@@ -20,21 +20,27 @@ after it, nothing is tried again, the node stops (`on_fatal`).
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Callable, Sequence
 from contextvars import copy_context
 from typing import Protocol, TypeVar
 
+from logd_wire.batch import CONTROL_BIT
 from logd_wire.errors import DataLossError, OutcomeUnknownError, StorageFailedError
 
 from logd.runtime.ports import Disk, Spawn
+from logd.runtime.records.control_types import ControlType
 from logd.runtime.records.disk_operations import (
+    RUN_BATCHES_MAX,
+    RUN_BYTES_MAX,
+    Entry,
     Operation,
+    QueuedAppend,
     QueuedCall,
     QueuedCopy,
     Reply,
     WrittenLog,
 )
+from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_rounds import Rounds
 from logd.runtime.records.disk_writing import Writing
 from logd.runtime.records.journal_checkpoints import JournalCheckpoints
@@ -51,8 +57,6 @@ from logd.storage import (
 
 T = TypeVar("T")
 
-#: A round takes no more than this from the queue, so that the first answer is not kept waiting.
-ROUND_BYTES_MAX = 64 * 1024 * 1024
 #: How long a durable end waits for others to share a sync of the ledger with.
 LEDGER_DELAY_MS = 50
 
@@ -92,11 +96,18 @@ class DiskDriver:
         self._ledger = ledger
         self._clock = clock
         self._on_fatal = on_fatal
-        self._queue: deque[Operation] = deque()
+        self._apart = WorkApart(disk, self._resume)
+        self._queue = DiskQueue(self._apart)
         writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self.shortage = writing.shortage
-        self._rounds = Rounds(disk, writing, self._queue, self._owe_ledger, self._next)
-        self._apart = WorkApart(disk, self._resume)
+        self._rounds = Rounds(
+            disk,
+            writing,
+            self._queue,
+            now_ms=clock.monotonic_ms,
+            on_durable=self._owe_ledger,
+            on_end=self._next,
+        )
         self._ledger_due: dict[LogKey, int] = {}
         #: When the oldest of those ends is to be in the ledger; a timer that rings by then.
         self._ledger_ms = 0
@@ -113,7 +124,12 @@ class DiskDriver:
     @property
     def waiting(self) -> int:
         """Batches and other work in the queue."""
-        return len(self._queue) + self._apart.waiting
+        return sum(each.count or 1 for each in self._queue.operations) + self._apart.waiting
+
+    @property
+    def queued_batches(self) -> int:
+        """Batches that wait for a round, without copies. It takes constant time."""
+        return self._queue.batches
 
     @property
     def busy_ms(self) -> int:
@@ -137,9 +153,31 @@ class DiskDriver:
         if self._rounds.failure is not None:
             operation.fail(self._stopped_error())
             return
-        self._queue.append(operation)
+        self._queue.add(operation)
         if self._rests:
             self._stir()
+
+    def append(
+        self, target: WrittenLog, leader_epoch: int, entry: Entry, control: ControlType | None
+    ) -> None:
+        """Queue a batch: in the run that waits for its log, or as a new `QueuedAppend`."""
+        queue = self._queue
+        run = queue.open_runs.get(target)
+        if (
+            run is not None
+            and run.leader_epoch == leader_epoch
+            and run.count < RUN_BATCHES_MAX
+            and (size := run.size + len(entry[0])) <= RUN_BYTES_MAX
+            and size <= self._rounds.room
+            and control is None
+            and not entry[1].attributes & CONTROL_BIT
+        ):
+            run.entries.append(entry)
+            run.size = size
+            run.count += 1
+            queue.batches += 1
+        else:
+            self.submit(QueuedAppend(target, leader_epoch, entry, control))
 
     def call(
         self,
@@ -166,7 +204,9 @@ class DiskDriver:
     ) -> asyncio.Future[T]:
         """As `call`, for work that itself touches no file: done at once while the writer rests."""
         is_busy = (
-            bool(self._queue) or self._apart.is_busy(target) or self._round_from_ms is not None
+            bool(self._queue.operations)
+            or self._apart.is_busy(target)
+            or self._round_from_ms is not None
         )
         if sync or is_busy or self.failed:
             return self.call(work, target, sync=sync)
@@ -265,7 +305,7 @@ class DiskDriver:
             if self._rounds.failure is None:
                 if follows_round and self._checkpoints is not None:
                     self._checkpoints.begin_if_due(self._spawn)
-                if self._queue and (operations := self._gather()):
+                if self._queue.operations and (operations := self._gather()):
                     self._begin(operations)
                     return
                 if self._rest():
@@ -293,29 +333,7 @@ class DiskDriver:
         self._stir()
 
     def _gather(self) -> list[Operation]:
-        """Take what the next round does; work apart begins, and what is for its logs is held."""
-        operations: list[Operation] = []
-        queue, size = self._queue, 0
-        #: Logs that the round touches; None stands for any.
-        touched: set[WrittenLog | None] = set()
-        apart = self._apart.under_way
-        while queue and size < ROUND_BYTES_MAX and len(touched) < self.handles.round_max:
-            operation = queue[0]
-            target = operation.target
-            call = operation if isinstance(operation, QueuedCall) and operation.apart else None
-            if (target is None and apart) or (call is not None and None in touched):
-                break
-            queue.popleft()
-            if apart and target is not None and self._apart.is_busy(target):
-                self._apart.hold(operation)
-            elif call is not None and target not in touched:
-                self._apart.begin(call, self._spawn)
-                apart = True
-            else:
-                touched.add(target)
-                operations.append(operation)
-                size += operation.size
-        return operations
+        return self._queue.take_round(self._rounds.waited_ms, self.handles.round_max, self._spawn)
 
     def _resume(self, operations: Sequence[Operation]) -> None:
         """Work apart is done: what was queued for its log goes on, before what came later."""
@@ -323,7 +341,7 @@ class DiskDriver:
             for operation in operations:
                 operation.fail(self._stopped_error())
             return
-        self._queue.extendleft(reversed(operations))
+        self._queue.put_first(operations)
         self._stir()
 
     def _begin(self, operations: list[Operation]) -> None:
@@ -352,8 +370,8 @@ class DiskDriver:
         )
         for operation in self._rounds.operations:
             operation.fail(unknown)
-        while self._queue:
-            self._queue.popleft().fail(self._stopped_error())
+        while self._queue.operations:
+            self._queue.pop().fail(self._stopped_error())
         self._on_fatal(error)
 
     def _stopped_error(self) -> StorageFailedError:

@@ -1,16 +1,17 @@
-"""What waits for the writer of a data directory, and in which order it may be done."""
+"""What waits for the writer of a data directory."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, ClassVar, Protocol, TypeVar
+from typing import Any, ClassVar, Final, Protocol, TypeVar
 
 from logd_wire import BatchHeader
-from logd_wire.errors import LogdError
+from logd_wire.batch import CONTROL_BIT
+from logd_wire.errors import LogdError, StorageFullError
+from logd_wire.limits import KIB
 from logd_wire.records import Buffer
 from logd_wire.timestamps import with_max_timestamp
 
@@ -19,12 +20,19 @@ from logd.storage import Appended, AppendTimes, LogKey, PartitionLog, append_cop
 
 T = TypeVar("T")
 
-#: Takes a batch as it was queued, without its offset stamped in; where it lies; and its
-#: `QueuedAppend.options`.
+#: A run grows no larger, because a round takes it whole and a full disk refuses it whole.
+RUN_BATCHES_MAX: Final = 64
+RUN_BYTES_MAX: Final = 256 * KIB
+
+#: Takes a batch as it was queued, without its offset stamped in; where it lies; and the options
+#: of its `Entry`.
 WriteListener = Callable[[Buffer, Appended, Any], None]
 Decide = Callable[[], None]
 #: Gets a result or its error, once and on the loop. A future would cost a turn of the loop more.
 Reply = Callable[[T | LogdError], None]
+#: A verified batch, its header, acks, reply and options. The options are what its submitter has
+#: read from the batch, for the write listeners.
+Entry = tuple[Buffer, BatchHeader, int, Reply[Any], object]
 
 
 def reply_to(future: asyncio.Future[T]) -> Reply[T]:
@@ -79,8 +87,8 @@ class WrittenLog(Protocol):
         """Refuse a batch for its corrected header; on the writer. Raises LogdError."""
         ...
 
-    def settle(self, queued: QueuedAppend, appended: Appended) -> None:
-        """Call `queued.reply`, now or later; called on the loop once the batch is as
+    def settle(self, queued: QueuedAppend) -> None:
+        """Call the reply of each entry, now or later; called on the loop once the run is as
         durable here as the topic promises."""
         ...
 
@@ -93,52 +101,105 @@ class WrittenLog(Protocol):
         ...
 
 
-@dataclass(slots=True, eq=False)
 class QueuedAppend:
-    """A verified batch on its way to the disk. `target.settle` replies, unless it fails."""
+    """A run of batches on their way to one log. `target.settle` replies to those that are written.
 
-    target: WrittenLog
-    batch: Buffer
-    header: BatchHeader
-    leader_epoch: int
-    acks: int
-    reply: Reply[Any]
-    size: int
-    #: None for a producer's batch, and for any other that has no more rights than that.
-    control: ControlType | None = None
-    #: What its submitter has read from the batch, for the write listeners.
-    options: object = None
-    result: Appended | None = None
-    is_answered: bool = False
+    `control` is None for producers' batches, and for any other that has no more rights than those.
+    """
+
+    __slots__ = (
+        "control",
+        "count",
+        "entries",
+        "is_answered",
+        "leader_epoch",
+        "refused",
+        "results",
+        "size",
+        "takes_more",
+        "target",
+    )
     is_append: ClassVar[bool] = True
     is_copy: ClassVar[bool] = False
+
+    def __init__(
+        self, target: WrittenLog, leader_epoch: int, first: Entry, control: ControlType | None
+    ) -> None:
+        self.target = target
+        self.leader_epoch = leader_epoch
+        self.control = control
+        #: A control batch is a run of its own.
+        self.takes_more = control is None and not first[1].attributes & CONTROL_BIT
+        self.entries = [first]
+        self.count, self.size = 1, len(first[0])
+        #: `perform` moves refused batches out of `entries`, and gives the others a result each.
+        self.refused: list[tuple[Reply[Any], LogdError]] = []
+        self.results: Sequence[Appended] = ()
+        self.is_answered = False
 
     @property
     def waits_for_sync(self) -> bool:
         return self.target.sync_before_ack
 
     def perform(self, now_ms: int) -> None:
-        """On the writer. Raises LogdError and OSError."""
-        target, header = self.target, self.header
-        if target.checks_records and not header.is_control:
-            target.check_records(self.batch)
-        if header.max_timestamp < header.base_timestamp and not header.is_control:
-            self.batch, self.header = with_max_timestamp(self.batch, header)
-            target.check_timestamps(self.header)
-        self.result = target.log.append(
-            self.batch, self.header, leader_epoch=self.leader_epoch, now_ms=now_ms
-        )
+        """On the writer. Raises the LogdError or OSError that concerns the whole run."""
+        target = self.target
+        for entry in self.entries:
+            if target.checks_records or entry[1].max_timestamp < entry[1].base_timestamp:
+                self.entries = self._sift([self._checked(each) for each in self.entries])
+                break
+        batches, headers = [], []
+        for entry in self.entries:
+            batches.append(entry[0])
+            headers.append(entry[1])
+        results = target.log.append_run(batches, headers, self.leader_epoch, now_ms)
+        self.results = self._sift(results)
+        if results and not self.results and isinstance(results[-1], StorageFullError):
+            # The round notes the shortage.
+            raise results[-1]
+
+    def _checked(self, entry: Entry) -> Entry | LogdError:
+        target, batch, header = self.target, entry[0], entry[1]
+        if header.is_control:
+            return entry
+        try:
+            if target.checks_records:
+                target.check_records(batch)
+            if header.max_timestamp < header.base_timestamp:
+                batch, header = with_max_timestamp(batch, header)
+                target.check_timestamps(header)
+        except LogdError as error:
+            return error.with_traceback(None)
+        return batch, header, entry[2], entry[3], entry[4]
+
+    def _sift(self, results: list[T | LogdError]) -> list[T]:
+        """Refuse the entries whose result is an error; returns the other results."""
+        passed = [each for each in results if not isinstance(each, LogdError)]
+        if len(passed) < len(results):
+            entries, self.entries = self.entries, []
+            for entry, result in zip(entries, results, strict=True):
+                if isinstance(result, LogdError):
+                    self.refused.append((entry[3], result))
+                else:
+                    self.entries.append(entry)
+        return passed
+
+    def answer_refused(self) -> None:
+        refused, self.refused = self.refused, []
+        for reply, error in refused:
+            reply(error)
 
     def answer(self) -> None:
         if not self.is_answered:
-            assert self.result is not None, "an append is answered once it has a result"
             self.is_answered = True
-            self.target.settle(self, self.result)
+            self.target.settle(self)
 
     def fail(self, error: LogdError) -> None:
         if not self.is_answered:
             self.is_answered = True
-            self.reply(error)
+            self.answer_refused()
+            for entry in self.entries:
+                entry[3](error)
 
 
 @dataclass(slots=True, eq=False)
@@ -159,6 +220,8 @@ class QueuedCopy:
     size: int
     end_offset: int = -1
     is_answered: bool = False
+    #: Only its size counts towards a round, so that the positions of a frame share their answer.
+    count: ClassVar[int] = 0
     is_append: ClassVar[bool] = True
     is_copy: ClassVar[bool] = True
 
@@ -192,6 +255,7 @@ class QueuedCall:
     #: It touches the log of `target` alone, and mostly waits for the disk.
     apart: bool = False
     result: Any = None
+    count: ClassVar[int] = 0
     size: ClassVar[int] = 0
     is_append: ClassVar[bool] = False
     is_copy: ClassVar[bool] = False
@@ -217,40 +281,31 @@ def deciding_logs(operations: Iterable[Operation]) -> dict[WrittenLog, Decide]:
     for each in operations:
         if isinstance(each, QueuedAppend) and (target := each.target) not in asked:
             decider = target.decider
-            if decider is not None and target.sync_before_ack and not each.header.is_control:
+            if decider is not None and target.sync_before_ack and each.takes_more:
                 asked.add(target)
                 if decide := decider.decision_before_sync():
                     deciding[target] = decide
     return deciding
 
 
-def take_decisions(queue: deque[Operation], logs: Collection[WrittenLog]) -> list[Operation]:
-    """Take the decisions for these logs that no other work on their log is queued before.
-
-    They pass the batches of producers, if their type allows that.
-    """
-    taken: list[Operation] = []
-    for each in queue:
-        if not isinstance(each, QueuedAppend):
-            if each.target is None or each.target in logs:
-                break
-        elif each.control is not None and each.control.overtakes and each.target in logs:
-            taken.append(each)
-    for each in taken:
-        queue.remove(each)
-    return taken
-
-
 def announce_appends(operations: Iterable[Operation]) -> None:
-    """Tell write listeners where a round's batches lie, then publish logs that need no sync."""
+    """Answer refused batches, tell write listeners of the others, publish what needs no sync."""
     unsynced: dict[WrittenLog, None] = {}
     for each in operations:
         if isinstance(each, QueuedAppend):
             target = each.target
-            if target.write_listeners and each.result is not None and not each.result.duplicate:
-                for listener in tuple(target.write_listeners):
-                    listener(each.batch, each.result, each.options)
+            if each.refused:
+                each.answer_refused()
+            if target.write_listeners and each.results:
+                _tell_listeners(each)
             if not target.sync_before_ack:
                 unsynced[target] = None
     for target in unsynced:
         target.published()
+
+
+def _tell_listeners(run: QueuedAppend) -> None:
+    for (batch, _, _, _, options), result in zip(run.entries, run.results, strict=True):
+        if not result.duplicate:
+            for listener in tuple(run.target.write_listeners):
+                listener(batch, result, options)

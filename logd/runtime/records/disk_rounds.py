@@ -12,7 +12,6 @@ woken only for `done`.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -24,8 +23,8 @@ from logd.runtime.records.disk_operations import (
     WrittenLog,
     announce_appends,
     deciding_logs,
-    take_decisions,
 )
+from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_writing import Points, Writing, Written, prepare_syncs, run_all
 from logd.storage import LogKey
 
@@ -46,13 +45,20 @@ class Rounds:
         self,
         disk: Disk,
         writing: Writing,
-        queue: deque[Operation],
+        queue: DiskQueue,
+        *,
+        now_ms: Callable[[], int],
         on_durable: Callable[[WrittenLog, int], None],
         on_end: Callable[[], None],
     ) -> None:
         self._disk = disk
         self.writing = writing
         self._queue = queue
+        self._now_ms = now_ms
+        #: How long the last round took from the end of its writes to the news of its last sync.
+        self.waited_ms = self._written_ms = 0
+        #: The bytes that it left above the free-space floor.
+        self.room = 0
         self._on_durable = on_durable
         self._on_end = on_end
         self.failure: BaseException | None = None
@@ -90,6 +96,7 @@ class Rounds:
         except Exception as error:
             self.failure = self.failure or error
             return None, False
+        self._written_ms, self.room = self._now_ms(), written.room
         points = written.points
         if written.journaled:
             sync = written.frame.run if written.frame else None
@@ -116,6 +123,7 @@ class Rounds:
                 self._tell_listeners()
                 self._write_decisions()
                 return
+            self.waited_ms = self._now_ms() - self._written_ms
             if not self._is_announced:
                 self._announce()
             if self.failure is None:
@@ -129,7 +137,7 @@ class Rounds:
         deciding, self._deciding = self._deciding, {}
         for decide in deciding.values():
             decide()
-        self._unwritten = take_decisions(self._queue, deciding)
+        self._unwritten = self._queue.take_decisions(deciding)
         self.operations = [*self.operations, *self._unwritten]
         self._disk.write_then_sync(self)
 
@@ -188,6 +196,7 @@ class Rounds:
             if self.is_stopped:
                 return
             self.failure = self.failure or error
+            self.waited_ms = self._now_ms() - self._written_ms
             try:
                 if then is not None and self.failure is None:
                     then(future.result())

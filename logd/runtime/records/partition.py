@@ -43,7 +43,7 @@ from logd.runtime.records.refusals import (
     other_epoch,
 )
 from logd.runtime.records.replica import Replica, ReplicaContext
-from logd.storage import Appended, AppendedWithTime, LogKey, PartitionLog
+from logd.storage import AppendedWithTime, LogKey, PartitionLog
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,49 +166,45 @@ class Partition(Replica):
     ) -> None:
         """Check a batch as `check_batch` does, and queue it; a refusal is raised, as LogdError.
 
-        `QueuedAppend` explains `control` and `options`.
+        `QueuedAppend` explains `control`, and `Entry` the `options`.
         """
         if not self.is_led_here or leader_epoch not in (-1, self.leader_epoch):
             self.check_led_here()
             self.check_epoch(leader_epoch)
         if acks == -1 and len(self.state.isr) < self.min_isr:
             raise self._too_few(after=False)
-        header, size = check_batch(self.name, self.config, records, header, own), len(records)
+        header = check_batch(self.name, self.config, records, header, own)
         bound_ms = self._context.wall_ms() + self.config.message_timestamp_after_max_ms
         if header.max_timestamp > bound_ms or header.base_timestamp > bound_ms:
             self.check_timestamps(header)
-        self.appended_bytes += size
-        epoch = self.leader_epoch
-        self._driver.submit(
-            QueuedAppend(self, records, header, epoch, acks, reply, size, control, options)
-        )
+        self.appended_bytes += len(records)
+        entry = (records, header, acks, reply, options)
+        self._driver.append(self, self.leader_epoch, entry, control)
 
-    def settle(self, queued: QueuedAppend, appended: Appended) -> None:
-        base_offset, next_offset, time_ms, duplicate = appended
-        if duplicate:
-            self.traffic.duplicates += not queued.header.is_control
-        elif not queued.header.attributes & CONTROL_BIT:
-            self.traffic.produced(next_offset - base_offset, queued.size)
-        if queued.leader_epoch != self.leader_epoch:
-            queued.reply(appended_then(str(self._moved())))
-            return
-        replicas = len(self.state.isr) if queued.acks == -1 else 1
-        outcome = ProduceOutcome(
-            base_offset,
-            self.leader_epoch,
-            time_ms,
-            self.sync_before_ack,
-            replicas,
-            self.log.start_offset,
-            duplicate,
-            time_ms if isinstance(appended, AppendedWithTime) else -1,
-        )
-        if queued.acks != -1 or next_offset <= self.high_watermark:
-            queued.reply(outcome)
-        elif replicas < self.min_isr:
-            queued.reply(self._too_few(after=True))
-        else:
-            self._waiting.wait(next_offset, outcome, queued.reply)
+    def settle(self, queued: QueuedAppend) -> None:
+        epoch, synced, start = self.leader_epoch, self.sync_before_ack, self.log.start_offset
+        in_sync, results = len(self.state.isr), iter(queued.results)
+        for batch, header, acks, reply, _ in queued.entries:
+            base_offset, next_offset, time_ms, duplicate = appended = next(results)
+            if duplicate:
+                self.traffic.duplicates += not header.is_control
+            elif not header.attributes & CONTROL_BIT:
+                self.traffic.produced(next_offset - base_offset, len(batch))
+            if queued.leader_epoch != self.leader_epoch:
+                reply(appended_then(str(self._moved())))
+                continue
+            replicas = in_sync if acks == -1 else 1
+            stamp_ms = time_ms if type(appended) is AppendedWithTime else -1
+            outcome = tuple.__new__(
+                ProduceOutcome,
+                (base_offset, epoch, time_ms, synced, replicas, start, duplicate, stamp_ms, None),
+            )
+            if acks != -1 or next_offset <= self.high_watermark:
+                reply(outcome)
+            elif replicas < self.min_isr:
+                reply(self._too_few(after=True))
+            else:
+                self._waiting.wait(next_offset, outcome, reply)
 
     def check_records(self, batch: Buffer) -> None:
         check_records(self.name, self.config, batch)

@@ -18,7 +18,7 @@ class QueuedMarker(QueuedAppend):
     Otherwise it is answered when all that the log holds is committed: it may be there already.
     """
 
-    __slots__ = ("_ended_epoch",)
+    __slots__ = ("_marker",)
 
     def __init__(
         self,
@@ -30,13 +30,13 @@ class QueuedMarker(QueuedAppend):
     ) -> None:
         batch = encode_marker(marker.producer_id, marker.epoch, marker.commit, coordinator_epoch)
         header, control = read_header(batch), COMMIT_MARKER if marker.commit else ABORT_MARKER
-        super().__init__(target, batch, header, leader_epoch, -1, reply, len(batch), control)
-        self._ended_epoch = marker.ended_epoch
+        super().__init__(target, leader_epoch, (batch, header, -1, reply, None), control)
+        self._marker = marker
 
     def perform(self, now_ms: int) -> None:
         log = self.target.log
-        found = log.transactions.get(self.header.producer_id)
-        if found is not None and found.epoch == self._ended_epoch:
+        found = log.transactions.get(self._marker.producer_id)
+        if found is not None and found.epoch == self._marker.ended_epoch:
             super().perform(now_ms)
         else:
-            self.result = Appended(log.written_end, log.written_end, now_ms, duplicate=True)
+            self.results = [Appended(log.written_end, log.written_end, now_ms, duplicate=True)]

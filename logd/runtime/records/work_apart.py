@@ -38,7 +38,7 @@ class WorkApart:
     @property
     def waiting(self) -> int:
         """How much is held."""
-        return sum(map(len, self._held.values()))
+        return sum(each.count or 1 for held in self._held.values() for each in held)
 
     def is_busy(self, log: WrittenLog) -> bool:
         return id(log) in self._held

@@ -49,6 +49,7 @@ ELECTIONS = "logd/metadata/elections.py"
 SERVER = "logd/runtime/replicas/replica_server.py"
 FEED = "logd/runtime/replicas/replica_feed.py"
 FETCHER = "logd/runtime/replicas/replica_fetcher.py"
+DISK_QUEUE = "logd/runtime/records/disk_queue.py"
 DRIVER = "logd/runtime/records/disk_driver.py"
 REWRITE = "logd/storage/cleaner/rewrite.py"
 PARTITION_TESTS = ("tests/unit/runtime/test_partition.py",)
@@ -173,14 +174,14 @@ BUGS = (
     ),
     Bug(
         "an epoch overtakes what is queued for its log",
-        DRIVER,
+        DISK_QUEUE,
         "call is not None and target not in touched",
         "call is not None",
         DRIVER_TESTS,
     ),
     Bug(
         "a batch overtakes the epoch that it is to belong to",
-        DRIVER,
+        DISK_QUEUE,
         "target is not None and self._apart.is_busy(target):",
         "target is None and touches_any:",
         DRIVER_TESTS,

@@ -16,7 +16,7 @@ from logd_wire.errors import (
     StorageFullError,
 )
 
-from logd.runtime.records.disk_driver import ROUND_BYTES_MAX
+from logd.runtime.records.disk_queue import ROUND_BYTES
 from logd.storage import Ledger, MemoryFiles
 from tests.sim.rot import corrupt
 from tests.support.driver_bench import Bench, Target, append_copied
@@ -123,8 +123,8 @@ async def test_a_damaged_copy_is_refused_and_nothing_else(copied_bench: CopiedBe
 async def test_a_round_takes_no_more_copied_bytes_than_appended_ones(
     copied_bench: CopiedBench,
 ) -> None:
-    bench, batches = copied_bench, bytes(ROUND_BYTES_MAX // 2)
-    bench.free_bytes = 10 * ROUND_BYTES_MAX
+    bench, batches = copied_bench, bytes(ROUND_BYTES // 2)
+    bench.free_bytes = 10 * ROUND_BYTES
     waiting = [append_copied(bench.driver, bench.target, batches, 0) for _ in range(3)]
     await bench.finish(*waiting)
     assert bench.disk.writes == 2, "two fill a round"

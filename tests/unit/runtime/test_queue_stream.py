@@ -57,7 +57,7 @@ def copied(batches):
 
 
 def appended(batch, control=None):
-    return QueuedAppend(None, batch, read_header(batch), 0, -1, None, len(batch), control)
+    return QueuedAppend(None, 0, (batch, read_header(batch), -1, None, None), control)
 
 
 @pytest.mark.parametrize(

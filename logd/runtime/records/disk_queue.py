@@ -1,0 +1,137 @@
+"""The writer's queue: it joins batches into runs, and chooses what each round does.
+
+A round takes the oldest operations up to its limit, so nothing starves. It then takes the short
+runs of other logs out of the backlog. The operations of one log never change their order.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection, Sequence
+from itertools import islice
+from typing import Final
+
+from logd_wire.limits import MIB
+
+from logd.runtime.ports import Spawn
+from logd.runtime.records.disk_operations import Operation, QueuedAppend, QueuedCall, WrittenLog
+from logd.runtime.records.work_apart import WorkApart
+
+#: The work of a round on a quick disk, in batches: a few milliseconds of CPU time.
+ROUND_BATCHES: Final = 256
+#: What a round takes on top for each millisecond that the last one waited for its syncs. It exceeds
+#: what the loop can accept in that time, so that a slow disk loses no throughput.
+BATCHES_PER_WAITED_MS: Final = 128
+#: Large batches of this size together are as much work as ROUND_BATCHES small ones.
+ROUND_BYTES: Final = 8 * MIB
+_BYTES_PER_BATCH: Final = ROUND_BYTES // ROUND_BATCHES
+ROUND_BYTES_MAX: Final = 64 * MIB
+#: A run of no more work passes the backlog of other logs, and so many of them in a round.
+SHORT_RUN_BATCHES: Final = 4
+_PASSING_MAX: Final = 64
+#: How far a round looks for those runs.
+_SEARCHED_MAX: Final = 2_048
+
+
+class DiskQueue:
+    """The operations that are in no round yet."""
+
+    def __init__(self, apart: WorkApart) -> None:
+        self._apart = apart
+        self.operations: deque[Operation] = deque()
+        #: The last operation of each log, if that is a run which later batches may join.
+        self.open_runs: dict[WrittenLog | None, QueuedAppend] = {}
+        #: The batches in the runs of `operations`. Who adds one to an open run counts it.
+        self.batches = 0
+
+    def add(self, operation: Operation) -> None:
+        self.operations.append(operation)
+        self.batches += operation.count
+        if isinstance(operation, QueuedAppend) and operation.takes_more:
+            self.open_runs[operation.target] = operation
+        elif operation.target is None:
+            self.open_runs.clear()
+        else:
+            self.open_runs.pop(operation.target, None)
+
+    def put_first(self, operations: Sequence[Operation]) -> None:
+        self.operations.extendleft(reversed(operations))
+        self.batches += sum(each.count for each in operations)
+
+    def pop(self) -> Operation:
+        operation = self.operations.popleft()
+        self._left(operation)
+        return operation
+
+    def _left(self, operation: Operation) -> None:
+        self.batches -= operation.count
+        if self.open_runs.get(operation.target) is operation:
+            del self.open_runs[operation.target]
+
+    def take_round(self, waited_ms: int, logs_max: int, spawn: Spawn) -> list[Operation]:
+        """Take what the next round does; work apart begins, and what is for its logs is held."""
+        taken: list[Operation] = []
+        queue, size, room = self.operations, 0, ROUND_BATCHES + BATCHES_PER_WAITED_MS * waited_ms
+        #: Logs that the round touches; None stands for any.
+        touched: set[WrittenLog | None] = set()
+        apart = self._apart.under_way
+        while queue and size < ROUND_BYTES_MAX and len(touched) < logs_max:
+            if size // _BYTES_PER_BATCH >= room:
+                return taken + self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
+            operation = queue[0]
+            target = operation.target
+            call = operation if isinstance(operation, QueuedCall) and operation.apart else None
+            if (target is None and apart) or (call is not None and None in touched):
+                break
+            self._left(queue.popleft())
+            if apart and target is not None and self._apart.is_busy(target):
+                self._apart.hold(operation)
+            elif call is not None and target not in touched:
+                self._apart.begin(call, spawn)
+                apart = True
+            else:
+                touched.add(target)
+                taken.append(operation)
+                size += operation.size
+                room -= operation.count
+        return taken
+
+    def _take_short(self, served: set[WrittenLog | None], count_max: int) -> list[Operation]:
+        """Take short runs of the logs that are not `served`, and have nothing queued before."""
+        taken: list[Operation] = []
+        closed = set(served)
+        for each in islice(self.operations, _SEARCHED_MAX):
+            if each.target is None or len(taken) == count_max:
+                break
+            if each.target in closed:
+                continue
+            is_short = each.count + each.size // _BYTES_PER_BATCH <= SHORT_RUN_BATCHES
+            if is_short and each.is_append and not self._apart.is_busy(each.target):
+                taken.append(each)
+            else:
+                closed.add(each.target)
+        return self._take(taken)
+
+    def take_decisions(self, logs: Collection[WrittenLog]) -> list[Operation]:
+        """Take the decisions for these logs that no other work on their log is queued before.
+
+        They pass the batches of producers, if their type allows that.
+        """
+        taken: list[Operation] = []
+        for each in self.operations:
+            if not isinstance(each, QueuedAppend):
+                if each.target is None or each.target in logs:
+                    break
+            elif each.control is not None and each.control.overtakes and each.target in logs:
+                taken.append(each)
+        return self._take(taken)
+
+    def _take(self, chosen: list[Operation]) -> list[Operation]:
+        """Remove operations, which are given in the order of the queue."""
+        queue, passed = self.operations, []
+        for each in chosen:
+            while (first := queue.popleft()) is not each:
+                passed.append(first)
+            self._left(each)
+        queue.extendleft(reversed(passed))
+        return chosen
