@@ -197,6 +197,8 @@ class Consuming:
             while self._delivers:
                 await self._session.wire.drained()
                 self._deliver(source, await source.subscription.receive())
+                if source.subscription.has_deliveries:
+                    await asyncio.sleep(0)
         except UnknownTopicError:
             async with self._context.deleting:
                 self._stop(source)
@@ -211,6 +213,7 @@ class Consuming:
         count = self._prefetch.admit(source, len(deliveries)) if self._delivers else 0
         if count < len(deliveries):
             source.subscription.give_back(deliveries[count:])
+            source.subscription.give_back_inbox()
         if count:
             self._session.wire.push(self._frames(source, deliveries[:count]))
         if self._prefetch.limit:

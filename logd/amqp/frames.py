@@ -81,8 +81,6 @@ class Assembler:
         self._needed = 0
         self._contents: dict[int, _Content] = {}
         self._content_bytes = 0
-        #: Consecutive messages often have the same destination.
-        self._publish: tuple[bytes | None, tuple[Any, ...]] = (None, ())
 
     @property
     def held(self) -> int:
@@ -153,11 +151,9 @@ class Assembler:
             and data[end] == 0xCE
         ):
             return None
-        if payload != self._publish[0]:
-            self._publish = payload, methods.decode(payload)[1]
         content = data[at + _CONTENT_FRAME.size : header_end], data[end - body_bytes : end]
         memory = COMMAND_BYTES + size + header_bytes + body_bytes
-        return (channel, PUBLISH, self._publish[1] + content, memory), end + 1
+        return (channel, PUBLISH, methods.publish_arguments(payload) + content, memory), end + 1
 
     def _begin(self, kind: int, channel: int, payload: bytes) -> Command | None:
         if kind != METHOD:
@@ -170,12 +166,9 @@ class Assembler:
             text = f"channel {channel} is over channel_max {self.channel_max}"
             raise AmqpError(Code.NOT_ALLOWED, text)
         size = COMMAND_BYTES + len(payload)
-        if payload != self._publish[0] or not channel:
-            name, arguments = methods.decode(payload)
-            if name != PUBLISH or not channel:
-                return channel, name, arguments, COMMAND_BYTES + _DECODED * len(payload)
-            self._publish = payload, arguments
-        self._contents[channel] = _Content(self._publish[1], size)
+        if payload[:4] != _PUBLISH_IDS or not channel:
+            return channel, *methods.decode(payload), COMMAND_BYTES + _DECODED * len(payload)
+        self._contents[channel] = _Content(methods.publish_arguments(payload), size)
         self._content_bytes += size
         return None
 

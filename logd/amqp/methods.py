@@ -8,6 +8,7 @@ reserved short. `n` is a name, which loses its line breaks as in RabbitMQ.
 from __future__ import annotations
 
 import struct
+from functools import lru_cache
 from itertools import islice
 from typing import Any, Final
 
@@ -111,7 +112,7 @@ def decode(payload: bytes) -> tuple[str, tuple[Any, ...]]:
     if layout == "Q1" and len(payload) == 13:
         return name, (int.from_bytes(payload[4:12]), payload[12] & 1 == 1)
     try:
-        values, end = _publish_fields(payload) if name == PUBLISH else _fields(layout, payload)
+        values, end = _fields(layout, payload)
     except IndexError:
         end = -1
     except MalformedError as error:
@@ -121,12 +122,10 @@ def decode(payload: bytes) -> tuple[str, tuple[Any, ...]]:
     return name, tuple(values)
 
 
-def _publish_fields(data: bytes) -> tuple[list[Any], int]:
-    """A faster `_fields` of basic.publish."""
-    key_at = 7 + data[6]
-    bits_at = key_at + 1 + data[key_at]
-    bits = data[bits_at]
-    return [data[7:key_at], data[key_at + 1 : bits_at], bits & 1 == 1, bits & 2 == 2], bits_at + 1
+@lru_cache(maxsize=4_096)
+def publish_arguments(payload: bytes) -> tuple[Any, ...]:
+    """`decode` for basic.publish, whose destinations recur."""
+    return decode(payload)[1]
 
 
 def _fields(layout: str, data: bytes) -> tuple[list[Any], int]:

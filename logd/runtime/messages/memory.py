@@ -18,6 +18,7 @@ from logd.runtime.messages.shared_batches import Encodable, SharedDecoder, Share
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.link import FRAME_BYTES, Frame
 from logd.runtime.queues.options import options_of
+from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.disk_driver import ClockNow
 from logd.storage.producers import ProducerState
@@ -56,6 +57,8 @@ class MemoryQueue:
         config: QueueConfig,
         budget: ByteBudget,
         clock: ClockNow,
+        *,
+        scheduler: TurnScheduler,
         decoder: SharedDecoder[list[SizedRecord]],
         encoder: SharedEncoder,
     ) -> None:
@@ -65,7 +68,7 @@ class MemoryQueue:
         self._encoder = encoder
         self._records: dict[int, SizedRecord] = {}
         self._producers = ProducerState(_PRODUCERS_MAX)
-        self.dispatcher = Dispatcher(Queue(config), self, clock)
+        self.dispatcher = Dispatcher(Queue(config), self, clock, scheduler=scheduler)
         self.dispatcher.queue.state.on_gone = self._forget
 
     def produce(self, batch: bytes, *, is_move: bool) -> None:

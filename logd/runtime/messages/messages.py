@@ -199,7 +199,12 @@ class Messages:
             if queue_id not in in_memory:
                 config = topology.queues_by_id[queue_id].config
                 in_memory[queue_id] = MemoryQueue(
-                    config, self.memory, self._steady, self._arrivals, self._encoder
+                    config,
+                    self.memory,
+                    self._steady,
+                    scheduler=self._local.queues.scheduler,
+                    decoder=self._arrivals,
+                    encoder=self._encoder,
                 )
                 self._on_loaded(queue_id, in_memory[queue_id].dispatcher)
 

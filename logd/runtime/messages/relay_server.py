@@ -13,19 +13,22 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError
 
 from logd.runtime import relay_frames as calls
 from logd.runtime.messages.local_queues import LocalQueues, WaitingCall
 from logd.runtime.ports import Task
+from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.link import FRAME_BYTES, Link
 from logd.runtime.relay_frames import Answer, Call, Done, RelaySource
 from logd.runtime.signal import Signal, until_either_ends
 
 #: Bytes of records that a session is sent before it gives credit back.
 CREDIT_BYTES: Final = FRAME_BYTES
+#: After a response with more messages, a session lets the loop go on.
+_STEP_MESSAGES: Final = 256
 _DONE: Final = Done()
 
 
@@ -62,6 +65,20 @@ async def serve_relay(local: LocalQueues, source: RelaySource) -> None:
         stream.end()
 
 
+class _Session(NamedTuple):
+    """An attached session. A patient one sends a ping when its client waits for a commit."""
+
+    link: Link
+    dispatcher: Dispatcher
+    is_patient: bool
+
+    def say(self, call: calls.Say) -> None:
+        self.link.grant(call.credit_bytes)
+        self.link.submit(call.frame, at_once=not self.is_patient)
+        if call.frame.ping:
+            self.dispatcher.wake()
+
+
 class RelayServerStream:
     """The calls of one node that are under way here, by number."""
 
@@ -82,13 +99,12 @@ class RelayServerStream:
         #: These need no task. One that is cancelled goes on, and gets no answer.
         self._appends: dict[int, object] = {}
         self._is_appending = False
-        self._links: dict[int, Link] = {}
+        self._sessions: dict[int, _Session] = {}
 
     def on_call(self, number: int, call: Call) -> None:
         if isinstance(call, calls.Say):
-            if link := self._links.get(number):
-                link.grant(call.credit_bytes)
-                link.submit(call.frame, at_once=True)
+            if session := self._sessions.get(number):
+                session.say(call)
         elif isinstance(call, calls.Cancel):
             self._appends.pop(number, None)
             if task := self._tasks.pop(number, None):
@@ -140,15 +156,17 @@ class RelayServerStream:
             call.attach, call.first, self._local.budget, call.terms, is_local=self._is_local
         )
         link.credit_bytes = CREDIT_BYTES
-        self._links[number] = link
+        self._sessions[number] = _Session(link, dispatcher, call.attach.patient)
         try:
             while not (response := await link.next()).ended:
                 self._answer(number, response)
                 if self._flushed and len(response.records) > 8 * FRAME_BYTES:
                     # It is on the budget until the link is asked again.
                     await self._flushed(response)
+                elif len(response.offsets) > _STEP_MESSAGES:
+                    await asyncio.sleep(0)
                 del response
             return response
         finally:
-            self._links.pop(number, None)
+            self._sessions.pop(number, None)
             link.close()

@@ -34,13 +34,15 @@ from logd.runtime.messages.relay import RETRY_TIMEOUT_MS, Relay, RelayChannel, b
 from logd.runtime.messages.relay_server import CREDIT_BYTES
 from logd.runtime.records.budget import Account, ByteBudget
 from logd.runtime.relay_frames import Answer, Attach, Say
-from logd.runtime.signal import Signal
+from logd.runtime.signal import Signal, Wake
 
 #: How long the messages of a client stay leased after its node and the queue's leader have died.
 TIMEOUT_MS: Final = 10_000
 _HEARTBEAT_MS: Final = 2_000
 #: Leases beyond those that have arrived. A client that does not read leaves the rest to others.
 _AHEAD_MAX: Final = 4_000
+#: The most that one `receive` returns, which bounds a step of its caller.
+RECEIVED_MAX: Final = 400
 #: Acks wait so long for others while their client holds so many messages, and four times theirs.
 _LINGER_S: Final = 0.01
 _LINGER_HELD_MIN: Final = 64
@@ -91,16 +93,19 @@ class Subscription:
         worker: str = "",
     ) -> None:
         """`after_stop` runs once, when the consumer is cancelled or closed."""
-        self._attach = WorkAttach(queue_id, 0, session, 0, TIMEOUT_MS, worker=worker)
+        self._attach = WorkAttach(queue_id, 0, session, 0, TIMEOUT_MS, worker=worker, patient=True)
         self._options = options
         self._relay = relay
         self._decode = decode
         self._budget = Account(budget)
         self._loop = asyncio.get_running_loop()
         self._changed = Signal()
+        self._arrived = Wake(relay.clock)
         #: The channel and the number of the latest attach; None while the next one is due.
         self._call: tuple[RelayChannel, int] | None = None
         self._attached = self._flush_is_due = self._lacks_memory = self._leaving = False
+        #: The next frame asks for a commit at once. Otherwise acks may wait for the next message.
+        self._is_awaited = False
         self._failures = self._sequence = self._confirmed = self._received = 0
         self._window = self._last_sent_ms = 0
         self._linger: asyncio.TimerHandle | None = None
@@ -135,10 +140,20 @@ class Subscription:
         self.sent()
         if self._credit() > CREDIT_BYTES // 2 or self._window > _AHEAD_MAX:
             self._flush_soon()
-        await self._until(lambda: bool(self._inbox))
-        inbox, self._inbox = self._inbox, []
-        self._taken_bytes, self._inbox_bytes = self._inbox_bytes, 0
-        return inbox
+        while not self._inbox:
+            if self.ended:
+                raise self.ended
+            await self._arrived.wait(None)
+        taken = self._inbox[:RECEIVED_MAX]
+        del self._inbox[:RECEIVED_MAX]
+        # Sizes are known for whole frames only, so the last deliveries carry all of them.
+        if not self._inbox:
+            self._taken_bytes, self._inbox_bytes = self._inbox_bytes, 0
+        return taken
+
+    @property
+    def has_deliveries(self) -> bool:
+        return bool(self._inbox)
 
     async def until_within_budget(self) -> None:
         """Before a get, whose size is not known: wait until earlier ones are within the budget."""
@@ -176,6 +191,12 @@ class Subscription:
         self._answers |= {at: JobRetry(at, counts=False) for at in self._release(deliveries)}
         self._flush_soon()
 
+    def give_back_inbox(self) -> None:
+        """After `give_back` of what `receive` has returned, so that nothing overtakes that."""
+        inbox, self._inbox = self._inbox, []
+        self._taken_bytes, self._inbox_bytes = self._taken_bytes + self._inbox_bytes, 0
+        self.give_back(inbox)
+
     def reject(self, deliveries: Iterable[Delivered]) -> None:
         self._answers |= {at: JobFailure(at, "rejected") for at in self._release(deliveries)}
         self._flush_soon()
@@ -187,9 +208,11 @@ class Subscription:
     async def settled(self) -> None:
         """Wait until the attach and the answers so far are committed. Raises LogdError."""
         last = self._unconfirmed[-1][0] if self._unconfirmed else 0
-        if self._answers:
+        if self._answers or last:
+            has_more, self._is_awaited = bool(self._answers), True
             self._flush()
-            last = self._sequence + bool(self._answers)
+            if has_more:
+                last = self._sequence + bool(self._answers)
         await self._until_or_timeout(
             lambda: (
                 self._attached
@@ -223,16 +246,14 @@ class Subscription:
         self._connect()
         self._last_sent_ms = self._relay.clock.monotonic_ms()
 
-    async def _until(self, holds: Callable[[], bool]) -> None:
-        while not holds():
-            if self.ended:
-                raise self.ended
-            await self._changed.next.wait()
-
     async def _until_or_timeout(self, holds: Callable[[], bool]) -> None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(RETRY_TIMEOUT_MS / 1000):
-                return await self._until(holds)
+                while not holds():
+                    if self.ended:
+                        raise self.ended
+                    await self._changed.next.wait()
+                return
         raise OutcomeUnknownError("the queue is not available", hint="see `logd cluster health`")
 
     # --- the queue ---------------------------------------------------------------------------
@@ -318,6 +339,7 @@ class Subscription:
         self._disconnect()
         self._empty_inbox()
         self._held.clear()
+        self._arrived.set()
         self._changed.set()
 
     def _empty_inbox(self) -> None:
@@ -348,9 +370,10 @@ class Subscription:
             credit = self._credit()
             self._used_bytes -= credit
             self._last_sent_ms = self._relay.clock.monotonic_ms()
-            self._call[0].send(self._call[1], Say(self._frame(), credit))
+            frame, self._is_awaited = self._frame(ping=self._is_awaited), False
+            self._call[0].send(self._call[1], Say(frame, credit))
 
-    def _frame(self) -> WorkRequest:
+    def _frame(self, *, ping: bool = False) -> WorkRequest:
         self._sequence += 1
         answers, self._answers = self._answers, {}
         if answers:
@@ -367,6 +390,7 @@ class Subscription:
             retried=tuple([each for each in others if isinstance(each, JobRetry)]),
             failed=tuple([each for each in others if isinstance(each, JobFailure)]),
             leave=self._leaving,
+            ping=ping,
         )
 
     def _on_answer(self, response: Answer) -> None:
@@ -413,6 +437,7 @@ class Subscription:
         if not (self._lacks_memory and self._options.consumes) and self._acquire_memory(size):
             self._inbox += deliveries
             self._inbox_bytes += size
+            self._arrived.set()
         else:
             self.give_back(deliveries)
             if not self._lacks_memory:
