@@ -1,4 +1,4 @@
-"""Fetch, with sessions (KIP-227) and without. See decision 38.
+"""Fetch, with sessions (KIP-227) and without. See decisions 38 and 70.
 
 A connection remembers its partitions in either case. A session only lets request and response
 leave out those that have not changed.
@@ -6,6 +6,7 @@ leave out those that have not changed.
 
 from __future__ import annotations
 
+from functools import lru_cache, partial
 from operator import attrgetter
 from typing import Final, cast
 
@@ -14,12 +15,15 @@ from logd_wire.records import Buffer
 
 from logd.kafka import fetch_codec
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, Session
+from logd.kafka.edge import CallbackApi, KafkaEdge, Reply, Session
 from logd.kafka.errors import Code, code_of
-from logd.kafka.fetch_codec import FIRST_VERSION_BY_ID, Asked, Form, form_of
+from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, Form
+from logd.kafka.fetch_requests import Body, RequestReader
 from logd.kafka.fetch_table import FetchTable, Listing, Row
+from logd.kafka.framing import Header, encode_response
 from logd.kafka.leaders import name_leader
 from logd.kafka.primitives import COPIED_BYTES_MAX, INT32, encoded_length
+from logd.runtime.records.fetch_once import News
 
 #: The epochs of a full request that asks for a session, and of one that does not.
 _INITIAL_EPOCH: Final = 0
@@ -44,111 +48,148 @@ class _Fetching:
         self._table: FetchTable | None = None
         self._session_id = 0
         self._next_epoch = 0
-        session.closers.append(self.clear)
+        self._session = session
+        self._requests = RequestReader()
+        self._meter = session.edge.requests.of("kafka.Fetch")
+        self._now_ns = session.edge.clock.monotonic_ns
+        #: Of the request under way.
+        self._correlation_id = self._begun_ns = 0
+        session.closers += (self.clear, self._poller.close)
 
     def clear(self) -> None:
         self._edge.fetch_cache.remove(self)
         self._poller.clear()
         self._table, self._session_id = None, 0
 
-    async def fetch(self, call: Call, request: Fields) -> Fields:
-        form = form_of(call.version, bool(request["isolation_level"]))
-        topics: list[Asked] = []
-        count = 0
-        for topic in request["topics"]:
-            topics.append((topic[form.naming], topic["partitions"]))
-            count += len(topic["partitions"])
-        self._poller.check_count(count)
+    def fetch(self, frame: Buffer, reply: Reply) -> None:
+        cache, clock = self._edge.fetch_cache, self._edge.clock
+        self._begun_ns, now_ms = self._now_ns(), clock.monotonic_ms()
+        self._correlation_id, session_id, epoch, body = self._requests.read(frame)
+        self._session.client_id = self._requests.client_id
+        self._poller.check_count(body.entries_count)
         listing: Listing | None = None
-        if request["session_epoch"] in (_INITIAL_EPOCH, _FINAL_EPOCH):
-            listing = self._begin(request, topics, form)
-        elif code := self._continue(request, topics, form):
-            return {"error_code": code}
-        table, cache, clock = self._table, self._edge.fetch_cache, self._edge.clock
+        if epoch in (_INITIAL_EPOCH, _FINAL_EPOCH):
+            listing = self._begin(epoch, body)
+        elif code := self._continue(session_id, epoch, body):
+            self._meter.failed(code.name, self._now_ns() - self._begun_ns)
+            reply(self._by_tables(body.form, {"error_code": code}))
+            return
+        table = self._table
         assert table is not None
-        is_kept = bool(table) and not table.has_long_name
-        is_kept = is_kept and cache.admit(self, len(table), clock.monotonic_ms())
+        size = len(table)
+        is_kept = size > 0 and not table.has_long_name and cache.admit(self, size, now_ms)
         if not is_kept:
             cache.remove(self)
-        call.session.after_response = self._poller.sent
-        news = await self._poller.poll(
-            min_bytes=request["min_bytes"],
-            max_wait_ms=request["max_wait_ms"],
-            bytes_max=request["max_bytes"],
-            read_committed=form.reads_committed,
+        self._poller.poll(
+            body.terms, now_ms, partial(self._respond, reply, body.form, listing, is_kept)
         )
-        response = _respond(call, form, cast("_News", news), listing)
+
+    def _respond(
+        self,
+        reply: Reply,
+        form: Form,
+        listing: Listing | None,
+        is_kept: bool,
+        news: News | Exception,
+    ) -> None:
+        self._session.after_response = self._poller.sent
+        if isinstance(news, Exception):
+            reply(news)
+            return
+        edge = self._edge
+        others: Fields = {}
+        count, parts = _topics(edge, form, cast("_News", news), listing, others)
         if is_kept:
-            cache.rest(self, clock.monotonic_ms())
+            edge.fetch_cache.rest(self, edge.clock.monotonic_ms())
         else:
             self.clear()
-        response["session_id"] = self._session_id
-        return response
+        self._meter.succeeded(self._now_ns() - self._begun_ns)
+        if others:
+            others.update(session_id=self._session_id, responses=(count, parts))
+            reply(self._by_tables(form, others))
+        else:
+            reply(form.frame(self._correlation_id, self._session_id, count, parts))
 
-    def _begin(self, request: Fields, topics: list[Asked], form: Form) -> Listing:
+    def _by_tables(self, form: Form, response: Fields) -> list[Buffer]:
+        header = Header(FETCH, form.version, self._correlation_id, "")
+        return encode_response(header, response, fetch_codec.codec_of)
+
+    def _begin(self, epoch: int, body: Body) -> Listing:
         """A full request ends the connection's session, and may open another."""
-        if self._table is None or self._table.form is not form:
+        if self._table is None or self._table.form is not body.form:
             self.clear()
-            self._table = FetchTable(self._poller, form)
-        opens = request["session_epoch"] == _INITIAL_EPOCH
+            self._table = FetchTable(self._poller, body.form)
+        opens = epoch == _INITIAL_EPOCH
         self._session_id = self._edge.fetch_cache.new_session_id() if opens else 0
         self._next_epoch = 1
-        return self._table.replace(topics)
+        return self._table.replace(body.topics)
 
-    def _continue(self, request: Fields, topics: list[Asked], form: Form) -> Code:
+    def _continue(self, session_id: int, epoch: int, body: Body) -> Code:
         """Follow an incremental request. After any error the client sends a full one."""
-        table = self._table
-        if table is None or not self._session_id or request["session_id"] != self._session_id:
+        table, form = self._table, body.form
+        if table is None or not self._session_id or session_id != self._session_id:
             return Code.FETCH_SESSION_ID_NOT_FOUND
-        if request["session_epoch"] != self._next_epoch:
+        if epoch != self._next_epoch:
             return Code.INVALID_FETCH_SESSION_EPOCH
         if form.naming != table.form.naming:
             return Code.FETCH_SESSION_TOPIC_ID_ERROR
         if form is not table.form:
             return Code.FETCH_SESSION_ID_NOT_FOUND
         self._next_epoch = self._next_epoch % _EPOCH_MAX + 1
-        table.update(topics)
-        for topic in request["forgotten_topics_data"] or ():
-            table.forget(topic[form.naming], topic["partitions"])
+        table.update(body.topics)
+        for topic, numbers in body.forgotten:
+            table.forget(topic, numbers)
         self._poller.check_count(len(self._poller.positions))
         return Code.NONE
 
 
-def _respond(call: Call, form: Form, news: _News, listing: Listing | None) -> Fields:
-    """Answer the rows of `listing`, or without one those that have news."""
-    response: Fields = {}
+def _topics(
+    edge: KafkaEdge, form: Form, news: _News, listing: Listing | None, response: Fields
+) -> tuple[int, list[bytes]]:
+    """Answer the rows of `listing`, or without one those that have news.
+
+    Returns the count of topics and their bytes. A refusal may add fields to `response`.
+    """
     #: The answers that rows keep after this response, and the records that are not copied.
     later: list[tuple[Row, bytes]] = []
     large: dict[Row, bytes] = {}
     for row, result in news.items():
         if isinstance(result, LogdError):
-            row.answer = form.answer(_refusal(call, row, result, response))
+            row.answer = form.answer(_refusal(edge, form, row, result, response))
             continue
         offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
-        head = form.answer_head(*offsets)
-        row.answer = head + form.no_records
-        if result:
-            later.append((row, row.answer))
-            if row.aborted:
-                head, row.aborted = form.answer_head(*offsets, row.aborted), ()
-            head += encoded_length(INT32, len(result), form.flexible)
-            if len(result) > COPIED_BYTES_MAX:
-                row.answer, large[row] = head, result
-            else:
-                row.answer = b"".join((head, result, form.tags))
+        if not result:
+            row.answer = form.answer_head(*offsets) + form.no_records
+            continue
+        if row.aborted or len(result) > COPIED_BYTES_MAX:
+            idle, large[row] = form.answer_head(*offsets) + form.no_records, result
+            length = encoded_length(INT32, len(result), form.flexible)
+            row.answer, row.aborted = form.answer_head(*offsets, row.aborted) + length, ()
+        else:
+            idle, row.answer = _shared_answers(form, offsets, result)
+        later.append((row, idle))
     if listing is None:
         by_topic: dict[str | bytes, list[Row]] = {}
         for row in news:
             by_topic.setdefault(row.topic, []).append(row)
         listing = list(by_topic.items())
-    response["responses"] = len(listing), _encode(form, listing, large)
+    parts = _encode(form, listing, large)
     for row, answer in later:
         row.answer = answer
-    return response
+    return len(listing), parts
 
 
-def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[Buffer]:
-    parts: list[Buffer] = []
+@lru_cache(maxsize=128)
+def _shared_answers(
+    form: Form, offsets: tuple[int, int, int, int], records: bytes
+) -> tuple[bytes, bytes]:
+    """A partition's answer without its records, and with them."""
+    head, length = form.answer_head(*offsets), encoded_length(INT32, len(records), form.flexible)
+    return head + form.no_records, b"".join((head, length, records, form.tags))
+
+
+def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[bytes]:
+    parts: list[bytes] = []
     small: list[bytes] = []
     for topic, rows in listing:
         small.append(form.topic_head(topic, len(rows)))
@@ -165,23 +206,23 @@ def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[Buffe
     return parts
 
 
-def _refusal(call: Call, row: Row, error: LogdError, response: Fields) -> Fields:
+def _refusal(edge: KafkaEdge, form: Form, row: Row, error: LogdError, response: Fields) -> Fields:
     code = code_of(error, asked_epoch=row.leader_epoch)
-    if error.code is ErrorCode.UNKNOWN_TOPIC and call.version >= FIRST_VERSION_BY_ID:
+    if error.code is ErrorCode.UNKNOWN_TOPIC and form.version >= FIRST_VERSION_BY_ID:
         code = Code.UNKNOWN_TOPIC_ID
     elif error.code is ErrorCode.DATA_LOSS:
-        call.edge.warn(error.message, f"a Kafka consumer cannot read on: {error}")
+        edge.warn(error.message, f"a Kafka consumer cannot read on: {error}")
     answer = {
         "partition_index": row.number,
         "error_code": _INSTEAD.get(code, code),
         "high_watermark": -1,
     }
-    name_leader(call.edge, error, answer, response)
+    name_leader(edge, error, answer, response)
     return answer
 
 
-async def fetch(call: Call, request: Fields) -> Fields:
-    return await call.session.state(_Fetching).fetch(call, request)
+def fetch(session: Session, frame: Buffer, reply: Reply) -> None:
+    session.state(_Fetching).fetch(frame, reply)
 
 
-APIS: Final = {"Fetch": Api(fetch, waits=True, codec_of=fetch_codec.codec_of)}
+APIS: Final = {"Fetch": CallbackApi(fetch)}

@@ -20,7 +20,8 @@ from logd.kafka.primitives import INT16, INT32, encoded_length, read_tags
 from logd.kafka.schema import SCHEMAS, Schema
 
 FIRST_VERSION_BY_ID: Final = 13
-_FETCH: Final = SCHEMAS["Fetch"]
+FIRST_VERSION_WITH_SESSIONS: Final = 7
+FETCH: Final = SCHEMAS["Fetch"]
 _FIRST_VERSION_WITH_LOG_START: Final = 5
 _FIRST_VERSION_WITH_EPOCH: Final = 9
 _FIRST_VERSION_WITH_READ_REPLICA: Final = 11
@@ -37,7 +38,7 @@ class Form:
     def __init__(self, version: int, reads_committed: bool) -> None:
         self.version = version
         self.reads_committed = reads_committed
-        self.flexible = flexible = version in _FETCH.flexible
+        self.flexible = flexible = version in FETCH.flexible
         #: The field by which a request names a topic.
         self.naming = "topic_id" if version >= FIRST_VERSION_BY_ID else "topic"
         #: What ends an answer or a topic.
@@ -54,9 +55,12 @@ class Form:
         self._transaction = Struct(f">qq{flexible:d}x")
         #: What follows `answer_head` in an answer without records.
         self.no_records = encoded_length(INT32, 0, flexible) + self.tags
-        answers = _FETCH.sides["response"].named("responses").named("partitions")
+        answers = FETCH.sides["response"].named("responses").named("partitions")
         #: Encodes any answer from its fields.
         self.answer = Codec(answers.element, version, flexible).encode
+        #: Size, correlation id, no throttling, no error, and the session id.
+        self._frame_head = Struct(f">ii{flexible + 6}xi")
+        self._frame_head_size = self._frame_head.size - 6 * (version < FIRST_VERSION_WITH_SESSIONS)
 
     def read_entry(self, entry: bytes) -> tuple[int, ...]:
         """Partition, leader epoch, offset, and the most bytes."""
@@ -85,6 +89,18 @@ class Form:
                 self._no_replica,
             )
         )
+
+    def frame(
+        self, correlation_id: int, session_id: int, topics: int, parts: list[bytes]
+    ) -> list[Buffer]:
+        """A response without an error or endpoints, around the encoded `parts` of its topics."""
+        count, head_size = encoded_length(INT32, topics, self.flexible), self._frame_head_size
+        size = head_size - INT32.size + len(count) + sum(map(len, parts)) + self.flexible
+        head = self._frame_head.pack(size, correlation_id, session_id)[:head_size] + count
+        if len(parts) == 1:
+            return [b"".join((head, parts[0], self.tags))]
+        last = parts[-1] + self.tags
+        return [head + parts[0], *parts[1:-1], *([last] if last else ())]
 
     def topic_head(self, topic: str | bytes, answers: int) -> bytes:
         """What precedes the answers of a topic."""

@@ -309,8 +309,8 @@ class Broker:
 
     def once_fetcher(self) -> OnceFetcher:
         """The reading state of one new connection that asks for each response."""
-        budget, check = self._fetch_budget, self._check_readable
-        return OnceFetcher(check=check, disk=self._disk, clock=self._clock, budget=budget)
+        readers, budget = self._readers, self._fetch_budget
+        return OnceFetcher(readers=readers, disk=self._disk, clock=self._clock, budget=budget)
 
     def _check_readable(self, partition: Partition) -> None:
         if self._partitions.get(partition.id) is not partition:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from functools import partial
 from typing import Final
 
@@ -16,7 +17,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import check_count
 from logd.runtime.ports import Clock
-from logd.runtime.records.fetch_once import News, Position
+from logd.runtime.records.fetch_once import Done, News, Position, Terms
 from logd.runtime.records.fetch_session import SUBSCRIPTIONS_MAX
 from logd.runtime.records.partition import Partition
 
@@ -25,13 +26,14 @@ _NEW_TOPIC_WAIT_MS: Final = 500
 _NEW_TOPIC_PAUSE_MS: Final = 25
 #: In mode `report`, a reader without the right is audited again after this time.
 _REPORT_MS: Final = 1_000
+_REPORT: Final = Mode.REPORT
 
 
 class Poller:
     """Authorizes the positions of one caller, and keeps them from one `poll` to the next.
 
     The edge calls `move` for each position that it has made or changed, `sent` once the records of
-    a poll have left its memory, and `clear` at the end.
+    a poll have left its memory, and `close` at the end.
     """
 
     def __init__(self, caller: Caller, broker: Broker, access: Access, clock: Clock) -> None:
@@ -42,6 +44,10 @@ class Poller:
         self._fetcher = fetcher = broker.once_fetcher()
         #: The topics that the caller may read, under `_image`.
         self._allowed: dict[str | bytes, TopicImage] = {}
+        #: Those that the current poll refuses.
+        self._refusals: dict[str | bytes, LogdError] = {}
+        #: Set while a poll waits for a topic to become known.
+        self._pause: asyncio.TimerHandle | None = None
         self._image: ClusterImage | None = None
         self._was_serving = False
         self._checked_ms = 0
@@ -56,40 +62,64 @@ class Poller:
             self.forget(position)
         self._allowed.clear()
 
+    def close(self) -> None:
+        """Also ends a poll under way, without a result."""
+        if self._pause is not None:
+            self._pause.cancel()
+        self._fetcher.cancel()
+        self.clear()
+
     @staticmethod
     def check_count(count: int) -> None:
         """Refuse more positions than a connection may have."""
         check_count("partitions", count, SUBSCRIPTIONS_MAX)
 
-    async def poll(
-        self, *, min_bytes: int, max_wait_ms: int, bytes_max: int, read_committed: bool = False
-    ) -> News:
-        """What the client has not been told. A refusal ends the wait."""
-        now_ms = self._clock.monotonic_ms()
-        rights = self._follow_cluster(now_ms).access
-        deadline_ms = now_ms + min(max_wait_ms, _NEW_TOPIC_WAIT_MS)
-        refusals: dict[str | bytes, LogdError] = {}
-        for name_or_id in self._fetcher.pending_topics():
-            if name_or_id not in self._allowed:
-                try:
-                    self._allowed[name_or_id] = await self._topic(name_or_id, deadline_ms)
-                except LogdError as error:
-                    refusals[name_or_id] = error.with_traceback(None)
-        news = await self._fetcher.fetch(
-            partial(self._find, refusals),
-            min_bytes=min_bytes,
-            max_wait_ms=min(max_wait_ms, limits.FETCH_WAIT_MS_MAX),
-            bytes_max=bytes_max,
-            read_committed=read_committed,
-        )
-        if self._broker.image.access is not rights:
+    def poll(self, terms: Terms, now_ms: int, done: Done) -> None:
+        """Call `done`, now or later, with what the client has not been told.
+
+        A refusal ends the wait.
+        """
+        if terms.max_wait_ms > limits.FETCH_WAIT_MS_MAX:
+            terms = terms._replace(max_wait_ms=limits.FETCH_WAIT_MS_MAX)
+        self._start(terms, now_ms, now_ms, partial(self._end, self._follow_cluster(now_ms), done))
+
+    def _start(self, terms: Terms, begun_ms: int, now_ms: int, end: Done) -> None:
+        allowed, refusals = self._allowed, self._refusals
+        for position in self._fetcher.pending():
+            name_or_id = position.topic
+            if name_or_id in allowed or name_or_id in refusals:
+                continue
+            try:
+                allowed[name_or_id] = self._access.topic(self._caller, Operation.READ, name_or_id)
+            except LogdError as error:
+                may_come = (
+                    isinstance(error, UnknownTopicError) and len(self._broker.image.nodes) != 1
+                )
+                if may_come and now_ms - begun_ms < min(terms.max_wait_ms, _NEW_TOPIC_WAIT_MS):
+                    self._pause = asyncio.get_running_loop().call_later(
+                        _NEW_TOPIC_PAUSE_MS / 1000, self._start_again, terms, begun_ms, end
+                    )
+                    return
+                refusals[name_or_id] = error.with_traceback(None)
+        self._fetcher.fetch(self._find, terms, now_ms, end)
+
+    def _start_again(self, terms: Terms, begun_ms: int, end: Done) -> None:
+        self._pause = None
+        try:
+            self._start(terms, begun_ms, self._clock.monotonic_ms(), end)
+        except Exception as error:
+            end(error)
+
+    def _end(self, before: ClusterImage, done: Done, news: News | Exception) -> None:
+        self._refusals.clear()
+        if self._broker.image.access is not before.access and isinstance(news, dict):
             self._refuse_revoked(news)
-        return news
+        done(news)
 
     def _follow_cluster(self, now_ms: int) -> ClusterImage:
         """Have every position checked again if rights, topics or the node's standing changed."""
         image, serving = self._broker.image, self._broker.serving
-        is_due = image.access.mode is Mode.REPORT and now_ms - self._checked_ms >= _REPORT_MS
+        is_due = image.access.mode is _REPORT and now_ms - self._checked_ms >= _REPORT_MS
         if image is not self._image or serving != self._was_serving or is_due:
             self._image, self._was_serving, self._checked_ms = image, serving, now_ms
             self._allowed.clear()
@@ -114,19 +144,10 @@ class Poller:
             return error.with_traceback(None)
         return None
 
-    async def _topic(self, name_or_id: str | bytes, deadline_ms: int) -> TopicImage:
-        while True:
-            try:
-                return self._access.topic(self._caller, Operation.READ, name_or_id)
-            except UnknownTopicError:
-                if len(self._broker.image.nodes) == 1 or self._clock.monotonic_ms() >= deadline_ms:
-                    raise
-            await self._clock.sleep_ms(_NEW_TOPIC_PAUSE_MS)
-
-    def _find(self, refusals: dict[str | bytes, LogdError], at: Position) -> Partition:
+    def _find(self, at: Position) -> Partition:
         topic = self._allowed.get(at.topic)
         if topic is None:
-            raise refusals[at.topic]
+            raise self._refusals[at.topic]
         key = at.partition.id if at.partition else None
         if key is None or key.topic_id != topic.topic_id:
             key = TopicPartitionId(topic.topic_id, at.number)

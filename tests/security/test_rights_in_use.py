@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, LogdError
 from logd.metadata import SetUser
 from logd.node.writer import Batch
 from logd.observe import RequestMeters
-from logd.runtime.records.fetch_once import Position
+from logd.runtime.records.fetch_once import Position, Terms
 from logd.testing import run
 from tests.support.kafka import batch
 from tests.support.rights import ANN, BOB, PASSWORD, ROOT, errors_in, rpc, rule, secure, services_of
@@ -33,6 +33,12 @@ def writing(services, caller):
         return await results.get()
 
     return write
+
+
+def polling(cluster, poller):
+    news = asyncio.get_running_loop().create_future()
+    poller.poll(Terms(1, 9_000, 999), cluster.clock.monotonic_ms(), news.set_result)
+    return news
 
 
 def reading(services, caller):
@@ -57,7 +63,7 @@ def test_open_streams_and_waiting_reads_notice_a_loss(loss):
             assert (await reader.next_frames())[0].records
             poller = services.records.poller(ann)
             poller.move(Position("t", 0), 1, -1, 999)
-            polled = asyncio.create_task(poller.poll(min_bytes=1, max_wait_ms=9_000, bytes_max=999))
+            polled = polling(cluster, poller)
             read = asyncio.create_task(services.records.read(ann, "t", 0, 1, wait_ms=9_000))
             if loss == "user":
                 await services.security.remove_user(ROOT, "ann")
@@ -208,7 +214,7 @@ def test_an_idle_position_of_a_poller_follows_the_right(while_waiting):
         poller.move(position, 0, -1, 999)
 
         def poll():
-            return asyncio.create_task(poller.poll(min_bytes=1, max_wait_ms=9_000, bytes_max=999))
+            return polling(cluster, poller)
 
         assert [await poll(), await poll()] == [{position: b""}, {}]
         polled = poll() if while_waiting else None

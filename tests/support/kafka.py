@@ -14,7 +14,7 @@ from logd_wire import BatchBuilder, Compression
 from logd.app import running_node
 from logd.kafka.apis import APIS
 from logd.kafka.codec import codec_of
-from logd.kafka.edge import Call, FramesApi, KafkaEdge
+from logd.kafka.edge import Call, CallbackApi, FramesApi, KafkaEdge
 from logd.kafka.outbox import Outbox
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
@@ -95,6 +95,12 @@ async def call_in(session, api, version, /, **fields):
         await outbox.drain()
         outbox.close()
         return response_of(schema, version, b"".join(sent)[8:])
+    if isinstance(served, CallbackApi):
+        replied = asyncio.get_running_loop().create_future()
+        served.handler(session, frame(api, version, **fields), replied.set_result)
+        if isinstance(parts := await replied, Exception):
+            raise parts
+        return response_of(schema, version, b"".join(parts)[8:])
     call = Call(session.edge, session.caller, session, version, "test")
     request = over_the_wire(schema, version, "request", fields, reading=served.codec_of)
     response = await served.handler(call, request)

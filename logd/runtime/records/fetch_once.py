@@ -5,6 +5,8 @@
 Positions stay from one fetch to the next, and listen to their partitions. A fetch looks only at
 those that were moved, were notified, or are behind, so an idle partition costs nothing.
 
+A fetch is a generator that `WaitingReaders` resumes. It gets a task only to await a reader thread.
+
 Memory is shared with `fetch_session`, by the same rule: a small reserve is always there, and more
 is borrowed from the node's budget until the response is sent.
 """
@@ -13,9 +15,9 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterator
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd_wire import iter_headers
 from logd_wire.errors import LogdError
@@ -27,12 +29,15 @@ from logd.runtime.records.budget import Account, ByteBudget
 from logd.runtime.records.fetch_session import (
     RECENT_MS,
     RESERVE_BYTES,
-    CheckPartition,
 )
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
 from logd.storage import LogView, ReadResult
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
+#: A fetch lets others go on after it has looked at so many positions, or read them.
+STEP_POSITIONS: Final = 128
 
 
 class Position:
@@ -65,7 +70,7 @@ class Position:
         #: What the client was told last; -1: nothing, or a refusal.
         self.high_watermark = self.stable_end = self.log_start_offset = -1
         #: For a `read_committed` reader: the aborted transactions among the records read last.
-        self.aborted: Sequence[Aborted] = ()
+        self.aborted: tuple[Aborted, ...] = ()
         #: The partition that it listens to.
         self.partition: Partition | None = None
         #: What lies at and above it was committed after the last look.
@@ -76,9 +81,20 @@ class Position:
 News = dict[Position, bytes | LogdError]
 #: Raises LogdError.
 Find = Callable[[Position], Partition]
-#: A read for another thread: the position, its log, and the readable end.
-_Read = tuple[Position, LogView, int]
+#: Takes the result of a fetch, or a defect.
+Done = Callable[[News | Exception], None]
+#: A read for any thread: the position, its partition and log, and the readable end.
+_Read = tuple[Position, Partition, LogView, int]
 _Results = dict[Position, ReadResult | LogdError]
+
+
+class Terms(NamedTuple):
+    """What a fetch asks of all its positions together."""
+
+    min_bytes: int
+    max_wait_ms: int
+    bytes_max: int
+    read_committed: bool = False
 
 
 class _Survey:
@@ -100,9 +116,9 @@ class OnceFetcher:
     """The fetches of one connection, one at a time. Positions change only between them."""
 
     def __init__(
-        self, *, check: CheckPartition, disk: Disk, clock: Clock, budget: ByteBudget
+        self, *, readers: WaitingReaders, disk: Disk, clock: Clock, budget: ByteBudget
     ) -> None:
-        self._check = check
+        self._readers = readers
         self._disk = disk
         self._clock = clock
         self._shared = budget
@@ -113,7 +129,13 @@ class OnceFetcher:
         self._touched: dict[Position, None] = {}
         #: Refused, or below the readable end. The least recently served comes first.
         self._behind: dict[Position, None] = {}
-        self._waiter: asyncio.Future[None] | None = None
+        #: The rest of the fetch under way: first its steps, then perhaps a task.
+        self._steps: Iterator[None] | None = None
+        self._task: asyncio.Task[None] | None = None
+        #: Whether it waits for news, and is not queued.
+        self._is_waiting = False
+        #: The length of its wait while it has a deadline, else 0.
+        self._wait_ms = 0
         #: When the `tail` of every position was true.
         self._looked_ms = 0
 
@@ -139,35 +161,23 @@ class OnceFetcher:
         """Have the next fetch look at every position."""
         self._touched.update(self.positions)
 
-    def pending_topics(self) -> Iterable[str | bytes]:
-        """The topics of the positions that the next fetch looks at first."""
-        return {position.topic: None for position in self._behind | self._touched}
+    def pending(self) -> dict[Position, None]:
+        """The positions that the next fetch looks at first."""
+        return self._behind | self._touched
 
-    async def fetch(
-        self, find: Find, *, min_bytes: int, max_wait_ms: int, bytes_max: int, read_committed: bool
-    ) -> News:
-        """The caller calls `sent` afterwards, in any case."""
-        bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
-        min_bytes = min(min_bytes, bytes_max)
-        survey = _Survey(read_committed)
+    def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
+        """Call `done` once, now or later. The caller calls `sent` afterwards."""
         self._touched = self._behind | self._touched
-        self._look(find, survey)
-        if max_wait_ms > 0 and survey.available < min_bytes and not survey.is_refused:
-            await self._wait(find, survey, min_bytes, max_wait_ms)
-        reads = [
-            (position, partition.view, partition.readable_end(read_committed))
-            for position, size in survey.sizes.items()
-            if size and (partition := position.partition)
-        ]
-        before_ms, self._looked_ms = self._looked_ms, self._clock.monotonic_ms()
-        is_fresh = survey.is_new and self._looked_ms - before_ms <= RECENT_MS
-        recent = is_fresh and survey.available <= RESERVE_BYTES
-        results = await self._read(reads, bytes_max, recent=recent) if reads else {}
-        if read_committed:
-            for position, view, _ in reads:
-                if isinstance(result := results.get(position), ReadResult):
-                    position.aborted = view.aborted(position.offset, result.next_offset)
-        return self._news(survey, results)
+        self._steps = steps = self._serve(find, terms, now_ms, done)
+        next(steps, None)
+
+    def cancel(self) -> None:
+        """End the fetch under way without a result, and give back its memory."""
+        self._stop_waiting()
+        if self._task is not None:
+            self._task.cancel()
+        self._steps = self._task = None
+        self.sent()
 
     def sent(self) -> None:
         """Give back the memory of the last response."""
@@ -177,29 +187,87 @@ class OnceFetcher:
 
     def _listen(self, position: Position, partition: Partition | None) -> None:
         if position.partition is not None:
-            position.partition.unlisten(position.listener)
+            self._readers.reads.leave(position.partition, position.listener)
             del position.listener
         position.partition, position.tail = partition, math.inf
         if partition is not None:
             position.listener = partial(self._touch, position)
-            partition.listen(position.listener)
+            self._readers.reads.join(partition, position.listener)
 
     def _touch(self, position: Position) -> None:
         self._touched[position] = None
-        if self._waiter is not None:
-            self._wake()
+        if self._is_waiting:
+            self._queue(position.partition)
 
-    def _wake(self) -> None:
-        waiter, self._waiter = self._waiter, None
-        if waiter is not None and not waiter.done():
-            waiter.set_result(None)
+    def _expire(self) -> None:
+        self._wait_ms = 0
+        if self._is_waiting:
+            self._queue(None)
 
-    def _look(self, find: Find, survey: _Survey) -> None:
+    def _queue(self, cause: object) -> None:
+        self._is_waiting = False
+        self._readers.queue(cause, self._resume)
+
+    def _resume(self) -> None:
+        if self._steps is not None:
+            next(self._steps, None)
+
+    def _stop_waiting(self) -> None:
+        self._is_waiting = False
+        if self._wait_ms:
+            self._readers.cancel_deadline(self._expire, self._wait_ms)
+            self._wait_ms = 0
+
+    def _serve(self, find: Find, terms: Terms, now_ms: int, done: Done) -> Iterator[None]:
+        min_bytes, max_wait_ms, bytes_max, read_committed = terms
+        bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
+        min_bytes = min(min_bytes, bytes_max)
+        survey = _Survey(read_committed)
+        try:
+            if self._touched:
+                yield from self._look(find, survey)
+            if max_wait_ms > 0 and survey.available < min_bytes and not survey.is_refused:
+                self._wait_ms = max_wait_ms
+                self._readers.set_deadline(self._expire, now_ms, max_wait_ms)
+                while self._wait_ms and survey.available < min_bytes and not survey.is_refused:
+                    self._is_waiting = True
+                    if self._touched:
+                        self._queue(self)
+                    yield
+                    yield from self._look(find, survey)
+                self._stop_waiting()
+                now_ms = self._clock.monotonic_ms()
+                if min_bytes == 1:
+                    self._looked_ms = now_ms
+            is_fresh = survey.is_new and now_ms - self._looked_ms <= RECENT_MS
+            self._looked_ms, reads, results = now_ms, _reads_of(survey), None
+            if not reads or (is_fresh and survey.available <= RESERVE_BYTES):
+                results = yield from self._read_fresh(reads, bytes_max)
+            if results is None:
+                self._task = asyncio.ensure_future(self._finish(survey, bytes_max, done))
+            else:
+                done(self._news(survey, reads, results))
+        except Exception as error:
+            done(error)
+
+    async def _finish(self, survey: _Survey, bytes_max: int, done: Done) -> None:
+        try:
+            reads = _reads_of(survey)
+            results = await self._read(reads, bytes_max)
+            self._task = None
+            done(self._news(survey, reads, results))
+        except Exception as error:
+            done(error)
+
+    def _look(self, find: Find, survey: _Survey) -> Iterator[None]:
         touched, self._touched, sizes = self._touched, {}, survey.sizes
-        for position in touched:
+        for count, position in enumerate(touched, 1):
+            if not count % STEP_POSITIONS:
+                self._queue(self)
+                yield
+            self._readers.work += 1
             try:
                 partition = find(position)
-                self._check(partition)
             except LogdError as error:
                 self._listen(position, None)
                 sizes[position], survey.is_refused = error.with_traceback(None), True
@@ -219,41 +287,40 @@ class OnceFetcher:
             survey.available += size - (before if isinstance(before, int) else 0)
             sizes[position] = size
 
-    async def _wait(self, find: Find, survey: _Survey, min_bytes: int, max_wait_ms: int) -> None:
-        loop, is_late = asyncio.get_running_loop(), False
+    def _read_fresh(
+        self, reads: list[_Read], bytes_max: int
+    ) -> Generator[None, None, _Results | None]:
+        """Read on the loop, within the reserve. None: the first batch is larger."""
+        readers, room, size = self._readers, min(RESERVE_BYTES, bytes_max), 0
+        results: _Results = {}
+        for at in range(0, len(reads), STEP_POSITIONS):
+            if at:
+                self._queue(self)
+                yield
+            step = reads[at : at + STEP_POSITIONS]
+            size = _read_all(readers.reads, step, room, results, size)
+            readers.work += len(step) + size // BYTES_PER_WORK
+            if len(results) < at + len(step):
+                break
+        return results if size <= RESERVE_BYTES else None
 
-        def time_is_up() -> None:
-            nonlocal is_late
-            is_late = True
-            self._wake()
-
-        timer = loop.call_later(max_wait_ms / 1000, time_is_up)
-        try:
-            while not is_late and survey.available < min_bytes and not survey.is_refused:
-                self._waiter = loop.create_future()
-                await self._waiter
-                self._look(find, survey)
-        finally:
-            timer.cancel()
-        if min_bytes == 1:
-            self._looked_ms = self._clock.monotonic_ms()
-
-    async def _read(self, reads: list[_Read], bytes_max: int, *, recent: bool) -> _Results:
-        if not recent:
-            # A quarter of what is free, so that stalled clients leave some to the others.
-            free = self._shared.bytes_max - self._shared.held
-            self._borrow(min(bytes_max - RESERVE_BYTES, free // 4))
+    async def _read(self, reads: list[_Read], bytes_max: int) -> _Results:
+        # A quarter of what is free, so that stalled clients leave some to the others.
+        free = self._shared.bytes_max - self._shared.held
+        self._borrow(min(bytes_max - RESERVE_BYTES, free // 4))
         while True:
             room = RESERVE_BYTES + self._borrowed
-            work = partial(_read_all, reads, min(room, bytes_max))
-            results, size = await self._disk.read(work, recent=recent)
+            results: _Results = {}
+            size = await self._disk.read(
+                partial(_read_all, self._readers.reads, reads, min(room, bytes_max), results, 0)
+            )
             if size <= room or self._borrow(size - room):
                 unused = min(max(room - size, 0), self._borrowed)
                 self._borrowed -= unused
                 self._budget.release(unused)
                 return results
             # One batch is larger than the room, and may not wait in memory without a budget.
-            del results
+            results.clear()
             self.sent()
             await self._budget.acquire(size)
             self._borrowed = size
@@ -264,8 +331,16 @@ class OnceFetcher:
         self._borrowed += count
         return True
 
-    def _news(self, survey: _Survey, results: _Results) -> News:
+    def _news(self, survey: _Survey, reads: list[_Read], results: _Results) -> News:
         """Also notes what the client is told, and whose turn it is next."""
+        if survey.read_committed:
+            for position, _, view, _ in reads:
+                if isinstance(read := results.get(position), ReadResult):
+                    position.aborted = (
+                        tuple(view.aborted(position.offset, read.next_offset))
+                        if view.has_aborted
+                        else ()
+                    )
         news: News = {}
         waiting: dict[Position, None] = {}
         served: dict[Position, None] = {}
@@ -291,30 +366,42 @@ class OnceFetcher:
         return news
 
 
-def _read_all(reads: list[_Read], room: int) -> tuple[_Results, int]:
-    """Read until `room` is full; returns the size too. Only the first batch may exceed it."""
-    results: _Results = {}
-    size = 0
-    for position, view, end in reads:
+def _reads_of(survey: _Survey) -> list[_Read]:
+    """A leadership may have ended since the look. The next fetch then refuses that position."""
+    return [
+        (position, partition, partition.view, partition.readable_end(survey.read_committed))
+        for position, size in survey.sizes.items()
+        if size and (partition := position.partition) and partition.is_readable
+    ]
+
+
+def _read_all(
+    shared: SharedReads, reads: list[_Read], room: int, results: _Results, size: int
+) -> int:
+    """Add to `results`, which have `size` bytes, until `room` is full; returns their new size.
+
+    Only the first batch may exceed the room.
+    """
+    for position, partition, view, readable_end in reads:
         bytes_max = max(min(position.bytes_max, room - size), 1)
+        end = max(readable_end, view.start_offset)
         try:
-            result = _read_records(view, position.offset, bytes_max, max(end, view.start_offset))
+            result = shared.read(partition, view, position.offset, bytes_max, end)
+            # Compaction leaves empty batches, and kafkajs advances only by records.
+            while result.next_offset < end and not _has_records(result.records):
+                result = shared.read(partition, view, result.next_offset, bytes_max, end)
         except LogdError as error:
             results[position] = error
             continue
-        if size and size + len(result.records) > room:
+        count = len(result.records)
+        if size and size + count > room:
             break
         results[position] = result
-        size += len(result.records)
-        if room - size < len(result.records):
+        size += count
+        if room - size < count:
             break
-    return results, size
+    return size
 
 
-def _read_records(view: LogView, offset: int, bytes_max: int, end: int) -> ReadResult:
-    """Read past the empty batches that compaction leaves: kafkajs advances only by records."""
-    while True:
-        result = view.read(offset, bytes_max=bytes_max, limit_offset=end)
-        offset = result.next_offset
-        if offset >= end or any(header.records_count for _, header in iter_headers(result.records)):
-            return result
+def _has_records(batches: bytes) -> bool:
+    return any(header.records_count for _, header in iter_headers(batches))

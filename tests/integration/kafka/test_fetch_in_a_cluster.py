@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import asyncio
 
-from logd.kafka import fetch_codec
-from logd.kafka.edge import Call, KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.errors import Code
-from logd.kafka.fetch import fetch
-from logd.kafka.framing import decode_request
-from logd.kafka.schema import SCHEMAS
 from logd.metadata import TransferLeader
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import ME
 from tests.integration.runtime.test_clusters import broker, formed
-from tests.support.kafka import fetching, frame, over_the_wire
+from tests.support.kafka import call_in, fetching
 from tests.support.loops import until
 
 
@@ -27,14 +23,11 @@ def test_a_session_is_told_of_each_change_of_leadership():
         own, other, _ = topic.partitions[0].replicas
         node, last = cluster.processes[own].node, {"session_id": 0, "session_epoch": 0}
         edge = KafkaEdge(node.services, cluster.clock, dict.fromkeys((1, 2, 3), "node:1"))
-        call = Call(edge, ME, Session(edge, Origin(ME.peer)), 17, "test")
+        session = Session(edge, Origin(ME.peer))
 
         async def told(**fields):
-            data = frame("Fetch", 17, **{"min_bytes": 1, "max_wait_ms": 60_000} | last | fields)
-            response = await fetch(call, decode_request(data, fetch_codec.codec_of)[1])
-            response = over_the_wire(
-                SCHEMAS["Fetch"], 17, "response", response, writing=fetch_codec.codec_of
-            )
+            fields = {"min_bytes": 1, "max_wait_ms": 60_000} | last | fields
+            response = await call_in(session, "Fetch", 17, **fields)
             last.update(session_id=response["session_id"], session_epoch=last["session_epoch"] + 1)
             return [each for topic in response["responses"] for each in topic["partitions"]]
 

@@ -1,0 +1,95 @@
+"""Decodes Fetch requests. Readers at the same place send the same body, which is decoded once."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from struct import Struct
+from typing import Final, NamedTuple
+
+from logd_wire.records import Buffer
+
+from logd.kafka.codec import Fields
+from logd.kafka.fetch_codec import (
+    FETCH,
+    FIRST_VERSION_WITH_SESSIONS,
+    Asked,
+    Form,
+    codec_of,
+    form_of,
+)
+from logd.kafka.framing import decode_request
+from logd.kafka.primitives import INT32
+from logd.runtime.records.fetch_once import Terms
+
+#: Larger requests name many partitions, and are seldom equal.
+_SHARED_BYTES_MAX: Final = 1_024
+_FIRST_VERSION_WITHOUT_REPLICA_ID: Final = 15
+#: Version, correlation id and the length of the client id.
+_HEADER: Final = Struct(">6xhih")
+_TERMS_BYTES: Final = 13
+_SESSION: Final = Struct(">ii")
+_NO_SESSION: Final = bytes(_SESSION.size)
+
+
+class Body(NamedTuple):
+    """What a request asks for, without its session. Connections share it, and never change it."""
+
+    form: Form
+    terms: Terms
+    topics: Sequence[Asked]
+    entries_count: int
+    forgotten: Sequence[tuple[str | bytes, Sequence[int]]]
+
+
+class RequestReader:
+    """The decoder of one connection. It remembers the header, which seldom changes."""
+
+    def __init__(self) -> None:
+        self.client_id = ""
+        #: The version and the length of the client id, and the bytes from that id to the body.
+        self._kind = (-1, -1)
+        self._header_end = b""
+        self._body_at = self._session_at = 0
+
+    def read(self, frame: Buffer) -> tuple[int, int, int, Body]:
+        """Correlation id, session id, session epoch and body. Raises MalformedError."""
+        version, correlation_id, size = _HEADER.unpack_from(frame)
+        body_at, at = self._body_at, self._session_at
+        if (
+            (version, size) == self._kind
+            and isinstance(frame, bytes)
+            and at + _SESSION.size <= len(frame) <= _SHARED_BYTES_MAX
+            and frame.startswith(self._header_end, _HEADER.size)
+        ):
+            if version < FIRST_VERSION_WITH_SESSIONS:
+                return correlation_id, 0, -1, _shared_body(version, frame[body_at:])
+            session_id, epoch = _SESSION.unpack_from(frame, at)
+            data = frame[body_at:at] + _NO_SESSION + frame[at + _SESSION.size :]
+            return correlation_id, session_id, epoch, _shared_body(version, data)
+        header, request = decode_request(frame, codec_of)
+        body = _body(version, request)
+        self.client_id, self._kind = header.client_id, (version, size)
+        self._header_end = header.client_id.encode() + body.form.tags
+        self._body_at = _HEADER.size + len(self._header_end)
+        has_replica_id = version < _FIRST_VERSION_WITHOUT_REPLICA_ID
+        self._session_at = self._body_at + INT32.size * has_replica_id + _TERMS_BYTES
+        return correlation_id, request["session_id"], request["session_epoch"], body
+
+
+@lru_cache(maxsize=128)
+def _shared_body(version: int, data: bytes) -> Body:
+    return _body(version, codec_of(FETCH, "request", version).read(data, 0))
+
+
+def _body(version: int, request: Fields) -> Body:
+    committed = bool(request["isolation_level"])
+    form = form_of(version, committed)
+    topics, count = [], 0
+    for topic in request["topics"]:
+        topics.append((topic[form.naming], topic["partitions"]))
+        count += len(topic["partitions"])
+    if forgotten := request["forgotten_topics_data"] or ():
+        forgotten = [(topic[form.naming], topic["partitions"]) for topic in forgotten]
+    terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)
+    return Body(form, terms, topics, count, forgotten)
