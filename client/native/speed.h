@@ -223,6 +223,11 @@ PyObject *speed_stamp_run(PyObject *module, PyObject *args);
 PyObject *speed_copied_run(PyObject *module, PyObject *args);
 PyObject *speed_pwrite_each(PyObject *module, PyObject *writes);
 
+/* produced.c */
+PyObject *speed_produced_header(PyObject *module, PyObject *bytes);
+PyObject *speed_read_kafka_produce(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+PyObject *speed_write_kafka_produced(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+
 /* receipts.c */
 extern PyType_Spec speed_receipt_spec;
 PyObject *speed_call_back(PyObject *module, PyObject *const *args, Py_ssize_t nargs);

@@ -29,7 +29,7 @@ from logd_wire.records import Buffer
 from logd.kafka import framing, login
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.codec import Fields
-from logd.kafka.edge import AnyApi, Api, Call, FramesApi, Pending, Rest, Session
+from logd.kafka.edge import AnyApi, Api, Call, FramesApi, Pending, Session
 from logd.kafka.errors import Code
 from logd.kafka.framing import Header
 from logd.kafka.outbox import Outbox, Owed
@@ -38,6 +38,7 @@ from logd.kafka.schema import Schema
 from logd.kafka.stream import SMALL_FRAME_BYTES, Stream
 from logd.model.node_config import LimitsSection
 from logd.node.incidents import presentable
+from logd.node.writer import Rest
 from logd.transactions import LateRequestError
 
 #: Batches without a response. librdkafka sends a request for each batch, and a round
@@ -104,7 +105,8 @@ class Connection:
         self.stream = Stream(shared.buffer, self._cancel_waiting_handler)
         self._shared = shared
         self._clock = session.edge.clock
-        self._outbox = Outbox(self._clock, self.stream.write, self.abort)
+        answers = session.edge.services.records.answers
+        self._outbox = Outbox(self._clock, answers, self.stream.write, self.abort)
         #: The API of the latest request whose response went to the outbox: batches or commits.
         self._written: Schema | None = None
         self._stopping = False

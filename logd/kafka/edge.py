@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -23,6 +23,7 @@ from logd.node.logins.sasl import Sasl
 from logd.node.logins.service import Login
 from logd.node.services import Services
 from logd.node.tcp_listener import Warnings
+from logd.node.writer import Rest
 from logd.observe import RequestMeters
 from logd.runtime.ports import Clock
 
@@ -157,10 +158,6 @@ class Api(NamedTuple):
     #: The handler may wait long, and is cancelled when the client leaves or the node stops.
     waits: bool = False
     codec_of: CodecOf = codec.codec_of
-
-
-#: What a handler could not do without waiting. The connection's next request starts after it.
-Rest = Coroutine[Any, Any, None]
 
 
 class FramesApi(NamedTuple):

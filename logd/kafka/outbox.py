@@ -11,6 +11,7 @@ from collections.abc import Callable
 from logd_wire.errors import LogdError
 from logd_wire.records import Buffer
 
+from logd.node.answers import AnswerPass
 from logd.node.incidents import presentable
 from logd.runtime.ports import Clock
 
@@ -41,10 +42,12 @@ class Outbox:
     def __init__(
         self,
         clock: Clock,
+        answers: AnswerPass,
         write: Callable[[list[Buffer]], None],
         abort: Callable[[LogdError | None], None],
     ) -> None:
         self._clock = clock
+        self._answers = answers
         self._write = write
         self._abort = abort
         self._owed: deque[Owed] = deque()
@@ -64,19 +67,14 @@ class Outbox:
         self.weight += owed.weight
         if not owed.missing:
             self.wake()
-        elif len(self._owed) == 1:
+        elif owed.deadline_ms < self._timer_ms and len(self._owed) == 1:
             self._watch(owed)
 
     def wake(self) -> None:
-        """Send the complete responses. If more than one is owed, the callbacks that are scheduled
-        already run first, since they may complete others."""
-        if self._is_woken:
-            return
-        if len(self._owed) == 1:
-            self._send()
-        else:
+        """Have the complete responses sent."""
+        if not self._is_woken:
             self._is_woken = True
-            asyncio.get_running_loop().call_soon(self._send)
+            self._answers.add(self._send, len(self._owed) == 1)
 
     async def progress(self) -> None:
         """Wait until a response has left."""
@@ -107,10 +105,10 @@ class Outbox:
 
     def _send(self) -> None:
         self._is_woken = False
-        queue, now_ms = self._owed, self._clock.monotonic_ms
+        queue, clock = self._owed, self._clock
         frames = []
         failure = None
-        while queue and (not queue[0].missing or queue[0].deadline_ms <= now_ms()):
+        while queue and (not queue[0].missing or queue[0].deadline_ms <= clock.monotonic_ms()):
             owed = queue.popleft()
             self.frame_bytes -= owed.frame_bytes
             self.weight -= owed.weight

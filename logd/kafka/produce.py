@@ -2,29 +2,33 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from struct import Struct
-from typing import Final, cast
+from typing import Any, Final
 
 from logd_wire.errors import ChecksumError, LogdError, NotLeaderError
+from logd_wire.produced import read_kafka_produce, write_kafka_produced
 from logd_wire.records import Buffer
 
 from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import FramesApi, KafkaEdge, Rest, Session
+from logd.kafka.edge import FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
 from logd.kafka.outbox import Outbox, Owed
-from logd.kafka.produce_codec import PRODUCE, Request, RequestReader, write_success
+from logd.kafka.produce_codec import PRODUCE, Request, read_request, write_success
 from logd.kafka.transactions.codes import batch_code
+from logd.model.transactions import Transactional
 from logd.node import limits
 from logd.node.checks import ACKS, check_count
-from logd.node.writer import Batch, Result
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.node.writer import Batch, Rest, Result
 
 #: Kafka does not count its own write against `timeout_ms`, so a sync always gets this long.
 _TIMEOUT_MS_MIN: Final = 1_000
 #: Producer id, epoch and first sequence in the header of a batch.
 _PRODUCER: Final = Struct(">43xqhi")
+_SEQUENCE: Final = slice(_PRODUCER.size - 4, _PRODUCER.size)
+_FIRST_SEQUENCE: Final = bytes(4)
 #: A client has seen a refusal after this time, and sends its batches in order again.
 _GAP_MS: Final = 2_000
 _FIRST_VERSION_WITH_INVALID_RECORD: Final = 8
@@ -34,17 +38,18 @@ _Sequence = tuple[str, int, int, int]
 
 
 class _Response(Owed):
-    """Collects the results of one request, whose batches have the ids from `first_id` on."""
+    """Collects the results of one request, whose batches have their positions as ids."""
 
-    __slots__ = ("_edge", "_request", "failure", "first_id", "results")
+    __slots__ = ("_edge", "_request", "failure", "results")
 
-    def __init__(self, edge: KafkaEdge, request: Request, size: int, first_id: int) -> None:
-        count, timeout_ms = len(request.batches), max(request.timeout_ms, _TIMEOUT_MS_MIN)
-        super().__init__(size, count, edge.clock.monotonic_ms() + timeout_ms)
+    def __init__(self, edge: KafkaEdge, request: Request, size: int) -> None:
+        count, timeout_ms = len(request.batches), request.timeout_ms
+        wait_ms = timeout_ms if timeout_ms > _TIMEOUT_MS_MIN else _TIMEOUT_MS_MIN
+        Owed.__init__(self, size, count, edge.clock.monotonic_ms() + wait_ms)
         self._edge = edge
         self._request = request
-        self.first_id = first_id
-        self.results: list[Result | None] = [None] * count
+        #: A `Result` for each batch; None while it is missing.
+        self.results: list[Any] = [None] * count
         self.failure: LogdError | None = None
 
     def frame(self) -> bytes:
@@ -55,7 +60,8 @@ class _Response(Owed):
                 raise self.failure
             return b""
         if self.failure is None and not self.missing:
-            return write_success(request, cast("list[ProduceOutcome]", self.results))
+            outcomes = self.results
+            return write_kafka_produced(request, outcomes) or write_success(request, outcomes)
         results = iter(self.results)
         fields: Fields = {"responses": []}
         for name, partitions in request.topics:
@@ -91,6 +97,10 @@ class _Response(Owed):
         return code
 
 
+#: What interrupts the requests of a read: one behind a first batch, with its size; or an error.
+_Obstacle = tuple[Request, int] | LogdError
+
+
 class _Producing:
     """The write path of one connection.
 
@@ -110,35 +120,60 @@ class _Producing:
             meter=edge.requests.of("kafka.Produce"),
             where="Kafka's Produce",
         )
-        self._reader = RequestReader()
-        self._next_id = 0
-        self._open: dict[int, _Response] = {}
-        #: First batches without a result: by their id, and the latest of each sequence.
-        self._firsts: dict[int, _Sequence] = {}
-        self._beginning: dict[_Sequence, int] = {}
+        #: First batches without a result, and the latest of each sequence.
+        self._firsts: dict[Batch, _Sequence] = {}
+        self._beginning: dict[_Sequence, Batch] = {}
         self._gaps: set[_Sequence] = set()
         self._gaps_until_ms = 0
 
-    async def produce(self, session: Session, frames: list[Buffer], outbox: Outbox) -> None:
+    def produce(self, session: Session, frames: Iterator[Buffer], outbox: Outbox) -> Rest | None:
         self._outbox = outbox
         if self._gaps and self._edge.clock.monotonic_ms() > self._gaps_until_ms:
             self._gaps.clear()
         batches: list[Batch] = []
+        obstacle = self._read(session, frames, batches)
+        if obstacle is None:
+            return self._writer.start(batches)
+        return self._produce_in_steps(session, frames, batches, obstacle)
+
+    async def _produce_in_steps(
+        self,
+        session: Session,
+        frames: Iterator[Buffer],
+        batches: list[Batch],
+        obstacle: _Obstacle | None,
+    ) -> None:
+        """The requests before an unusable one are served."""
+        await self._writer.write(batches)
+        while obstacle is not None:
+            if isinstance(obstacle, LogdError):
+                try:
+                    raise obstacle
+                finally:
+                    # The trace refers to this frame, and a cycle would keep the request in memory.
+                    del obstacle
+            await self._outbox.drain()
+            batches = []
+            self._accept(*obstacle, batches)
+            obstacle = self._read(session, frames, batches)
+            await self._writer.write(batches)
+
+    def _read(
+        self, session: Session, frames: Iterator[Buffer], batches: list[Batch]
+    ) -> _Obstacle | None:
+        """Accept requests up to the first obstacle."""
         try:
             for frame in frames:
-                request = self._reader.read(frame)
+                request = read_kafka_produce(frame, Request, Transactional) or read_request(frame)
                 session.client_id = request.client_id
-                check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
+                if len(request.batches) > limits.PRODUCE_BATCHES_MAX:
+                    check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
                 if self._beginning and self._follows_first(request):
-                    before, batches = batches, []
-                    await self._writer.write(before)
-                    await outbox.drain()
+                    return request, len(frame)
                 self._accept(request, len(frame), batches)
-        except LogdError:
-            # The requests before an unusable one are served.
-            await self._writer.write(batches)
-            raise
-        await self._writer.write(batches)
+        except LogdError as error:
+            return error.with_traceback(None)
+        return None
 
     def _follows_first(self, request: Request) -> bool:
         records = iter(request.batches)
@@ -150,16 +185,17 @@ class _Producing:
 
     def _accept(self, request: Request, size: int, batches: list[Batch]) -> None:
         """Owe the response, and add those batches that are not refused at once."""
-        response = _Response(self._edge, request, size, self._next_id)
+        response = _Response(self._edge, request, size)
         self._outbox.add(response)
-        records, acks, transactional = iter(request.batches), request.acks, request.transactional
+        at, acks, transactional = 0, request.acks, request.transactional
         for name, partitions in request.topics:
             for index in partitions:
-                batch = Batch(self._next_id, b"", index, -1, acks, next(records), transactional)
-                self._next_id += 1
-                self._open[batch.id] = response
+                records = request.batches[at]
+                batch = Batch(at, b"", index, -1, acks, records, transactional, response)
+                at += 1
                 try:
-                    self._check_sequence(name, batch)
+                    if self._gaps or records[_SEQUENCE] == _FIRST_SEQUENCE:
+                        self._check_sequence(name, batch)
                     batch.topic_id = self._writer.topic_id(name)
                 except LogdError as error:
                     self._writer.refuse(batch, error.with_traceback(None))
@@ -174,8 +210,8 @@ class _Producing:
             return
         sequence = (name, batch.partition, producer_id, epoch)
         if number == 0:
-            self._firsts[batch.id] = sequence
-            self._beginning[sequence] = batch.id
+            self._firsts[batch] = sequence
+            self._beginning[sequence] = batch
             self._gaps.discard(sequence)
         elif sequence in self._gaps:
             raise NotLeaderError(
@@ -184,14 +220,14 @@ class _Producing:
             )
 
     def _settle(self, batch: Batch, result: Result) -> None:
-        if self._firsts and (sequence := self._firsts.pop(batch.id, None)):
-            if self._beginning.get(sequence) == batch.id:
+        if self._firsts and (sequence := self._firsts.pop(batch, None)):
+            if self._beginning.get(sequence) is batch:
                 del self._beginning[sequence]
             if _is_passing(result) and len(self._gaps) < limits.PRODUCE_BATCHES_MAX:
                 self._gaps.add(sequence)
                 self._gaps_until_ms = self._edge.clock.monotonic_ms() + _GAP_MS
-        response = self._open.pop(batch.id)
-        response.results[batch.id - response.first_id] = result
+        response: _Response = batch.request
+        response.results[batch.id] = result
         if isinstance(result, LogdError):
             response.failure = result
         response.missing -= 1
@@ -209,7 +245,7 @@ def _is_passing(result: Result) -> bool:
 
 
 def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Rest | None:
-    return session.state(_Producing).produce(session, frames, outbox)
+    return session.state(_Producing).produce(session, iter(frames), outbox)
 
 
 APIS: Final = {"Produce": FramesApi(produce)}

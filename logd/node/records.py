@@ -23,6 +23,7 @@ from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
+from logd.node.answers import AnswerPass
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -131,6 +132,7 @@ class RecordService:
         self._broker = broker
         self._access = access
         self._clock = clock
+        self.answers = AnswerPass()
 
     @cached_property
     def arrivals(self) -> ByteBudget:

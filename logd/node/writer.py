@@ -9,10 +9,10 @@ that is still in memory, and keeps nothing that is not.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from logd_wire.batch import has_transactional_flag
 from logd_wire.errors import LogdError
@@ -51,7 +51,7 @@ from logd.runtime.records.outcomes import ProduceOutcome
 TOPICS_REMEMBERED_MAX: Final = 10_000
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Batch:
     """One encoded batch and its destination. The writer takes `records` out of it."""
 
@@ -66,11 +66,15 @@ class Batch:
     records: Buffer
     #: What the request says of its transaction. Without it, a transactional batch is refused.
     transactional: Transactional | None = None
+    #: The edge's own object for the request that the batch came in.
+    request: Any = None
 
 
 Result = ProduceOutcome | LogdError
 #: Receives the result of each batch once, in any order, and may write more. Errors are presentable.
 Answer = Callable[[Batch, Result], None]
+#: The part of some work that has to wait. Whoever gets it awaits it before it starts more.
+Rest = Coroutine[Any, Any, None]
 
 
 class Writer:
@@ -118,6 +122,11 @@ class Writer:
 
     async def write(self, batches: Iterable[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
+        if rest := self.start(batches):
+            await rest
+
+    def start(self, batches: Iterable[Batch]) -> Rest | None:
+        """As `write`, for a callback: it does what needs no wait, which is usually all."""
         self._follow_rights()
         accepted, total = [], 0
         for batch in batches:
@@ -125,7 +134,12 @@ class Writer:
                 accepted.append(batch)
                 total += len(batch.records)
         if total > BASE_RECORD_BYTES_MAX or not self._budget.try_acquire(total):
-            accepted = await self._wait_for_budget(accepted)
+            return self._write_in_budget(accepted)
+        deferred = self._produce(accepted, may_defer=True)
+        return self._write_deferred(deferred) if deferred else None
+
+    async def _write_in_budget(self, accepted: list[Batch]) -> None:
+        accepted = await self._wait_for_budget(accepted)
         if deferred := self._produce(accepted, may_defer=True):
             await self._write_deferred(deferred)
 
@@ -255,7 +269,7 @@ class Writer:
                 size, batch.records = len(batch.records), b""
                 self._failed(batch, size, begun_ns, error)
             return []
-        for index, batch in enumerate(batches):
+        for batch in batches:
             # The batch must not keep its bytes: the broker decides how long they stay.
             records, batch.records = batch.records, b""
             reply = partial(self._done, batch, len(records), begun_ns)
@@ -276,7 +290,7 @@ class Writer:
                     )
             except MetadataLacksError as error:
                 if may_defer:
-                    batch.records = records
+                    batch.records, index = records, batches.index(batch)
                     self._budget.release_each([len(each.records) for each in batches[index:]])
                     return batches[index:]
                 self._failed(batch, len(records), begun_ns, refusal or error)

@@ -27,7 +27,7 @@ RESULTS_PER_RESPONSE_MAX: Final = 2_000
 
 
 class ProduceStream:
-    """One stream: this object's task reads, a second one writes."""
+    """One stream: this object's task reads, and a second one writes what the socket holds up."""
 
     def __init__(self, edge: Edge, stream: ServerStream) -> None:
         self._stream = stream
@@ -38,6 +38,9 @@ class ProduceStream:
         self._ready: list[tuple[int, Result]] = []
         #: Batches that get an answer and whose answer is not written.
         self._unanswered = 0
+        self._answers = edge.services.records.answers
+        #: Whether the pass of answers or the writing task is going to look at `_ready`.
+        self._is_woken = False
         self._reading = True
         self._news = Wake(edge.clock)
         self._written = Wake(edge.clock)
@@ -58,6 +61,7 @@ class ProduceStream:
         finally:
             # It must have ended before the call does: a write may not follow the call's status.
             writer.cancel()
+            self._reading = False
             await asyncio.gather(writer, return_exceptions=True)
         if ending is not None:
             raise ending
@@ -111,11 +115,28 @@ class ProduceStream:
     def _answer(self, batch: Batch, result: Result) -> None:
         if batch.acks != 0:
             self._ready.append((batch.id, result))
+            if not self._is_woken:
+                self._is_woken = True
+                self._answers.add(self._send, self._unanswered == 1)
+
+    def _send(self) -> None:
+        ready = self._ready
+        if (
+            self._reading
+            and 0 < len(ready) <= RESULTS_PER_RESPONSE_MAX
+            and self._unanswered < UNANSWERED_MAX
+            and self._stream.offer(_response(ready).SerializeToString())
+        ):
+            self._unanswered -= len(ready)
+            ready.clear()
+            self._is_woken = False
+        else:
             self._news.set()
 
     async def _write_results(self) -> None:
         while self._reading or self._unanswered:
             if not self._ready:
+                self._is_woken = False
                 await self._news.wait(None)
                 continue
             ready = self._ready[:RESULTS_PER_RESPONSE_MAX]

@@ -19,6 +19,7 @@ from logd.kafka.outbox import Outbox
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
 from logd.model.node_config import load_node_config
+from logd.node.answers import AnswerPass
 from logd.node.node import Node
 
 
@@ -89,7 +90,7 @@ async def call_in(session, api, version, /, **fields):
     schema, served = SCHEMAS[api], APIS[api]
     if isinstance(served, FramesApi):
         sent = []
-        outbox = Outbox(session.edge.clock, sent.extend, sent.append)
+        outbox = Outbox(session.edge.clock, AnswerPass(), sent.extend, sent.append)
         if rest := served.handler(session, [frame(api, version, **fields)], outbox):
             await rest
         await outbox.drain()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from logd_wire import BatchHeader, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
+from logd_wire.produced import produced_header
 from logd_wire.records import Buffer
 
 from logd.model.topic_config import TopicConfig
@@ -21,7 +22,7 @@ def check_batch(
     is_checked = config.queue is not None and not config.sets_message_bytes
     if len(records) > config.max_message_bytes and not (own or is_checked):
         check_size(name, config, len(records))
-    if header is not None:
+    if header := header or produced_header(records):
         return header
     try:
         return verify_batch(records, exact=True) if own else verify_produced_batch(records)

@@ -113,9 +113,13 @@ class ConnectionBudget:
     def try_acquire(self, count: int) -> bool:
         """Take `count` bytes of both budgets, or of neither."""
         own, node = self._own, self._node
-        for each in (own, node):
-            if each._waiters or (each.held and each.held + count > each.bytes_max):
-                return False
+        if (
+            own._waiters
+            or node._waiters
+            or (own.held + count > own.bytes_max and own.held)
+            or (node.held + count > node.bytes_max and node.held)
+        ):
+            return False
         own.held += count
         node.held += count
         return True

@@ -13,6 +13,7 @@ from logd.kafka.apis import APIS
 from logd.kafka.connection import OWED_MAX
 from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.stream import Stream
+from logd.node.answers import AnswerPass
 from logd.runtime.adapters import SystemClock
 from tests.integration.kafka.test_records import fetched, produced
 from tests.support.kafka import batch, fetching, frame, kafka_node, producing
@@ -78,7 +79,7 @@ async def test_only_a_lone_response_leaves_without_a_turn_of_the_loop(count, at_
             return b"r"
 
     writes, responses = [], [Response(1, 1) for _ in range(count)]
-    outbox = Outbox(SystemClock(), writes.append, writes.append)
+    outbox = Outbox(SystemClock(), AnswerPass(), writes.append, writes.append)
     for each in responses:
         outbox.add(each)
     for each in responses:

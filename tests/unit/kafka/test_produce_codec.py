@@ -5,16 +5,29 @@ from __future__ import annotations
 import random
 
 import pytest
+from logd_wire import CODEC
+from logd_wire.produced import read_kafka_produce, write_kafka_produced
 
+from logd.kafka import produce_codec
 from logd.kafka.framing import decode_request, encode_response
 from logd.kafka.primitives import MalformedError
-from logd.kafka.produce_codec import PRODUCE, RequestReader, write_success
+from logd.kafka.produce_codec import PRODUCE, Request
+from logd.model.transactions import Transactional
 from logd.runtime.records.outcomes import ProduceOutcome
 from tests.support.kafka import frame, producing
 
 
 def read_request(data):
-    return RequestReader().read(data)
+    compiled = read_kafka_produce(bytes(data), Request, Transactional)
+    assert compiled in (None, outcome_of(produce_codec.read_request, data))
+    return produce_codec.read_request(data)
+
+
+def write_success(request, outcomes):
+    data = produce_codec.write_success(request, outcomes)
+    compiled = write_kafka_produced(request, outcomes)
+    assert compiled == (data if CODEC == "compiled" and len(data) < 16_000 else None)
+    return data
 
 
 def random_frame(rng, version):
@@ -93,8 +106,8 @@ def test_responses_have_the_same_bytes(version):
 
 
 @pytest.mark.parametrize("version", [3, 5, 8, 9, 12])
-def test_a_request_like_the_one_before(version):
-    rng, reader = random.Random(version), RequestReader()
+def test_every_byte_around_a_lone_batch(version):
+    rng = random.Random(version)
 
     def single(size, in_version=version):
         data = [{"index": rng.randrange(2**31), "records": None if size < 0 else bytes(size)}]
@@ -109,34 +122,28 @@ def test_a_request_like_the_one_before(version):
         # A tagged field in the header, a padded varint, and bytes behind the end.
         tagged, padded = data[:18] + b"\1\7\0" + data[19:], data[:18] + b"\x80" + data[18:]
         for each in (*variants, tagged, padded, data + bytes(3)):
-            reader.read(single(5))
-            assert outcome_of(reader.read, each) == outcome_of(by_tables, each)
-            # It may be the one before, too.
-            for after in (each, data):
-                assert outcome_of(reader.read, after) == outcome_of(by_tables, after)
-    answer = {"index": (request := reader.read(data)).topics[0][1][0], "base_offset": 7}
+            assert outcome_of(read_request, each) == outcome_of(by_tables, each)
+    answer = {"index": (request := read_request(data)).topics[0][1][0], "base_offset": 7}
     topics = [{"name": "t", "partition_responses": [answer | {"log_start_offset": 3}]}]
     expected = b"".join(encode_response(decode_request(data)[0], {"responses": topics}))
     assert write_success(request, [ProduceOutcome(7, 1, 2, True, 1, 3, False)]) == expected
 
 
-def test_a_request_with_a_padded_varint_is_not_compared():
-    """Read one byte early, partition 7 would pass for the length of its batch."""
-    topics = [{"name": "t", "partition_data": [{"index": 7, "records": bytes(5)}]}]
-    data = frame("Produce", 9, topic_data=topics)
-    padded, reader = data[:18] + b"\x80" + data[18:], RequestReader()
-    assert [reader.read(padded) for _ in range(2)] == [by_tables(data)] * 2
+@pytest.mark.skipif(CODEC == "pure", reason="needs the compiled codec")
+@pytest.mark.parametrize("version", PRODUCE.versions)
+def test_small_requests_are_read_by_compiled_code(version):
+    for name in ("t", "é" * 63, "n" * 127):
+        for sizes in ([1], [126, 127], [16_383], [5] * 200):
+            fields = producing(name, *map(bytes, sizes))
+            fields["topic_data"] += producing("other", b"x")["topic_data"]
+            data = frame("Produce", version, transactional_id=name[1:] or None, **fields)
+            assert read_kafka_produce(data, Request, Transactional) == by_tables(data)
+    assert not any(read_kafka_produce(data[:n], Request, Transactional) for n in range(len(data)))
 
 
-@pytest.mark.parametrize("name", ["t", "é" * 63, "n" * 127])
-@pytest.mark.parametrize("size", [1, 126, 127, 16_382])
-def test_the_next_request_of_a_producer_is_only_compared(name, size):
-    reader = RequestReader()
-    first, second = (
-        reader.read(frame("Produce", 10, number, **producing(name, bytes(size))))
-        for number in range(2)
-    )
-    assert second.client_id is first.client_id
+def test_a_response_beyond_the_compiled_buffer():
+    request = read_request(frame("Produce", 9, **producing("t", *[b""] * 1_000)))
+    assert len(write_success(request, [ProduceOutcome(7, 1, 2, True, 1, 3, False)] * 1_000)) > 2**15
 
 
 def test_large_batches_are_not_copied():
