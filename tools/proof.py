@@ -24,7 +24,8 @@ from typing import Any
 
 from logd_wire.words import counted
 
-from tools.proof_table import PROOFS, Proof
+from tools.proof_rows import Proof
+from tools.proof_table import PROOFS
 
 ROOT = Path(__file__).resolve().parent.parent
 RESULTS = ROOT / "docs" / "proof.json"

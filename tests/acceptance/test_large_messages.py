@@ -33,8 +33,7 @@ def payload(size):
 
 
 def peak_mib(node):
-    status = Path(f"/proc/{node.pid}/status").read_text()
-    return int(status.partition("VmHWM:")[2].split()[0]) // 1024
+    return node.memory_bytes(peak=True) // MIB
 
 
 def send_grpc(node, name, body):

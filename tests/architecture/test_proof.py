@@ -9,8 +9,9 @@ import pytest
 
 from tests.architecture.sources import ROOT
 from tools import proof
-from tools.proof_table import PROOFS, Proof, of_seeds
-from tools.proof_table import tests as selected
+from tools.proof_rows import Proof, of_seeds
+from tools.proof_rows import tests as selected
+from tools.proof_table import PROOFS
 
 
 @pytest.fixture(scope="module")

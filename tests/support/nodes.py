@@ -198,11 +198,10 @@ class RealNode:
         self._process = None
         return code
 
-    def memory_bytes(self) -> int:
-        """Resident memory of the process."""
+    def memory_bytes(self, *, peak: bool = False) -> int:
+        """Resident memory of the process, or the most that it has had."""
         status = Path(f"/proc/{self.pid}/status").read_text()
-        line = next(line for line in status.splitlines() if line.startswith("VmRSS:"))
-        return int(line.split()[1]) * 1024
+        return int(status.partition("VmHWM:" if peak else "VmRSS:")[2].split()[0]) * 1024
 
     def open_files(self) -> int:
         return len(os.listdir(f"/proc/{self.pid}/fd"))
