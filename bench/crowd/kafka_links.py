@@ -201,18 +201,33 @@ class Replayer(_Fetcher):
 
     def __init__(self, crowd: Crowd, place: Place) -> None:
         super().__init__(crowd, place, 0)
-        #: Records by offset and size of a response. Counting them anew would spare the server.
+        #: Records by offset and size of a response. One that comes again is dropped unread, because
+        #: copying and counting it would take longer than the server takes to send it.
         self._counts: dict[tuple[int, int], int] = {}
+        self._size = self._end = 0
+
+    def parse(self, data: bytes, now: float) -> int:
+        self._size = 4 + int.from_bytes(data[:4])
+        if 4 <= len(data) < self._size and (self.offset, self._size) in self._counts:
+            self.skipping = self._size - len(data)
+            return len(data)
+        return super().parse(data, now)
+
+    def on_skipped(self) -> None:
+        self.fetch(self._advance())
 
     def on_batches(self, data: bytes, at: int, end: int, now: float) -> int:
-        if (key := (self.offset, len(data))) not in self._counts:
-            self._counts[key] = 0
+        if (key := (self.offset, self._size)) not in self._counts:
+            self._counts[key], self._end = 0, end
             while at + _PLACED.size <= len(data):
                 at += _PLACED.size + _PLACED.unpack_from(data, at)[1]
                 self._counts[key] += at <= len(data)
-        self.crowd.delivered += self._counts[key]
-        following = self.offset + self._counts[key]
-        return following if following < end else 0
+        return self._advance()
+
+    def _advance(self) -> int:
+        count = self._counts[self.offset, self._size]
+        self.crowd.delivered += count
+        return self.offset + count if self.offset + count < self._end else 0
 
 
 class Visitor(_Asker):

@@ -32,7 +32,7 @@ WINDOW = 5
 PATIENCE_S = 3.0
 _SETUP_S = 60.0
 _LOOK_S = 0.02
-_READ_BYTES = 2**18
+_READ_BYTES = 2**16
 
 
 class Place(NamedTuple):
@@ -72,6 +72,8 @@ class Link:
         #: Why it has ended.
         self.loss = ""
         self._unsent, self._rest = b"", b""
+        #: The bytes to come that are dropped unread.
+        self.skipping = 0
         self._socket = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket.connect_ex((host, int(port)))
@@ -80,6 +82,9 @@ class Link:
 
     def parse(self, data: bytes, now: float) -> int:
         """Handle the whole frames at the start of `data`. Returns their length."""
+        raise NotImplementedError
+
+    def on_skipped(self) -> None:
         raise NotImplementedError
 
     def send(self, data: bytes) -> None:
@@ -103,17 +108,26 @@ class Link:
             self._unsent = self._write(self._unsent)
             if not (self._unsent or self.loss):
                 self.crowd.epoll.modify(self._socket, select.EPOLLIN)
-        if event == select.EPOLLOUT or self.loss:
-            return
-        buffer = self.crowd.buffer
+        if event != select.EPOLLOUT and not self.loss:
+            self._read()
+
+    def _read(self) -> None:
+        buffer, skipping = self.crowd.buffer, self.skipping
         try:
-            size = self._socket.recv_into(buffer)
+            if skipping:
+                size = self._socket.recv_into(buffer, min(skipping, _READ_BYTES), socket.MSG_TRUNC)
+            else:
+                size = self._socket.recv_into(buffer)
         except BlockingIOError:
             return
         except OSError as error:
             self.lose(str(error))
             return
-        if size:
+        if size and skipping:
+            self.skipping -= size
+            if not self.skipping:
+                self.on_skipped()
+        elif size:
             data = self._rest + buffer[:size]
             self._rest = data[self.parse(data, monotonic()) :]
         else:

@@ -31,6 +31,9 @@ _WARM_S = 0.3
 _QUIET_GAP_S = 0.02
 #: The unanswered requests of a producer that is alone.
 _DEEP_WINDOW = 1_000
+#: Kafka takes one request of a connection at a time, and answers the waiting readers within it.
+#: With one writer, the readers' times would be those of that writer's backlog.
+_WRITERS_TO_READERS = 20
 _JOBS_A_CALL = 1_000
 _CONNECTIONS_RATE = 3_000
 #: Where the first search of a row starts, and below which it gives up.
@@ -180,7 +183,9 @@ class Rig:
     def _search(self, run: Run, crowd: Crowd, bound_ms: float) -> Figures:
         """The figures of the best trial that passed, with the failures of all."""
         first, least = _START_RATES[run.row]
-        start, trials = self._load.rate or self._rates.get(run) or first / run.nodes, []
+        like = run._replace(case="kafka") if run.case == "idempotent" else run
+        last = self._rates.get(run) or self._rates.get(like)
+        start, trials = self._load.rate or last or first / run.nodes, []
         self._warm(crowd, start / 2)
         if self._load.rate:
             return self._offer(run, crowd, start)
@@ -189,7 +194,7 @@ class Rig:
             trials.append(self._offer(run, crowd, rate, bound_ms / 1e3))
             return bool(trials[-1]["passed"])
 
-        self._rates[run] = highest(passes, start, is_near=run in self._rates, least=least)
+        self._rates[run] = highest(passes, start, is_near=bool(last), least=least)
         passed = [each for each in trials if each["passed"]] or [trials[-1] | {"rate": 0}]
         best = max(passed, key=lambda each: each["rate"])
         return best | {"failed": sum(each["failed"] for each in trials), "trials": len(trials)}
@@ -219,7 +224,7 @@ class Rig:
         place, rate = self._lone_partition(run, "kafka", "readers"), self._load.rate or 200
         (end,) = kafka_admin.end_offsets(place).values()
         with closing(Crowd()) as crowd:
-            add_writers(crowd, "kafka", [place], 1, self._values)
+            add_writers(crowd, "kafka", [place], _WRITERS_TO_READERS, self._values)
             for _ in range(int(run.case)):
                 KafkaReader(crowd, place, end)
                 crowd.poll(0)
@@ -326,7 +331,8 @@ class Rig:
         place, wanted = place._replace(partitions=place.partitions[:1]), self._load.replay_records
         if not any(kafka_admin.end_offsets(place).values()):
             with closing(Crowd(patience_s=120)) as crowd:
-                add_writers(crowd, "kafka", [place], 1, self._values, window=_DEEP_WINDOW)
+                # Kafka replicates one request of a connection at a time.
+                add_writers(crowd, "kafka", [place], 100, self._values)
                 if failed := crowd.offer(wanted / _WARM_S, _WARM_S).acks.failed:
                     raise RunError(f"{failed} of the {wanted} records to replay were not stored")
         return place
