@@ -81,7 +81,7 @@ bullmq: $(NODE_MODULES) ## build, lint and type-check the npm package bullmq-log
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
 
-bench: $(DEV) ## this project beside its peers, which it installs for itself, in about 100 minutes
+bench: $(DEV) ## this project beside its peers, which it installs for itself, in about two hours
 	$(BIN)/python -m bench
 	$(BIN)/python -m bench.jobs
 	$(BIN)/python -m bench.flows
@@ -89,10 +89,11 @@ bench: $(DEV) ## this project beside its peers, which it installs for itself, in
 	$(BIN)/python -m bench.amqp
 	$(BIN)/python -m bench.steady
 	$(BIN)/python -m bench.single
+	$(BIN)/python -m bench.crowd
 	$(BIN)/python -m bench.transactions
 	$(BIN)/python -m bench.console
 
-bench-full: $(DEV) ## the same with every setting, for about three hours, and what grows with size
+bench-full: $(DEV) ## the same with every setting, for about four hours, and what grows with size
 	$(BIN)/python -m bench --full
 	$(BIN)/python -m bench.jobs --seconds 5
 	$(BIN)/python -m bench.flows --rounds 7
@@ -100,6 +101,7 @@ bench-full: $(DEV) ## the same with every setting, for about three hours, and wh
 	$(BIN)/python -m bench.amqp --seconds 5
 	$(BIN)/python -m bench.steady --seconds 5
 	$(BIN)/python -m bench.single --seconds 5
+	$(BIN)/python -m bench.crowd --seconds 5
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.growth

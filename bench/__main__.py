@@ -23,15 +23,17 @@ from bench.figures import load
 from bench.fleet import Fleet
 from bench.grid import FULL, LANES, QUICK, Group
 from bench.install import KAFKA_VERSION
-from bench.interpreters import checkout_argument
 from bench.interrupts import run_interruptibly
 from bench.limits import limits
 from bench.markdown import summary
 from bench.report import page
+from bench.runner import (
+    narrator,
+    parser_of,
+)
 from bench.session import Session
 from logd.cli.process.platform_info import machine, versions
 
-RESULTS = Path(__file__).resolve().parent / "results"
 _SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records", "warm_up_limit")
 
 
@@ -45,17 +47,13 @@ def _setting(text: str) -> tuple[str, int]:
 
 
 def _arguments() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    about = "another revision, with its .venv, for the baseline lanes"
+    parser = parser_of("bench", __doc__, rounds=None, baseline=about)
     parser.add_argument("--full", action="store_true", help="every setting, for hours")
     parser.add_argument(
         "--only", nargs="*", default=[], metavar="GROUP[:ROUNDS]", help="groups, in this order"
     )
     parser.add_argument("--lane", nargs="*", default=[], choices=sorted(LANES), help="lanes")
-    parser.add_argument("--rounds", type=int, help="rounds of each group")
     parser.add_argument(
         "--set",
         nargs="*",
@@ -64,14 +62,6 @@ def _arguments() -> argparse.ArgumentParser:
         metavar="NAME=NUMBER",
         help="change in each group: " + ", ".join(_SETTABLE),
     )
-    parser.add_argument(
-        "--baseline",
-        type=checkout_argument,
-        metavar="CHECKOUT",
-        help="another revision, with its .venv, for the baseline lanes",
-    )
-    parser.add_argument("--out", type=Path, default=RESULTS, help="folder for the results")
-    parser.add_argument("--data-dir", type=Path, help="where servers put their data")
     parser.add_argument("--report", action="store_true", help="only write the page again")
     return parser
 
@@ -135,11 +125,7 @@ def main() -> None:
         "machine": machine(),
         "versions": {**versions(), "kafka": KAFKA_VERSION, "system": platform.platform()},
     }
-    begin = time.monotonic()
-
-    def say(text: str) -> None:
-        print(f"{time.monotonic() - begin:4.0f} s {text}", flush=True)
-
+    begin, say = time.monotonic(), narrator()
     bare = {} if arguments.only else limits(arguments.data_dir)
     fleet = Fleet(arguments.data_dir, arguments.baseline)
     session = Session(out, fleet, facts, say)

@@ -8,7 +8,6 @@ grows with the input.
 
 from __future__ import annotations
 
-import argparse
 import os
 import subprocess
 import tempfile
@@ -21,9 +20,13 @@ from typing import NamedTuple
 from logd_client import Admin, Consumer, TopicPartition
 
 from bench.fleet import Fleet, Setup
-from bench.interpreters import Interpreter, checkout_argument, of_checkout, own
+from bench.interpreters import Interpreter, of_checkout, own
 from bench.interrupts import run_interruptibly
 from bench.markdown import table
+from bench.runner import (
+    at_least,
+    parser_of,
+)
 from logd.cli.benchmark.events import PARTITIONS
 
 
@@ -64,18 +67,10 @@ def _run(python: Interpreter, address: str, path: Path, count: int) -> Run:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench.lines",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    parser.add_argument("--baseline", type=checkout_argument, metavar="CHECKOUT")
-    parser.add_argument("--lines", type=int, default=3_000_000)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = parser_of("bench.lines", __doc__, rounds=5, baseline="another revision", out=False)
+    parser.add_argument("--lines", type=at_least(3), default=3_000_000)
     arguments = parser.parse_args()
     count: int = arguments.lines
-    if count < 3 or arguments.rounds < 1:
-        parser.error("--lines must be 3 or more, --rounds 1 or more")
     pythons = {"logd": own()}
     runs: dict[tuple[str, int], list[Run]] = {("logd", count // 3): [], ("logd", count): []}
     if arguments.baseline:

@@ -47,6 +47,11 @@ def spaced(number: float) -> str:
     return f"{number:,.0f}".replace(",", " ")
 
 
+def rounded(number: float) -> str:
+    """With one decimal below 100."""
+    return f"{number:.1f}" if number < 100 else spaced(number)
+
+
 def framed(document: Document, *tables: str) -> str:
     """The tables of a document with several `runs`, between its conditions and what it lacks."""
     machine, rounds = document["machine"], min(map(len, document["runs"].values()), default=0)

@@ -8,6 +8,7 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -67,6 +68,11 @@ def parser_of(
     return parser
 
 
+def check_append(parser: argparse.ArgumentParser, arguments: argparse.Namespace, file: str) -> None:
+    if arguments.append and not (arguments.out / file).exists():
+        parser.error(f"--append: {arguments.out} holds no results of {parser.prog}")
+
+
 def narrator() -> Say:
     """Prints lines behind the seconds since this call."""
     begin = time.monotonic()
@@ -114,9 +120,13 @@ class Runner:
                 with self.attempt(name):
                     prepare(run, self.say)
         for name in list(runs) * (rounds or self.rounds):
-            if name not in self.document["skipped"]:
-                with self.attempt(name):
-                    self.note(name, measure(runs[name]))
+            self.measure(name, partial(measure, runs[name]))
+
+    def measure(self, name: str, one_round: Callable[[], Figures]) -> None:
+        """Add a round to a run, unless that is skipped."""
+        if name not in self.document["skipped"]:
+            with self.attempt(name):
+                self.note(name, one_round())
 
     @contextmanager
     def attempt(self, name: str) -> Iterator[None]:
@@ -136,11 +146,17 @@ class Runner:
 
 
 @contextmanager
-def running(arguments: argparse.Namespace, tables: Tables, document: Document) -> Iterator[Runner]:
+def running(
+    arguments: argparse.Namespace,
+    tables: Tables,
+    document: Document,
+    *more_tables: Callable[[Document], str],
+) -> Iterator[Runner]:
     """A session. At its end the servers are gone, the tables printed, and the process exits."""
     arguments.out.mkdir(parents=True, exist_ok=True)
     with closing(Fleet(arguments.data_dir, arguments.baseline)) as fleet:
         runner = Runner(document, arguments.out / tables.FILE, fleet, arguments.rounds)
         yield runner
-    print("", tables.results(document), tables.goals(document), sep="\n\n")
+    parts = (write(document) for write in (tables.results, tables.goals, *more_tables))
+    print("", *filter(None, parts), sep="\n\n")
     raise SystemExit(int(runner.failed))

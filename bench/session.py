@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 
@@ -12,10 +12,9 @@ from bench import install
 from bench.figures import Figures, figures_of
 from bench.fleet import Fleet, setup_of
 from bench.grid import LANES, Group, Lane
+from bench.runner import Say
 from bench.runs import Document, RunError, Running, run_lanes
 from bench.servers.process import ServerError
-
-Say = Callable[[str], None]
 
 _RISE = 1.1
 

@@ -10,7 +10,6 @@ runs by the multiples of `pass`.
 
 from __future__ import annotations
 
-import argparse
 import os
 import resource
 import shlex
@@ -22,9 +21,12 @@ from statistics import median
 from typing import NamedTuple
 
 from bench.fleet import Fleet, Setup
-from bench.interpreters import Interpreter, checkout_argument, of_checkout, own
+from bench.interpreters import Interpreter, of_checkout, own
 from bench.interrupts import run_interruptibly
 from bench.markdown import table
+from bench.runner import (
+    parser_of,
+)
 from bench.single.lanes import LANES
 
 #: Processor time that a command may take beyond that of `python -c pass`.
@@ -95,17 +97,9 @@ def _medians(
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench.startup",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    parser.add_argument("--baseline", type=checkout_argument, metavar="CHECKOUT")
-    parser.add_argument("--rounds", type=int, default=20)
+    parser = parser_of("bench.startup", __doc__, rounds=20, baseline="another revision", out=False)
     parser.add_argument("--all", action="store_true", help="nine more commands")
     arguments = parser.parse_args()
-    if arguments.rounds < 1:
-        parser.error("--rounds must be 1 or more")
     pythons = {"logd": own()}
     head = ["Command", "CPU, ms", "beyond `pass`", "times `pass`", "wall, ms"]
     if arguments.baseline:

@@ -1,7 +1,7 @@
 """BullMQ on logd beside BullMQ on Redis, as shipped and synced; a part of `make bench`.
 
 Writes bullmq.json to bench/results and prints its tables. `python -m bench.publish --bullmq` puts
-them into docs/performance.md.
+them into docs/performance.md. One more round comes first, to warm up.
 """
 
 from __future__ import annotations
@@ -16,12 +16,15 @@ from pathlib import Path
 
 from bench.bullmq import tables
 from bench.bullmq.rig import Rig
-from bench.fleet import Fleet, Setup
-from bench.interpreters import ROOT
+from bench.fleet import Setup
 from bench.interrupts import run_interruptibly
-from bench.rounds import Rounds, at_least
-from bench.runs import Document, Running
-from logd.cli.process.platform_info import machine, versions
+from bench.runner import (
+    at_least,
+    new_document,
+    parser_of,
+    running,
+)
+from bench.runs import Running
 from tools import npm
 
 _SETUPS = {
@@ -36,13 +39,11 @@ def _output(*command: str | Path) -> str:
 
 
 def _arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m bench.bullmq", description=__doc__)
+    parser = parser_of("bench.bullmq", __doc__, rounds=5)
+    parser.set_defaults(data_dir=tempfile.gettempdir())
     add = parser.add_argument
     add("--only", nargs="+", choices=_SETUPS, default=list(_SETUPS), help="these lanes")
-    add("--rounds", type=at_least(1), default=5, help="after one that warms up; default: 5")
     add("--jobs", type=at_least(1_000), default=10_000, help="of a phase; default: 10000")
-    add("--out", type=Path, default=ROOT / "bench" / "results")
-    add("--data-dir", type=Path, default=tempfile.gettempdir(), help="where servers put their data")
     arguments = parser.parse_args()
     if not arguments.data_dir.is_dir():
         parser.error(f"--data-dir: {arguments.data_dir} is not a folder")
@@ -71,24 +72,16 @@ def _version_of_redis(server: Running) -> dict[str, str]:
 
 def main() -> None:
     arguments = _arguments()
-    arguments.out.mkdir(parents=True, exist_ok=True)
-    document: Document = {"machine": machine(), "versions": {}, "runs": {}, "skipped": {}}
-    document["jobs"] = arguments.jobs
-    known = {"CPython": str(versions()["python"])} | _build()
-    rounds, rigs = Rounds(document, arguments.out / tables.FILE), {}
-    with closing(Fleet(arguments.data_dir, None)) as fleet, ExitStack() as stack:
+    document, rigs = new_document(jobs=arguments.jobs), {}
+    document["versions"] |= _build()
+    with running(arguments, tables, document) as runner, ExitStack() as stack:
         for name in dict.fromkeys(arguments.only):
-            with rounds.attempt(name, known):
-                server = fleet.get(_SETUPS[name])
+            with runner.attempt(name):
+                server = runner.fleet.get(_SETUPS[name])
                 rigs[name] = stack.enter_context(closing(Rig(_SETUPS[name].system, server)))
                 rigs[name].measure(arguments.jobs)
-                known |= _version_of_redis(server)
-        for name in list(rigs) * arguments.rounds:
-            if name not in document["skipped"]:
-                with rounds.attempt(name, known):
-                    rounds.note(name, rigs[name].measure(arguments.jobs))
-    print("", tables.results(document), tables.goals(document), sep="\n\n")
-    raise SystemExit(int(rounds.failed))
+                runner.versions |= _version_of_redis(server)
+        runner.take_turns(rigs, lambda rig: rig.measure(arguments.jobs))
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ import time
 from itertools import count
 from pathlib import Path
 
-from bench.jobs.rates import Figures
+from bench.runner import Figures
 from bench.runs import RunError, Running
 from bench.servers.process import cpu_seconds_of, kill_group
 from tools import npm

@@ -3,6 +3,7 @@
     python -m bench.console [--baseline CHECKOUT] [--only PART ...]
 
 It takes about three minutes, and keeps its data in TMPDIR. The exit code is 1 if a goal is missed.
+Searches have at most 3 rounds, and kills 4.
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ from typing import Final
 from bench.console import lost_node, pages, reading, starts
 from bench.console.figure import Figure, table_of
 from bench.fleet import Fleet, Setup
-from bench.interpreters import checkout_argument
 from bench.interrupts import run_interruptibly
+from bench.runner import (
+    at_least,
+    parser_of,
+)
 
 _TITLES: Final = {
     "pages": "Page",
@@ -25,12 +29,6 @@ _TITLES: Final = {
     "node": "A killed node",
     "start": "Start",
 }
-
-
-def _positive(text: str) -> int:
-    if not text.isdecimal() or int(text) < 1:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of 1 or more")
-    return int(text)
 
 
 def _figures(part: str, options: argparse.Namespace) -> Iterator[Figure]:
@@ -52,19 +50,14 @@ def _figures(part: str, options: argparse.Namespace) -> Iterator[Figure]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench.console",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    add = parser.add_argument
-    add("--baseline", type=checkout_argument, metavar="CHECKOUT", help="for the part `start`")
+    about = "for the part `start`"
+    parser = parser_of("bench.console", __doc__, rounds=9, baseline=about, out=False)
+    add, count = parser.add_argument, at_least(1)
     add("--only", nargs="+", choices=_TITLES, default=_TITLES)
-    add("--topics", type=_positive, default=1_000, help="and as many groups")
-    add("--failed", type=_positive, default=100_000, help="failed jobs")
-    add("--records", type=_positive, default=2_000_000, help="that a search reads")
-    add("--seconds", type=_positive, default=24, help="for which the tails are not read")
-    add("--rounds", type=_positive, default=9, help="at most 3 for searches, and 4 for kills")
+    add("--topics", type=count, default=1_000, help="and as many groups")
+    add("--failed", type=count, default=100_000, help="failed jobs")
+    add("--records", type=count, default=2_000_000, help="that a search reads")
+    add("--seconds", type=count, default=24, help="for which the tails are not read")
     options = parser.parse_args()
     missed = []
     for part in options.only:

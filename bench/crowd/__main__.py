@@ -27,7 +27,7 @@ from bench.crowd.plan import ROWS, SYSTEMS, Run, choice, plan_of
 from bench.crowd.rig import Load, Rig
 from bench.crowd.writers import PORTS
 from bench.interrupts import run_interruptibly
-from bench.runner import appended, at_least, new_document, parser_of, running
+from bench.runner import appended, at_least, check_append, new_document, parser_of, running
 
 #: Each with its default and its help.
 _COUNTS = {
@@ -70,8 +70,7 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
         parser.error("--system baseline needs --baseline CHECKOUT")
     if not plan_of(arguments):
         parser.error("none of these rows runs on one of these systems")
-    if arguments.append and not (arguments.out / tables.FILE).exists():
-        parser.error(f"--append: {arguments.out} holds no results of python -m bench.crowd")
+    check_append(parser, arguments, tables.FILE)
     return arguments
 
 

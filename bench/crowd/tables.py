@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from bench.crowd.plan import SYSTEMS, Run, order_of
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
+from bench.markdown import framed, rounded, spaced, table
 from bench.steady.tables import NOTES, mark
 
 FILE = "crowd.json"
@@ -27,6 +27,9 @@ _CASES = {
         "metadata": "{visitors} clients that ask for {metadata_partitions} partitions",
     },
 }
+#: The load has one thread, so near a whole core it bounds the figure itself.
+_BUSY_CORES = 0.85
+_NOTES = NOTES | {"¶": f"¶ The load used more than {_BUSY_CORES} cores, and may be the bound."}
 _QUIET_MS, _QUIET_IN_A_CROWD_MS = 20, 50
 
 _Figures = dict[str, float]
@@ -51,23 +54,19 @@ def _label(run: Run, document: Document) -> str:
     return case + f", {run.nodes} nodes" * (run.nodes > 1)
 
 
-def _ms(value: float) -> str:
-    return f"{value:.1f}" if value < 100 else spaced(value)
-
-
 def _show(figure: str, form: Callable[[float], str] = spaced) -> Callable[[_Figures], str]:
     return lambda found: form(found[figure]) if figure in found else ""
 
 
 def _cores(found: _Figures) -> str:
-    return f"{found['server']:.2f} + {found['load']:.2f}"
+    return f"{found['server']:.2f} + {found['load']:.2f}" + " ¶" * (found["load"] > _BUSY_CORES)
 
 
 def _columns(row: str) -> dict[str, Callable[[_Figures], str]]:
     """The first is the row's main figure."""
-    waits = {"median, ms": _show("p50", _ms), "p99, ms": _show("p99", _ms)}
+    waits = {"median, ms": _show("p50", rounded), "p99, ms": _show("p99", rounded)}
     each = "request" if row in ("lone", "connections") else "delivery"
-    cpu = {f"server CPU for a {each}, µs": _show("cpu", _ms)}
+    cpu = {f"server CPU for a {each}, µs": _show("cpu", rounded)}
     match row:
         case "lone" | "fanout":
             columns = {"a second": _show("rate"), **waits, **cpu}
@@ -76,9 +75,9 @@ def _columns(row: str) -> dict[str, Callable[[_Figures], str]]:
         case "consumers":
             columns = cpu | waits
         case "connections":
-            columns = {**cpu, "added memory, MiB": _show("mib", _ms), **waits}
+            columns = {**cpu, "added memory, MiB": _show("mib", rounded), **waits}
         case _:
-            columns = {label: _show(f"{port}.p95", _ms) for port, label in _PORTS.items()}
+            columns = {label: _show(f"{port}.p95", rounded) for port, label in _PORTS.items()}
             columns["neighbour served, a second"] = _show("served")
     return columns | {"server + load, cores": _cores, "failed": _show("failed")}
 
@@ -107,7 +106,7 @@ def results(document: Document) -> str:
                 label = _label(run, document)
                 lines.append([label, SYSTEMS[run.system], f"**{first}**{mark(found)}", *rest])
         tables.append(table([title, "server", *columns], lines, labels=2))
-    notes = [note for sign, note in NOTES.items() if sign in "".join(tables)]
+    notes = [note for sign, note in _NOTES.items() if sign in "".join(tables)]
     least, most = map(spaced, load["size"])
     about = f"Values of {least} to {most} B, in rounds of {load['seconds']:g} s."
     return framed(document, about, *tables, *notes)

@@ -11,8 +11,8 @@ from logd_client import App, aio
 
 from bench.flows.tables import CHILDREN, SCHEDULES
 from bench.jobs.lanes import Lane
-from bench.jobs.rates import Figures
 from bench.jobs.rig import Rig
+from bench.runner import Figures
 from bench.runs import RunError
 
 LANE = Lane("flows", "logd", "logd", "", "logd worker run bench.flows.app:app -c 32")

@@ -7,46 +7,37 @@ into docs/performance.md.
 from __future__ import annotations
 
 import argparse
-import json
 from collections.abc import Iterator
-from contextlib import closing
+from functools import partial
 from importlib.metadata import distributions
 from itertools import product
-from pathlib import Path
-
-from logd_client import LogdError
 
 from bench import install
-from bench.figures import Document
 from bench.fleet import Fleet, Setup
-from bench.interpreters import ROOT, checkout_argument
 from bench.interrupts import run_interruptibly
 from bench.jobs import tables
 from bench.jobs.delayed import delayed
 from bench.jobs.lanes import LANES
 from bench.jobs.latency import latency
-from bench.jobs.rates import Figures, rates
+from bench.jobs.rates import rates
 from bench.jobs.rig import Rig
-from bench.servers.process import ServerError
-from logd.cli.process.platform_info import machine, versions
+from bench.runner import (
+    Figures,
+    at_least,
+    new_document,
+    parser_of,
+    running,
+)
 
 _RUNS = (*LANES, "latency", "delayed")
 
 
 def _arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m bench.jobs", description=__doc__)
-    parser.add_argument("--only", nargs="+", choices=_RUNS, default=_RUNS, help="these runs")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=1.5, help="of a rate; twice for a latency")
-    parser.add_argument(
-        "--baseline", type=checkout_argument, metavar="CHECKOUT", help="another revision's rates"
-    )
-    parser.add_argument("--out", type=Path, default=ROOT / "bench" / "results")
-    parser.add_argument("--data-dir", type=Path, help="where servers put their data")
-    arguments = parser.parse_args()
-    if arguments.rounds < 1 or not 0.1 <= arguments.seconds <= 10:
-        parser.error("--rounds is at least 1, and --seconds from 0.1 to 10")
-    return arguments
+    parser = parser_of("bench.jobs", __doc__, rounds=3, baseline="another revision's rates")
+    add, seconds = parser.add_argument, at_least(0.1, float, most=10)
+    add("--only", nargs="+", choices=_RUNS, default=_RUNS, help="these runs")
+    add("--seconds", type=seconds, default=1.5, help="of a rate; twice for a latency")
+    return parser.parse_args()
 
 
 def _turns(names: list[str], rounds: int, *, with_baseline: bool) -> Iterator[str]:
@@ -84,27 +75,11 @@ def _measure(name: str, fleet: Fleet, seconds: float, libraries: dict[str, str])
 
 def main() -> None:
     arguments = _arguments()
-    arguments.out.mkdir(parents=True, exist_ok=True)
-    libraries, failed = {"CPython": str(versions()["python"])}, False
-    document: Document = {"machine": machine(), "versions": libraries, "runs": {}, "skipped": {}}
-    with closing(Fleet(arguments.data_dir, arguments.baseline)) as fleet:
-        for name in _turns(
-            arguments.only, arguments.rounds, with_baseline=bool(arguments.baseline)
-        ):
-            if name in document["skipped"]:
-                continue
-            try:
-                figures = _measure(name, fleet, arguments.seconds, libraries)
-                document["runs"].setdefault(name, []).append(figures)
-                print(name, *(f"{key}={each:.1f}" for key, each in figures.items()), flush=True)
-            except (install.NotToBeHadError, ServerError, LogdError, OSError) as error:
-                failed = failed or not isinstance(error, install.NotToBeHadError)
-                document["skipped"][name] = str(error)
-                print(f"{name}: SKIPPED, {error}", flush=True)
-            (arguments.out / tables.FILE).write_text(json.dumps(document, indent=1) + "\n")
-    parts = tables.results(document), tables.goals(document), tables.beside_baseline(document)
-    print("", *filter(None, parts), sep="\n\n")
-    raise SystemExit(int(failed))
+    names = _turns(arguments.only, arguments.rounds, with_baseline=bool(arguments.baseline))
+    with running(arguments, tables, new_document(), tables.beside_baseline) as runner:
+        for name in names:
+            one_round = partial(_measure, name, runner.fleet, arguments.seconds, runner.versions)
+            runner.measure(name, one_round)
 
 
 if __name__ == "__main__":

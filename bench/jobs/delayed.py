@@ -12,8 +12,9 @@ from pathlib import Path
 from logd_client import Admin, App
 
 from bench.jobs.latency import latency, probes
-from bench.jobs.rates import Figures, through
+from bench.jobs.rates import through
 from bench.jobs.rig import Rig
+from bench.runner import Figures
 from bench.servers.process import ServerError
 
 JOBS = 1_000_000

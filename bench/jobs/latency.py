@@ -11,8 +11,8 @@ from itertools import count
 from logd_client import App
 
 from bench.histogram import Histogram
-from bench.jobs.rates import Figures
 from bench.jobs.rig import Rig
+from bench.runner import Figures
 from bench.servers.process import ServerError
 from bench.steal import Steal
 

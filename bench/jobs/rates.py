@@ -7,8 +7,7 @@ import time
 from collections.abc import Callable
 
 from bench.jobs.rig import Rig
-
-Figures = dict[str, float]
+from bench.runner import Figures
 
 _WARM_UP_S = 0.3
 #: The sender stays at most this much sending ahead, so that it leaves the workers their CPU time.

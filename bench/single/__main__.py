@@ -13,49 +13,40 @@ them into docs/performance.md.
 from __future__ import annotations
 
 import argparse
-import json
-from contextlib import closing
 from itertools import product
-from pathlib import Path
 
-from bench import install
-from bench.fleet import Fleet
-from bench.interpreters import ROOT, checkout_argument
 from bench.interrupts import run_interruptibly
-from bench.rounds import Rounds, at_least
+from bench.runner import (
+    appended,
+    at_least,
+    check_append,
+    new_document,
+    parser_of,
+    running,
+)
 from bench.runs import Document
 from bench.single import tables
 from bench.single.lanes import LANES, Run
 from bench.single.rig import Rig
 from bench.steady.rig import Load
-from logd.cli.process.platform_info import machine, versions
 
 _SIZE = 250
 _JOB_RATE = 1_000
 
 
 def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench.single",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    parser = parser_of("bench.single", __doc__, rounds=5, baseline="another revision")
     add, amount = parser.add_argument, at_least(0.1, float)
     add("--only", nargs="+", choices=LANES, default=list(LANES), help="these lanes")
     add("--goals", action="store_true", help="the runs that these lanes' goals need, and no others")
     add("--nodes", nargs="+", type=int, choices=(1, 3), default=[1, 3])
-    add("--rounds", type=at_least(1), default=5, help="default: 5")
     add("--seconds", type=amount, default=2.0, help="of a round; default: 2")
     add("--warm-up-limit", type=amount, default=180.0, help="seconds for a JVM; default: 180")
-    add("--baseline", type=checkout_argument, metavar="CHECKOUT", help="another revision")
     add("--append", action="store_true", help="keep the last results of other lanes and peers")
-    add("--out", type=Path, default=ROOT / "bench" / "results")
-    add("--data-dir", type=Path, help="where servers put their data")
     arguments = parser.parse_args(words)
     if not plan_of(arguments):
         parser.error("nothing to run: commands need --nodes 1, and --goals a lane of logd")
-    if arguments.append and not (arguments.out / tables.FILE).exists():
-        parser.error(f"--append: {arguments.out} holds no results of python -m bench.single")
+    check_append(parser, arguments, tables.FILE)
     return arguments
 
 
@@ -78,38 +69,21 @@ def plan_of(arguments: argparse.Namespace) -> list[list[Run]]:
 
 def document_of(arguments: argparse.Namespace) -> Document:
     """Without the runs to come. Lanes that take turns are never from two sessions."""
-    known = {"CPython": str(versions()["python"])}
-    document: Document = {"machine": machine(), "versions": known, "seconds": arguments.seconds}
-    last = json.loads((arguments.out / tables.FILE).read_text()) if arguments.append else {}
-    known |= last.get("versions", {})
-    again = {runs[0].group for runs in plan_of(arguments)}
-    for part in ("runs", "skipped"):
-        found = last.get(part, {}).items()
-        document[part] = {k: v for k, v in found if Run.named(k).group not in again}
+    document = new_document(seconds=arguments.seconds)
+    if arguments.append:
+        again = {runs[0].group for runs in plan_of(arguments)}
+        appended(document, arguments.out / tables.FILE, lambda name: Run.named(name).group in again)
     return document
 
 
 def main() -> None:
     arguments = arguments_of()
-    arguments.out.mkdir(parents=True, exist_ok=True)
     load = Load(0, _JOB_RATE, _SIZE, arguments.seconds, 0, arguments.warm_up_limit)
-    document = document_of(arguments)
-    rounds = Rounds(document, arguments.out / tables.FILE)
-    with closing(Fleet(arguments.data_dir, arguments.baseline)) as fleet:
+    with running(arguments, tables, document_of(arguments)) as runner:
         for runs in plan_of(arguments):
-            fleet.keep_only(run.setup for run in runs)
-            rig = Rig(fleet, load)
-            for run in runs:
-                if run.lane == "kafka":
-                    rig.versions["Kafka"] = install.KAFKA_VERSION
-                with rounds.attempt(run.name, rig.versions):
-                    rig.prepare(run, rounds.say)
-            for run in runs * arguments.rounds:
-                if run.name not in document["skipped"]:
-                    with rounds.attempt(run.name, rig.versions):
-                        rounds.note(run.name, rig.measure(run))
-    print("", tables.results(document), tables.goals(document), sep="\n\n")
-    raise SystemExit(int(rounds.failed))
+            runner.fleet.keep_only(run.setup for run in runs)
+            rig = Rig(runner.fleet, load, runner.versions)
+            runner.take_turns({run.name: run for run in runs}, rig.measure, rig.prepare)
 
 
 if __name__ == "__main__":

@@ -7,16 +7,17 @@ from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
 
-from bench import interpreters, startup
+from bench import install, interpreters, startup
 from bench.amqp.calls import declare, leader_of
 from bench.amqp.workload import QUEUE
 from bench.fleet import Fleet
+from bench.runner import Figures
 from bench.runs import RunError, Worker
 from bench.session import still_rising
 from bench.single.lanes import LANES, Run
 from bench.steady import cells
 from bench.steady import rig as steady
-from bench.steady.rig import Figures, Load
+from bench.steady.rig import Load
 from bench.steady.tables import COMPILING_CORES
 from bench.task import Outcome, Task
 
@@ -29,10 +30,10 @@ _JVM_CALLS = 15_000
 class Rig:
     """Its methods raise NotToBeHadError, ServerError, RunError, LogdError or OSError."""
 
-    def __init__(self, fleet: Fleet, load: Load) -> None:
-        self.versions: dict[str, str] = {}
+    def __init__(self, fleet: Fleet, load: Load, versions: dict[str, str]) -> None:
+        self._versions = versions
         self._fleet, self._load = fleet, load
-        self._steady = steady.Rig(fleet, load, kafka_ports=True, job_sender="single_jobs")
+        self._steady = steady.Rig(fleet, load, {}, kafka_ports=True, job_sender="single_jobs")
         self._tasks: dict[Run, Task] = {}
         self._jvm_is_cold = False
 
@@ -47,11 +48,12 @@ class Rig:
         if run.lane == "command":
             self._commands(run, "logd topic create t")
         elif lane.group == "amqp":
-            self.versions |= declare(server)
-            self.versions.pop("aio-pika")
+            self._versions |= declare(server)
+            self._versions.pop("aio-pika")
             addresses = server.address.split(",")
             task = replace(task, topic=QUEUE, address=addresses[leader_of(lane.system, addresses)])
         elif run.lane == "kafka":
+            self._versions["Kafka"] = install.KAFKA_VERSION
             steady.on_kafka(replace(task, role="create", address=server.address))
         elif lane.driver:
             steady.create(task, queues=run.lane == "job")
@@ -99,7 +101,7 @@ class Rig:
             outcome = Outcome.from_json(worker.line())
             cores = used()
             worker.finish()
-        self.versions |= outcome.versions
+        self._versions |= outcome.versions
         client = outcome.cpu_seconds / outcome.seconds
         call_us = 1e6 * outcome.seconds / outcome.records
         waits = outcome.latency.summary_ms()

@@ -16,6 +16,7 @@ from logd_client import Admin, Consumer, Producer, TopicPartition
 from bench import interpreters
 from bench.drivers.steady import paced_count, warm_count
 from bench.fleet import Fleet, Setup
+from bench.runner import Figures
 from bench.runs import RunError, Running, Worker
 from bench.servers.process import Processes, kill_group
 from bench.session import still_rising
@@ -23,8 +24,6 @@ from bench.steady.cells import Cell, Lane
 from bench.steady.tables import COMPILING_CORES
 from bench.steal import Steal
 from bench.task import Outcome, Task
-
-Figures = dict[str, float]
 
 _KEY_BYTES = 16
 _WARM_SECONDS = 0.5
@@ -51,9 +50,15 @@ class Rig:
     """Its methods raise NotToBeHadError, ServerError, RunError, LogdError or OSError."""
 
     def __init__(
-        self, fleet: Fleet, load: Load, *, kafka_ports: bool, job_sender: str = "steady_jobs"
+        self,
+        fleet: Fleet,
+        load: Load,
+        versions: dict[str, str],
+        *,
+        kafka_ports: bool,
+        job_sender: str = "steady_jobs",
     ) -> None:
-        self.versions: dict[str, str] = {}
+        self._versions = versions
         self._fleet, self._load, self._kafka_ports = fleet, load, kafka_ports
         self._job_drivers = {"produce": job_sender, "consume": "steady_jobs"}
         self._topics: dict[tuple[Setup, bool], Task] = {}
@@ -182,7 +187,7 @@ class Rig:
                 for worker in workers.values():
                     worker.finish()
         for who, outcome in outcomes.items():
-            self.versions |= outcome.versions
+            self._versions |= outcome.versions
             waits = outcome.latency.summary_ms()
             figures |= {f"{who}.{share}": waits[share] for share in ("p50", "p99")}
             figures[who] = outcome.cpu_seconds / outcome.seconds

@@ -7,7 +7,7 @@ from itertools import product
 from typing import NamedTuple
 
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
+from bench.markdown import framed, rounded, spaced, table
 from bench.steady.cells import LANES, Cell
 
 FILE = "steady.json"
@@ -85,12 +85,10 @@ def mark(*runs: _Figures) -> str:
     return " ‡" * compiling + " §" * disturbed
 
 
-def _ms(value: float) -> str:
-    return f"{value:.1f}" if value < 100 else spaced(value)
-
-
 def _waits(who: str) -> Callable[[_Figures], str]:
-    return lambda found: f"**{_ms(found[f'{who}.p50'])}**; {_ms(found[f'{who}.p99'])}{mark(found)}"
+    return lambda found: (
+        f"**{rounded(found[f'{who}.p50'])}**; {rounded(found[f'{who}.p99'])}{mark(found)}"
+    )
 
 
 def _cores(*names: str) -> Callable[[_Figures], str]:
@@ -104,7 +102,7 @@ _TABLES: Sequence[tuple[str, str, Callable[[_Figures], str]]] = (
     ("ack", "Producer + server CPU, cores", _cores("producer", "server")),
     ("group", "From the producer to a group, ms", _waits("consumer")),
     ("group", "Producer + server + consumer CPU, cores", _ALL_CORES),
-    ("lone", "A lone record to a group, median ms", lambda f: _ms(f["consumer.p50"]) + mark(f)),
+    ("lone", "A lone record to a group, median ms", lambda f: rounded(f["consumer.p50"]) + mark(f)),
     ("jobs", "Wait of a job's `send`, ms", _waits("producer")),
     ("jobs", "From `send` to the handler, ms", _waits("consumer")),
     ("jobs", "Sender + server + worker CPU, cores", _ALL_CORES),

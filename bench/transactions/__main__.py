@@ -19,17 +19,20 @@ import argparse
 import json
 from contextlib import closing
 from itertools import product
-from pathlib import Path
 
-from bench.fleet import Fleet
-from bench.interpreters import ROOT
 from bench.interrupts import run_interruptibly
-from bench.rounds import Rounds, at_least
+from bench.runner import (
+    appended,
+    at_least,
+    check_append,
+    new_document,
+    parser_of,
+    running,
+)
 from bench.runs import Document
 from bench.transactions import tables
 from bench.transactions.lanes import ABORTED, LANES, Run
 from bench.transactions.rig import RECORD_BYTES, Load, Rig
-from logd.cli.process.platform_info import machine, versions
 
 _SHORT = {
     "rounds": 1,
@@ -42,15 +45,10 @@ _SHORT = {
 
 
 def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="python -m bench.transactions",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    parser = parser_of("bench.transactions", __doc__, rounds=5)
     add, amount = parser.add_argument, at_least(0.1, float)
     add("--only", nargs="+", choices=LANES, default=list(LANES), help="these lanes")
     add("--nodes", nargs="+", type=int, choices=(1, 3), default=[1, 3])
-    add("--rounds", type=at_least(1), default=5, help="default: 5")
     add("--seconds", type=amount, default=2.0, help="of a round of waits; default: 2")
     add("--records", type=at_least(3), default=600_000, help="of a copy; default: 600 000")
     add("--rows", type=at_least(1), default=50_000, help="of the relay's round; default: 50 000")
@@ -58,15 +56,12 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     add("--warm-up-limit", type=amount, default=180.0, help="seconds for a JVM; default: 180")
     add("--short", action="store_true", help="tiny defaults, to see that every lane runs")
     add("--append", action="store_true", help="keep the last results of other groups of lanes")
-    add("--out", type=Path, default=ROOT / "bench" / "results")
-    add("--data-dir", type=Path, help="where servers put their data")
     if parser.parse_args(words).short:
         parser.set_defaults(**_SHORT)
     arguments = parser.parse_args(words)
     if not plan_of(arguments):
         parser.error("nothing to run: relay, row and aborted need --nodes 1")
-    if arguments.append and not (arguments.out / tables.FILE).exists():
-        parser.error(f"--append: {arguments.out} holds no results of python -m bench.transactions")
+    check_append(parser, arguments, tables.FILE)
     return arguments
 
 
@@ -81,41 +76,24 @@ def plan_of(arguments: argparse.Namespace) -> list[list[Run]]:
 
 def document_of(arguments: argparse.Namespace) -> Document:
     """Without the runs to come. Lanes that take turns are never from two sessions."""
-    last = json.loads((arguments.out / tables.FILE).read_text()) if arguments.append else {}
-    again = {runs[0].group for runs in plan_of(arguments)}
-    copies = any(group.endswith("copy") for _, group in again)
-    document: Document = {
-        "machine": machine(),
-        "versions": {"CPython": str(versions()["python"])} | last.get("versions", {}),
-        "records": arguments.records if copies else last.get("records", arguments.records),
-        "size": RECORD_BYTES,
-    }
-    for part in ("runs", "skipped"):
-        found = last.get(part, {}).items()
-        document[part] = {k: v for k, v in found if Run.named(k).group not in again}
+    document = new_document(records=arguments.records, size=RECORD_BYTES)
+    if arguments.append:
+        again, file = {runs[0].group for runs in plan_of(arguments)}, arguments.out / tables.FILE
+        appended(document, file, lambda name: Run.named(name).group in again)
+        if not any(group.endswith("copy") for _, group in again):
+            document["records"] = json.loads(file.read_text()).get("records", arguments.records)
     return document
 
 
 def main() -> None:
     arguments = arguments_of()
-    arguments.out.mkdir(parents=True, exist_ok=True)
     load = Load(*(getattr(arguments, name) for name in Load._fields))
-    document = document_of(arguments)
-    rounds = Rounds(document, arguments.out / tables.FILE)
-    with closing(Fleet(arguments.data_dir, None)) as fleet:
-        rig = Rig(fleet, load)
+    with running(arguments, tables, document_of(arguments)) as runner:
+        rig = Rig(runner.fleet, load, runner.versions)
         for runs in plan_of(arguments):
-            fleet.keep_only(run.setup for run in runs if LANES[run.lane].group != "index")
+            runner.fleet.keep_only(run.setup for run in runs if LANES[run.lane].group != "index")
             with closing(rig):
-                for run in runs:
-                    with rounds.attempt(run.name, rig.versions):
-                        rig.prepare(run, rounds.say)
-                for run in runs * arguments.rounds:
-                    if run.name not in document["skipped"]:
-                        with rounds.attempt(run.name, rig.versions):
-                            rounds.note(run.name, rig.measure(run))
-    print("", tables.results(document), tables.goals(document), sep="\n\n")
-    raise SystemExit(int(rounds.failed))
+                runner.take_turns({run.name: run for run in runs}, rig.measure, rig.prepare)
 
 
 if __name__ == "__main__":

@@ -13,9 +13,10 @@ from logd_client.sql import Database, Outbox
 from bench import install, interpreters
 from bench.drivers.steady import histogram_of
 from bench.drivers.worker import STALLED_SECONDS, until
+from bench.runner import Figures
 from bench.runs import RunError, Running
 from bench.servers.process import Processes
-from bench.steady.rig import Figures, watch
+from bench.steady.rig import watch
 from tools import postgres
 
 _TOPIC = "outbox"

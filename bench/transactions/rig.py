@@ -12,11 +12,11 @@ from typing import NamedTuple
 from bench import install, interpreters
 from bench.drivers.copying import SOURCE
 from bench.fleet import Fleet
+from bench.runner import Figures
 from bench.runs import Worker
 from bench.servers.process import Processes
 from bench.session import still_rising
 from bench.steady import rig as steady
-from bench.steady.rig import Figures
 from bench.steady.tables import COMPILING_CORES
 from bench.task import Outcome, Task
 from bench.transactions.aborted import AbortedLog
@@ -41,8 +41,8 @@ class Load(NamedTuple):
 class Rig:
     """Its methods raise NotToBeHadError, ServerError, RunError, LogdError or OSError."""
 
-    def __init__(self, fleet: Fleet, load: Load) -> None:
-        self.versions: dict[str, str] = {}
+    def __init__(self, fleet: Fleet, load: Load, versions: dict[str, str]) -> None:
+        self._versions = versions
         self._fleet, self._load = fleet, load
         self._stack = ExitStack()
         self._rounds: dict[Run, Callable[[], Figures]] = {}
@@ -77,7 +77,7 @@ class Rig:
             self._fill(run)
             self._rounds[run] = lambda: self._copy(run)
             if run.lane == "kafka":
-                self.versions["Kafka"] = install.KAFKA_VERSION
+                self._versions["Kafka"] = install.KAFKA_VERSION
                 self._jvm_is_cold = not self._warm(run, say)
 
     def measure(self, run: Run) -> Figures:
@@ -96,7 +96,7 @@ class Rig:
     def _prepare_relay(self, run: Run) -> None:
         if self._relay is None:
             self._relay = self._stack.enter_context(Relay.running(self._fleet.get(run.setup)))
-            self.versions |= self._relay.versions
+            self._versions |= self._relay.versions
         relay, load = self._relay, self._load
         if run.lane == "relay":
             self._rounds[run] = lambda: relay.backlog(load.rows)
@@ -147,7 +147,7 @@ class Rig:
             outcome = Outcome.from_json(worker.line())
             cores = used()
             worker.finish()
-        self.versions |= outcome.versions
+        self._versions |= outcome.versions
         client = outcome.cpu_seconds / outcome.seconds
         others = max(cores.pop("machine") - cores["server"] - client, 0)
         return outcome, {**cores, "client": client, "others": others}

@@ -9,8 +9,6 @@ from bench.drivers.single import call_in_turn
 from bench.fleet import Setup
 from bench.interpreters import ROOT
 from bench.publish import publish_part
-from bench.rounds import Rounds
-from bench.runs import RunError
 from bench.single.__main__ import arguments_of, document_of, plan_of
 from bench.single.lanes import Run
 from bench.task import Task
@@ -65,16 +63,6 @@ def test_connecting_and_warming_are_not_timed():
     measure, calls = Unattended(Task("produce", "", "t", "", 1, seconds=0, warm_seconds=0)), []
     assert call_in_turn(measure, lambda: calls.append(1)) == len(calls) == 3
     assert (measure.warm_records, measure.records, measure.latency.total) == (2, 1, 1)
-
-
-def test_a_run_that_fails_loses_its_earlier_rounds(tmp_path):
-    rounds = Rounds({"runs": {}, "skipped": {}, "versions": {}}, tmp_path / "single.json")
-    rounds.note("1 send", {"p50": 1})
-    with rounds.attempt("1 send", {"pika": "1"}):
-        raise RunError("refused")
-    assert rounds.failed
-    written = json.loads((tmp_path / "single.json").read_text())
-    assert written == {"runs": {}, "skipped": {"1 send": "refused"}, "versions": {"pika": "1"}}
 
 
 def test_appending_replaces_all_runs_that_take_turns_with_a_new_one(tmp_path):
