@@ -22,6 +22,7 @@ from logd.amqp.handshake import Handshake
 from logd.amqp.memory import SMALL_BYTES
 from logd.amqp.wire import Wire
 from logd.node.logins.origin import Origin
+from logd.node.scheduler import Share
 from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS, LOGIN_TIMEOUT_MS, STOP_TIMEOUT_MS
 from logd.runtime.signal import wait_until
 
@@ -33,13 +34,14 @@ _CLOSE_OK: Final = methods.encode(0, "connection.close-ok")
 class Connection:
     """One client's connection. `run` serves the client once `wire` has a transport."""
 
-    def __init__(self, edge: AmqpEdge, peer: str) -> None:
+    def __init__(self, edge: AmqpEdge, share: Share) -> None:
+        self.share = share
         self.wire = Wire(edge.buffer, self)
         self.channels: dict[int, Channel] = {}
         self.is_running = False
         self._edge = edge
-        self._peer = peer
-        self._host = peer.rpartition(":")[0]
+        self._peer = share.peer
+        self._host = share.peer.rpartition(":")[0]
         self._handshake = Handshake(self.wire, edge.services.logins)
         self._assembler = Assembler()
         self._header = b""
@@ -60,7 +62,7 @@ class Connection:
 
     async def run(self, origin: Origin) -> None:
         self.is_running = True
-        control = asyncio.create_task(self._control(origin))
+        control = asyncio.create_task(self.share.run(self._control, origin))
         try:
             await self._ending.wait()
             control.cancel()
@@ -79,6 +81,7 @@ class Connection:
     async def _control(self, origin: Origin) -> None:
         try:
             negotiated = await self._handshake.negotiate(origin)
+            self.share.identify(negotiated.login.caller.principal, negotiated.name)
             self._assembler.channel_max = negotiated.channel_max
             self._assembler.frame_max = negotiated.frame_max
             messages = self._edge.services.messages.session(negotiated.login.caller, self)
@@ -105,6 +108,7 @@ class Connection:
             data = self._after_header(data)
         try:
             for number, name, arguments, size in self._assembler.feed(data):
+                self.share.requests += 1
                 if number:
                     (channels.get(number) or self._channel(number)).on_method(name, arguments, size)
                 else:

@@ -56,6 +56,8 @@ class Negotiated(NamedTuple):
     #: The name that the client has given, which an open cluster does not verify.
     user: str
     software: str
+    #: The `connection_name` that the application has chosen, or else the software.
+    name: str
     capabilities: frozenset[str]
     channel_max: int
     frame_max: int
@@ -96,7 +98,8 @@ class Handshake:
         named = client.get("capabilities")
         able = frozenset(filter(named.get, _CAPABILITIES) if isinstance(named, dict) else ())
         software = str(client.get("product", ""))[:64].replace(" ", "-")
-        return Negotiated(login, user, software, able, channel_max, frame_max, heartbeat_s)
+        name = str(client.get("connection_name") or software)
+        return Negotiated(login, user, software, name, able, channel_max, frame_max, heartbeat_s)
 
     async def update_secret(self, origin: Origin, negotiated: Negotiated) -> None:
         """Wait for a new password of the connection's user, and verify it."""

@@ -43,7 +43,8 @@ class AmqpServer:
         self._listener: TcpListener[Connection] = TcpListener(
             name=name,
             noun="an AMQP connection",
-            new_connection=lambda origin: Connection(self._edge, origin.peer),
+            scheduler=services.shares,
+            new_connection=lambda _, share: Connection(self._edge, share),
             serve=self._serve,
             sweep=self.sweep,
             sweep_ms=_SWEEP_MS,
@@ -112,5 +113,6 @@ class AmqpServer:
             each.sweep(now_ms)
 
     async def _serve(self, connection: Connection, accepted: socket.socket, origin: Origin) -> None:
-        if verified := await self._listener.connect(accepted, origin, connection.wire):
+        wire, share = connection.wire, connection.share
+        if verified := await self._listener.connect(accepted, origin, wire, share):
             await connection.run(verified)

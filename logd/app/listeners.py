@@ -62,6 +62,7 @@ async def client_listeners(
     """Serve clients of a node that has started, inside the block."""
     at, servers = node.config.listeners, _ClientServers(node, tls)
     kafka_outside = dict(at.kafka_outside_advertised)
+    sampling = asyncio.create_task(node.services.shares.keep_sampling())
     try:
         await servers.add_grpc("grpc", {}, {})
         if at.outside:
@@ -78,6 +79,7 @@ async def client_listeners(
         watch.serves(node, [server.calls for server in servers.grpc], servers.kafka, servers.amqp)
         yield
     finally:
+        sampling.cancel()
         watch.stops()
         await servers.stop()
 
@@ -114,6 +116,8 @@ class _ClientServers:
             limits=limits,
             requests=requests,
             identity=identity,
+            scheduler=node.services.shares,
+            name=setting,
         )
         self.grpc.append(server)
         await _listen(server, setting, getattr(node.config.listeners, setting), self._tls)

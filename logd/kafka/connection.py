@@ -337,7 +337,7 @@ class Connection:
         begun_ns = self._clock.monotonic_ns()
         header, request = framing.decode_request(frame, api.codec_of)
         session = self.session
-        session.client_id = header.client_id
+        session.count_requests(1, header.client_id)
         if api.waits and (self.stream.ended or self._stopping):
             raise EOFError
         call = Call(session.edge, session.caller, session, header.version, header.client_id)

@@ -21,6 +21,7 @@ from logd.node.encoded_topics import EncodedTopics
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import Sasl
 from logd.node.logins.service import Login
+from logd.node.scheduler import Scheduler, Share
 from logd.node.services import Services
 from logd.node.tcp_listener import Warnings
 from logd.node.writer import Rest
@@ -79,6 +80,8 @@ class Session:
 
     edge: KafkaEdge
     origin: Origin
+    #: The default is for a session without a socket.
+    share: Share = field(default_factory=lambda: Scheduler().share("", "kafka"))
     #: Anonymous until `login` is set, which happens once.
     caller: Caller = field(init=False)
     login: Login | None = None
@@ -119,6 +122,14 @@ class Session:
     def log_in(self, login: Login) -> None:
         assert self.login is None and not self._state, "handlers keep state for one caller"
         self.login, self.caller = login, login.caller
+        self.share.identify(self.caller.principal, self.client_id)
+
+    def count_requests(self, count: int, client_id: str) -> None:
+        """For the scheduler, which sizes its reads and turns by requests."""
+        self.share.requests += count
+        if client_id != self.client_id:
+            self.client_id = client_id
+            self.share.identify(self.caller.principal, client_id)
 
     def state(self, make: Callable[[Session], T]) -> T:
         """What a handler keeps between requests: the result of the first call of `make`."""

@@ -17,6 +17,7 @@ from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.stream import RUN_BYTES
 from logd.model.node_config import LimitsSection
 from logd.node.logins.origin import Origin
+from logd.node.scheduler import Share
 from logd.node.tcp_listener import (
     CONTENDED_TIMEOUT_MS,
     LOGIN_TIMEOUT_MS,
@@ -51,7 +52,8 @@ class KafkaServer:
         self._listener: TcpListener[Connection] = TcpListener(
             name=name,
             noun="a Kafka connection",
-            new_connection=lambda origin: Connection(Session(edge, origin), self._shared),
+            scheduler=edge.services.shares,
+            new_connection=self._new_connection,
             serve=self._serve,
             sweep=self.sweep,
             sweep_ms=_SWEEP_MS,
@@ -100,8 +102,12 @@ class KafkaServer:
                     each.abort()
         await self._listener.cancel_connections()
 
+    def _new_connection(self, origin: Origin, share: Share) -> Connection:
+        return Connection(Session(self._edge, origin, share), self._shared)
+
     async def _serve(self, connection: Connection, accepted: socket.socket, origin: Origin) -> None:
-        if verified := await self._listener.connect(accepted, origin, connection.stream):
+        share = connection.session.share
+        if verified := await self._listener.connect(accepted, origin, connection.stream, share):
             connection.session.origin = verified
             await connection.run()
 

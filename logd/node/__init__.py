@@ -16,6 +16,8 @@ writer                             the write path of one stream, with its byte b
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
+shares, socket_transport           the rates of client connections; their sockets
+scheduler                          gives each connection its share of the loop
 caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
 admission, accepting, sockets      for listeners: calls under way, TCP connections, ports
 

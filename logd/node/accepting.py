@@ -19,8 +19,8 @@ _logger = logging.getLogger("logd.node")
 
 #: Without a file descriptor for one more connection, the next attempt is so much later.
 _ACCEPT_PAUSE_S = 1.0
-#: In one turn of the loop.
-_ACCEPTS_MAX = 64
+#: In one turn of the loop. Setting up so many connections takes about a millisecond.
+_ACCEPTS_MAX = 8
 #: `fileno()` of a socket that was closed.
 _CLOSED = -1
 

@@ -14,6 +14,7 @@ from logd.node.messages import MessageService
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.security import SecurityService
+from logd.node.shares import Shares
 from logd.node.topics import TopicService
 from logd.node.topology import TopologyService
 from logd.node.transactions import TransactionService
@@ -30,6 +31,7 @@ class Services:
     def __init__(self, broker: Broker, clock: Clock, hashing: Disk | None = None) -> None:
         audit = Audit(clock)
         access = Access(broker, audit)
+        self.shares = Shares()
         self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)

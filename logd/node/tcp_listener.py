@@ -14,11 +14,13 @@ import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor
 from logd.node.logins.origin import Origin, certificate_names, peer_name
+from logd.node.scheduler import Scheduler, Share
 from logd.node.tls_transport import connect_accepted
 from logd.runtime.ports import Clock
 
@@ -64,7 +66,8 @@ class TcpListener(Generic[C]):
     name: str
     #: For the log: "a Kafka connection".
     noun: str
-    new_connection: Callable[[Origin], C]
+    scheduler: Scheduler
+    new_connection: Callable[[Origin, Share], C]
     #: The task of a connection. It owns the socket, and passes it to `connect`.
     serve: Callable[[C, socket.socket, Origin], Coroutine[Any, Any, None]]
     #: Gets the monotonic time, every `sweep_ms`.
@@ -115,13 +118,17 @@ class TcpListener(Generic[C]):
             await self.clock.sleep_ms(0)
 
     async def connect(
-        self, accepted: socket.socket, origin: Origin, protocol: asyncio.BufferedProtocol
+        self,
+        accepted: socket.socket,
+        origin: Origin,
+        protocol: asyncio.BufferedProtocol,
+        share: Share,
     ) -> Origin | None:
         """Give `protocol` its transport. Returns the origin with its certificate; None: failed."""
         try:
             context = self.tls() if self.tls else None
             transport = await connect_accepted(
-                accepted, protocol, context, handshake_s=_HANDSHAKE_S
+                accepted, protocol, context, handshake_s=_HANDSHAKE_S, share=share
             )
         except OSError as error:
             host = host_of(origin.peer.partition(":")[2])
@@ -147,10 +154,17 @@ class TcpListener(Generic[C]):
             return
         private = self.insecure or self.tls is not None
         origin = Origin(peer_name(host, port), private=private, closed=self.closed)
-        connection = self.new_connection(origin)
-        task = asyncio.create_task(self.serve(connection, accepted, origin))
+        share = self.scheduler.share(origin.peer, self.name)
+        connection = self.new_connection(origin, share)
+        task = asyncio.create_task(share.run(self.serve, connection, accepted, origin))
         self.connections[task] = connection
-        task.add_done_callback(self.connections.pop)
+        task.add_done_callback(partial(self._forget, accepted, share))
+
+    def _forget(self, accepted: socket.socket, share: Share, task: asyncio.Task[None]) -> None:
+        del self.connections[task]
+        if not share.was_attached:
+            # The task was cancelled before its first turn, so no transport owns the socket.
+            accepted.close()
 
     async def _sweep_for_ever(self) -> None:
         while True:

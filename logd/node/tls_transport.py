@@ -16,6 +16,9 @@ from typing import Any, Final, cast
 
 from logd_wire.limits import KIB
 
+from logd.node.scheduler import Share
+from logd.node.socket_transport import SocketTransport
+
 _Bytes = bytes | bytearray | memoryview
 
 #: Output is encrypted in steps of this size, because a `MemoryBIO` never shrinks.
@@ -28,13 +31,23 @@ async def connect_accepted(
     context: ssl.SSLContext | None,
     *,
     handshake_s: float,
+    share: Share | None = None,
 ) -> asyncio.Transport:
-    """Give `protocol` its transport, in plaintext without `context`. Raises OSError."""
-    connect = asyncio.get_running_loop().connect_accepted_socket
+    """Give `protocol` its transport, in plaintext without `context`. Raises OSError.
+
+    With a `share` the scheduler reads the socket, and otherwise the event loop.
+    """
+
+    async def connect(lowest: asyncio.BufferedProtocol | asyncio.Protocol) -> asyncio.Transport:
+        if share is not None:
+            return SocketTransport(accepted, lowest, share)
+        loop = asyncio.get_running_loop()
+        return (await loop.connect_accepted_socket(lambda: lowest, accepted))[0]
+
     if context is None:
-        return (await connect(lambda: protocol, accepted))[0]
+        return await connect(protocol)
     secured = TlsTransport(protocol, context)
-    await connect(lambda: secured, accepted)
+    await connect(secured)
     try:
         async with asyncio.timeout(handshake_s):
             failure = await secured.handshake

@@ -29,6 +29,14 @@ class Certificate(NamedTuple):
     hosts: tuple[str, ...]
 
 
+#: The client id, percent-encoded.
+CLIENT_ID_HEADER = "logd-client-id"
+#: Calls that keep a member or a worker alive. Their steps never wait for a turn.
+URGENT_METHODS = frozenset(
+    {"/logd.v1.Group/Heartbeat", "/logd.v1.Queue/Work", "/logd.v1.Queue/WorkMany"}
+)
+
+
 class ServerCall(Protocol):
     """One call as its transport delivers it: who calls, and messages as bytes.
 
@@ -41,6 +49,10 @@ class ServerCall(Protocol):
     def authorization(self) -> str | None: ...
 
     def certificate(self) -> Certificate | None: ...
+
+    def identify(self, user: str) -> None:
+        """Tell the scheduler who uses the connection: this user, and the call's client id."""
+        ...
 
     async def receive(self) -> bytes | None:
         """The next request; None after the last. Only this lets more than a window arrive."""

@@ -86,6 +86,7 @@ def _unary(
     async def attempt(call: ServerCall) -> Outcome:
         try:
             caller = (await identity.log_in(call)).caller
+            call.identify(caller.principal)
             data = await only_request(call)
             memory.requested(len(data))
             with calls.admitted(caller.peer):
@@ -166,6 +167,7 @@ def _stream(
     async def serve(call: ServerCall) -> Outcome:
         try:
             login = await identity.log_in(call)
+            call.identify(login.caller.principal)
             with calls.admitted(login.caller.peer), calls.told_to_stop(call):
                 await method.handler(_MessageStream(call, method.request_type, login, memory))
         except ClientGone:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from typing import Any, Final
+from urllib.parse import unquote
 
 import grpc
 import grpc.aio
@@ -19,24 +20,26 @@ from logd_wire.errors import AuthError, LogdError
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import CertificateNames
-from logd.rpc.api import Certificate, ClientGone
+from logd.node.scheduler import Share
+from logd.rpc.api import CLIENT_ID_HEADER, Certificate, ClientGone
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, status_of, trailers
 from logd.rpc.transport import Handler
 
 Context = Any  # grpc.aio.ServicerContext[bytes, bytes]; its stubs know no raw messages.
-#: The caller's address for the one that grpcio sees; None: it may not call.
-PeerOf = Callable[[str], str | None]
+#: The caller's connection for the address that grpcio sees; None: it may not call.
+ShareOf = Callable[[str], Share | None]
 
 _NAMES: Final = ("x509_common_name", "x509_subject_alternative_name", "x509_subject")
 
 
-def grpc_handler(method: BoundMethod, peer_of: PeerOf) -> Handler:
+def grpc_handler(method: BoundMethod, share_of: ShareOf, *, urgent: bool) -> Handler:
     kind = GrpcStreamCall if method.is_stream else GrpcCall
 
     async def serve(_requests: object, context: Context) -> bytes | None:
+        share = await known_share(context, share_of)
         # gRPC's abort leaves this frame in a cycle with the call: it must not hold the request.
-        outcome = await method.serve(kind(context, await known_peer(context, peer_of)))
+        outcome = await share.run(method.serve, kind(context, share), urgent=urgent)
         if isinstance(outcome, LogdError):
             await abort(context, outcome)
             return None
@@ -47,12 +50,13 @@ def grpc_handler(method: BoundMethod, peer_of: PeerOf) -> Handler:
     return grpc.stream_unary_rpc_method_handler(serve)
 
 
-async def known_peer(context: Context, peer_of: PeerOf) -> str:
-    """The caller's address. Aborts a call that has not come through the node's listener."""
-    peer = peer_of(context.peer())
-    if peer is None:
+async def known_share(context: Context, share_of: ShareOf) -> Share:
+    """The caller's connection. Aborts a call that has not come through the node's listener."""
+    share = share_of(context.peer())
+    if share is None:
         await abort(context, AuthError("this socket is internal", hint="connect to the gRPC port"))
-    return peer or ""
+    assert share is not None, "`abort` raises"
+    return share
 
 
 async def abort(context: Context, error: LogdError) -> None:
@@ -63,13 +67,20 @@ async def abort(context: Context, error: LogdError) -> None:
 class GrpcCall:
     """Implements `ServerCall` for a unary call, whose `receive` need not be stopped."""
 
-    def __init__(self, context: Context, peer: str) -> None:
-        self.peer = peer
+    def __init__(self, context: Context, share: Share) -> None:
+        self.peer = share.peer
+        self._share = share
         self._context = context
 
     def authorization(self) -> str | None:
+        return self._header("authorization")
+
+    def identify(self, user: str) -> None:
+        self._share.identify(user, unquote(self._header(CLIENT_ID_HEADER) or ""))
+
+    def _header(self, name: str) -> str | None:
         metadata = self._context.invocation_metadata()
-        return next((value for key, value in metadata if key == "authorization"), None)
+        return next((value for key, value in metadata if key == name), None)
 
     def certificate(self) -> Certificate | None:
         shown = self._context.auth_context()
@@ -86,6 +97,7 @@ class GrpcCall:
             data = await self._context.read()
         except grpc.aio.BaseError:
             raise ClientGone from None
+        self._share.requests += 1
         return data if isinstance(data, bytes) else None
 
     async def send(self, message: bytes) -> None:
@@ -105,8 +117,8 @@ class GrpcCall:
 class GrpcStreamCall(GrpcCall):
     """Implements `ServerCall` for a stream."""
 
-    def __init__(self, context: Context, peer: str) -> None:
-        super().__init__(context, peer)
+    def __init__(self, context: Context, share: Share) -> None:
+        super().__init__(context, share)
         self._loop = asyncio.get_running_loop()
         self._stopped = False
         self._reading: asyncio.Task[bytes | None] | None = None

@@ -19,7 +19,7 @@ from grpc_reflection.v1alpha import reflection, reflection_pb2
 from logd.node.admission import Calls
 from logd.rpc.api import ClientGone
 from logd.rpc.binding import only_request, told
-from logd.rpc.grpc_calls import Context, GrpcCall, PeerOf, abort, known_peer
+from logd.rpc.grpc_calls import Context, GrpcCall, ShareOf, abort, known_share
 from logd.rpc.identity import Identity
 from logd.rpc.parsing import parse_request
 from logd.rpc.transport import Handler
@@ -37,9 +37,9 @@ class Probes:
     """Health of `services` and of the server as a whole, and reflection of `services`."""
 
     def __init__(
-        self, services: Sequence[str], calls: Calls, identity: Identity, peer_of: PeerOf
+        self, services: Sequence[str], calls: Calls, identity: Identity, share_of: ShareOf
     ) -> None:
-        self._peer_of = peer_of
+        self._share_of = share_of
         self._calls = calls
         self._identity = identity
         self._services = tuple(services)
@@ -78,7 +78,7 @@ class Probes:
         self, method: str, handler: Callable[[Any, Any], Awaitable[Any]]
     ) -> Callable[[Any, Any], Awaitable[Any]]:
         async def serve(_requests: object, context: Context) -> Any:
-            call = GrpcCall(context, await known_peer(context, self._peer_of))
+            call = GrpcCall(context, await known_share(context, self._share_of))
             try:
                 # All services have one status, so a stranger's message need not be received.
                 data = await only_request(call) if self._identity.reads_probe(call) else b""
@@ -96,7 +96,7 @@ class Probes:
         return serve
 
     async def _reflect(self, _requests: object, context: Context) -> None:
-        call = GrpcCall(context, await known_peer(context, self._peer_of))
+        call = GrpcCall(context, await known_share(context, self._share_of))
         try:
             await self._identity.log_in(call)
             with self._calls.admitted(call.peer, awaited=False):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from google.protobuf.internal import api_implementation
@@ -12,8 +13,9 @@ from logd_wire.errors import ConfigError
 from logd_wire.limits import KIB, LARGE_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX
 
 from logd.node.admission import CallLimits, Calls
+from logd.node.scheduler import Scheduler
 from logd.observe import RequestMeters
-from logd.rpc.api import Methods
+from logd.rpc.api import URGENT_METHODS, Methods
 from logd.rpc.binding import bind
 from logd.rpc.credentials import Credentials
 from logd.rpc.grpc_calls import grpc_handler
@@ -101,9 +103,14 @@ class RpcServer:
         requests: RequestMeters | None = None,
         identity: Identity | None = None,
         reflects: bool = True,
+        scheduler: Scheduler | None = None,
+        name: str = "",
     ) -> None:
         """`services`: full names of the services in `methods`, for health and reflection;
-        `requests`: where calls are counted."""
+        `requests`: where calls are counted; `name`: the listener's setting.
+
+        Without a `scheduler`, no connection waits for a turn.
+        """
         _require_fast_protobuf()
         self.calls = Calls(limits or CallLimits())
         identity = identity or Identity()
@@ -113,10 +120,14 @@ class RpcServer:
             streams_max=self.calls.limits.calls_per_connection_max + _STREAMS_MARGIN,
             sockets_max=self.calls.limits.sockets_max,
             timeouts=_TIMEOUTS,
+            new_share=partial((scheduler or Scheduler(has_turns=False)).share, port=name),
         )
-        peer_of = self._listener.peer_of
-        self._probes = Probes(services, self.calls, identity, peer_of)
-        handlers = {name: grpc_handler(method, peer_of) for name, method in bound.items()}
+        share_of = self._listener.share_of
+        self._probes = Probes(services, self.calls, identity, share_of)
+        handlers = {
+            path: grpc_handler(method, share_of, urgent=path in URGENT_METHODS)
+            for path, method in bound.items()
+        }
         handlers |= self._probes.health() | (self._probes.reflection() if reflects else {})
         self._transport = Transport(
             handlers,

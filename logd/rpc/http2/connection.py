@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import Final, NamedTuple
+from urllib.parse import unquote
 
 from logd_client._transport.errors import Code, Status
 from logd_client._transport.frames import Piece, ProtocolError, after
@@ -19,7 +20,8 @@ from logd_wire.limits import KIB, MIB
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import certificate_names
-from logd.rpc.api import Certificate, ClientGone
+from logd.node.scheduler import Share
+from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto
 from logd.rpc.http2.machine import Http2Server, ServedCall
@@ -52,7 +54,7 @@ class ServerConnection:
     def __init__(
         self,
         accepted: socket.socket,
-        peer: str,
+        share: Share,
         tls: TlsSession | None,
         *,
         methods: Mapping[str, BoundMethod],
@@ -60,7 +62,8 @@ class ServerConnection:
         timeouts: Timeouts,
         ended: Callable[[socket.socket], None],
     ) -> None:
-        self.peer = peer
+        self.peer = share.peer
+        self.share = share
         self.http2 = Http2Server(streams_max)
         self.loop = asyncio.get_running_loop()
         self._socket = accepted
@@ -75,8 +78,8 @@ class ServerConnection:
         self._awaits_room = self._is_draining = False
         self._is_open = True
         self._quiet_periods = self._idle_periods = 0
+        share.attach(accepted.fileno(), self._receive)
         self._watch = self.loop.call_later(timeouts.handshake_s, self._check_handshake)
-        self.loop.add_reader(accepted.fileno(), self._receive)
 
     @cached_property
     def certificate(self) -> Certificate | None:
@@ -120,6 +123,8 @@ class ServerConnection:
         except OSError:
             self.close()
             return False
+        self.share.writes += 1
+        self.share.bytes_out += sent
         if sent < len(frame):
             self._backlog = [frame[sent:]]
             self.http2.sent.append(state)
@@ -157,7 +162,7 @@ class ServerConnection:
         if not self._is_open:
             return
         self._is_open = False
-        self.loop.remove_reader(self._socket.fileno())
+        self.share.detach()
         self.loop.remove_writer(self._socket.fileno())
         self._socket.close()
         self._watch.cancel()
@@ -166,17 +171,20 @@ class ServerConnection:
         self._pass_changes_on()
         self._ended(self._socket)
 
-    def _receive(self) -> None:
+    def _receive(self, allowed: int) -> bool:
+        wanted = min(allowed, _RECEIVE_BYTES) + min(self.http2.missing_bytes, MIB)
         try:
-            received = self._socket.recv(_RECEIVE_BYTES + min(self.http2.missing_bytes, MIB))
+            received = self._socket.recv(wanted)
         except BlockingIOError:
-            return
+            return False
         except OSError:
             received = b""
         if received:
+            self.share.bytes_in += len(received)
             self.take(received)
         else:
             self.close()
+        return len(received) == wanted
 
     def _outgoing(self) -> list[Piece]:
         if self._tls is None:
@@ -188,6 +196,8 @@ class ServerConnection:
             sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), socket.MSG_NOSIGNAL)
         except BlockingIOError:
             sent = 0
+        self.share.writes += 1
+        self.share.bytes_out += sent
         self._backlog = after(pieces, sent)
         if not self._backlog:
             # Only now is the memory of their messages free, which budgets rely on.
@@ -209,11 +219,12 @@ class ServerConnection:
                 call.task.add_done_callback(partial(self._forget, state))
 
     async def _serve(self, call: Http2Call, state: ServedCall) -> None:
-        method = self._methods.get(state.headers.get(b":path", b"").decode(errors="replace"))
+        path = state.headers.get(b":path", b"").decode(errors="replace")
+        method = self._methods.get(path)
         if method is None:
             status = _status(no_such_method())._replace(code=Code.UNIMPLEMENTED)
         else:
-            outcome = await method.serve(call)
+            outcome = await self.share.run(method.serve, call, urgent=path in URGENT_METHODS)
             status = _status(outcome) if isinstance(outcome, LogdError) else _OK
             if isinstance(outcome, bytes):
                 self.http2.write(state, outcome)
@@ -280,6 +291,10 @@ class Http2Call:
     def certificate(self) -> Certificate | None:
         return self._connection.certificate
 
+    def identify(self, user: str) -> None:
+        client_id = self._state.headers.get(CLIENT_ID_HEADER.encode(), b"")
+        self._connection.share.identify(user, unquote(client_id))
+
     async def receive(self) -> bytes | None:
         state, connection = self._state, self._connection
         while not self._is_stopped:
@@ -288,6 +303,7 @@ class Http2Call:
             if state.unacknowledged != unacknowledged or state.is_ended:
                 connection.flush()
             if message is not None:
+                connection.share.requests += 1
                 return message
             if state.is_ended:
                 raise ClientGone

@@ -16,6 +16,7 @@ from logd_client._transport.tls import TlsSession
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor, listen_on
 from logd.node.logins.origin import peer_name
+from logd.node.scheduler import Share
 from logd.rpc.binding import BoundMethod
 from logd.rpc.http2.connection import ServerConnection, Timeouts
 from logd.rpc.http2.opening import OPENING_BYTES_MAX, is_own_plaintext, is_own_tls
@@ -36,7 +37,7 @@ class Listener:
     """Accepts the connections of one port, and serves each or passes it to grpcio.
 
     grpcio listens at `inner_address`, a Unix socket without a file. Any local process could connect
-    there, so only those that `peer_of` knows may call. A socket file is left to grpcio.
+    there, so only those that `share_of` knows may call. A socket file is left to grpcio.
     """
 
     def __init__(
@@ -46,7 +47,9 @@ class Listener:
         streams_max: int,
         sockets_max: int | None,
         timeouts: Timeouts,
+        new_share: Callable[[str], Share],
     ) -> None:
+        self._new_share = new_share
         self.inner_address = _new_address()
         self._methods = methods
         self._streams_max = streams_max
@@ -56,16 +59,16 @@ class Listener:
         self._listening: list[socket.socket] = []
         self._acceptors: list[Acceptor] = []
         self._connections: dict[socket.socket, _Opening | ServerConnection | Proxy] = {}
-        #: Of each proxy: its own address, and the caller's by that.
+        #: Of each proxy: its own address, and its share by that.
         self._proxy_addresses: dict[socket.socket, str] = {}
-        self._peers: dict[str, str] = {}
+        self._shares: dict[str, Share] = {}
         self._is_empty = asyncio.Event()
 
-    def peer_of(self, inner_peer: str) -> str | None:
-        """The caller's address, for the address that grpcio sees."""
+    def share_of(self, inner_peer: str) -> Share | None:
+        """The caller's connection, for the address that grpcio sees."""
         if self.inner_address.startswith(_FILE):
-            return inner_peer[:_PEER_CHARACTERS_MAX]
-        return self._peers.get(inner_peer)
+            return self._new_share(inner_peer[:_PEER_CHARACTERS_MAX])
+        return self._shares.get(inner_peer)
 
     async def bind(self, address: str) -> int:
         """Take "host:port" on every address of the host, and return the port. Raises OSError."""
@@ -118,7 +121,7 @@ class Listener:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _has_room(self, sockets: int) -> bool:
-        used = len(self._connections) + _PROXY_SOCKETS * len(self._peers)
+        used = len(self._connections) + _PROXY_SOCKETS * len(self._shares)
         return self._sockets_max is None or used + sockets <= self._sockets_max
 
     def _accepted(self, accepted: socket.socket) -> None:
@@ -133,8 +136,8 @@ class Listener:
     def _serve(self, accepted: socket.socket, opening: bytes, is_own: bool) -> None:
         try:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            peer = peer_name(*accepted.getpeername()[:2])
-            connection = self._own(accepted, peer) if is_own else self._proxy(accepted, peer)
+            share = self._new_share(peer_name(*accepted.getpeername()[:2]))
+            connection = self._own(accepted, share) if is_own else self._proxy(accepted, share)
         except OSError as error:
             _logger.debug("closing a new connection: %s", error)
             accepted.close()
@@ -143,10 +146,10 @@ class Listener:
         self._connections[accepted] = connection
         connection.take(opening)
 
-    def _own(self, accepted: socket.socket, peer: str) -> ServerConnection:
+    def _own(self, accepted: socket.socket, share: Share) -> ServerConnection:
         return ServerConnection(
             accepted,
-            peer,
+            share,
             None if self._tls is None else TlsSession(self._tls()),
             methods=self._methods,
             streams_max=self._streams_max,
@@ -154,7 +157,7 @@ class Listener:
             ended=self._forget,
         )
 
-    def _proxy(self, accepted: socket.socket, peer: str) -> Proxy:
+    def _proxy(self, accepted: socket.socket, share: Share) -> Proxy:
         if not self._has_room(_PROXY_SOCKETS):
             raise OSError("the limit of open files leaves no room")
         inner, address = socket.socket(socket.AF_UNIX), _new_address()
@@ -165,13 +168,13 @@ class Listener:
         except OSError:
             inner.close()
             raise
-        self._proxy_addresses[accepted], self._peers[address] = address, peer
+        self._proxy_addresses[accepted], self._shares[address] = address, share
         stall_s = (self._timeouts.quiet_periods + 1) * self._timeouts.ping_s
-        return Proxy(accepted, inner, stall_s=stall_s, ended=self._forget)
+        return Proxy(accepted, inner, share, stall_s=stall_s, ended=self._forget)
 
     def _forget(self, accepted: socket.socket) -> None:
         del self._connections[accepted]
-        self._peers.pop(self._proxy_addresses.pop(accepted, ""), None)
+        self._shares.pop(self._proxy_addresses.pop(accepted, ""), None)
         if not self._connections:
             self._is_empty.set()
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Final
 
 from logd_wire.limits import KIB
+
+from logd.node.scheduler import Share
 
 #: What one direction holds at most.
 _STEP_BYTES: Final = 128 * KIB
@@ -23,15 +26,19 @@ class Proxy:
         self,
         accepted: socket.socket,
         inner: socket.socket,
+        share: Share,
         *,
         stall_s: float,
         ended: Callable[[socket.socket], None],
     ) -> None:
         self._accepted = accepted
         self._inner = inner
+        self._share = share
         self._ended = ended
-        self._inward = _Direction(accepted, inner, stall_s, self.close)
-        self._outward = _Direction(inner, accepted, stall_s, self.close)
+        self._inward = _Inward(accepted, inner, share, stall_s, self.close)
+        self._outward = _Outward(inner, accepted, share, stall_s, self.close)
+        share.attach(accepted.fileno(), self._inward.receive)
+        self._outward.resume_reading()
 
     def take(self, received: bytes) -> None:
         """Pass on bytes that were read from the accepted socket."""
@@ -45,24 +52,39 @@ class Proxy:
             return
         self._inward.stop()
         self._outward.stop()
+        self._share.detach()
         self._accepted.close()
         self._inner.close()
         self._ended(self._accepted)
 
 
-class _Direction:
+class _Direction(ABC):
     """One direction of a proxy. It reads no more while the sink has not taken everything."""
 
     def __init__(
-        self, source: socket.socket, sink: socket.socket, stall_s: float, close: Callable[[], None]
+        self,
+        source: socket.socket,
+        sink: socket.socket,
+        share: Share,
+        stall_s: float,
+        close: Callable[[], None],
     ) -> None:
         self._source = source
         self._sink = sink
+        self._share = share
         self._stall_s = stall_s
         self._close = close
         self._loop = asyncio.get_running_loop()
         self._stall: asyncio.TimerHandle | None = None
-        self._loop.add_reader(source.fileno(), self._receive)
+
+    @abstractmethod
+    def pause_reading(self) -> None: ...
+
+    @abstractmethod
+    def resume_reading(self) -> None: ...
+
+    @abstractmethod
+    def count(self, size: int) -> None: ...
 
     def send(self, data: bytes | memoryview) -> None:
         try:
@@ -78,24 +100,54 @@ class _Direction:
             self._stall = self._loop.call_later(self._stall_s, self._close)
         elif self._stall is not None:
             self.stop()
-            self._loop.add_reader(self._source.fileno(), self._receive)
+            self.resume_reading()
 
     def stop(self) -> None:
         if self._stall is None:
-            self._loop.remove_reader(self._source.fileno())
+            self.pause_reading()
         else:
             self._loop.remove_writer(self._sink.fileno())
             self._stall.cancel()
             self._stall = None
 
-    def _receive(self) -> None:
+    def receive(self, allowed: int = _STEP_BYTES) -> bool:
+        wanted = min(allowed, _STEP_BYTES)
         try:
-            data = self._source.recv(_STEP_BYTES)
+            data = self._source.recv(wanted)
         except BlockingIOError:
-            return
+            return False
         except OSError:
             data = b""
         if data:
+            self.count(len(data))
             self.send(data)
         else:
             self._close()
+        return len(data) == wanted
+
+
+class _Inward(_Direction):
+    """The direction from the client, which the scheduler reads."""
+
+    def pause_reading(self) -> None:
+        self._share.pause_reading()
+
+    def resume_reading(self) -> None:
+        self._share.resume_reading()
+
+    def count(self, size: int) -> None:
+        self._share.bytes_in += size
+
+
+class _Outward(_Direction):
+    """The direction from grpcio, which the event loop reads."""
+
+    def pause_reading(self) -> None:
+        self._loop.remove_reader(self._source.fileno())
+
+    def resume_reading(self) -> None:
+        self._loop.add_reader(self._source.fileno(), self.receive)
+
+    def count(self, size: int) -> None:
+        self._share.writes += 1
+        self._share.bytes_out += size

@@ -9,6 +9,7 @@ from logd_client._transport.connection import Connection, Patience
 from logd_client._transport.frames import header_block
 from logd_client._transport.sockets import Socket
 
+from logd.node.scheduler import Scheduler
 from logd.rpc.http2.connection import ServerConnection, Timeouts
 
 MESSAGES = [bytes([number]) * 1_000 for number in range(100)]
@@ -26,7 +27,7 @@ async def test_every_message_arrives_in_order():
         end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4_096)
     server = ServerConnection(
         far,
-        "peer",
+        Scheduler().share("peer", "grpc"),
         None,
         methods={"/echo": SimpleNamespace(serve=echo_at_the_end)},
         streams_max=1,

@@ -1,0 +1,304 @@
+"""The driver of `logd.fairness`: it reads connections and steps their tasks, turn by turn.
+
+    a socket is readable  -+-> the turn has time, and nobody waits: at once
+    a task is woken       -+-> otherwise: the fair queue -> a later turn
+
+The sockets are in an edge-triggered epoll of the scheduler's own, which the event loop watches. It
+reports new bytes once, so `Share.has_input` remembers them until a read has emptied the socket.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import select
+from collections.abc import Awaitable, Callable, Generator
+from contextvars import Context
+from time import monotonic_ns, thread_time_ns
+from typing import Any, Final, TypeVar, TypeVarTuple
+
+from logd.fairness import (
+    FIRST_READ_BYTES,
+    READ_BYTES_MAX,
+    READ_REQUESTS,
+    TURN_NS,
+    Account,
+    FairQueue,
+    next_read_bytes,
+)
+from logd.node.incidents import presentable
+
+T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
+
+#: What a request is taken to cost in the layers that serve many connections in one call.
+_REQUEST_NS: Final = 10_000
+_EVENTS: Final = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET
+_ONLY_INPUT: Final = select.EPOLLIN
+_NAME_CHARACTERS_MAX: Final = 255
+
+#: Reads at most so many bytes from a socket, adds them to `Share.bytes_in`, and handles them.
+#: Returns whether it got all that it asked for, so that the socket may hold more.
+Read = Callable[[int], bool]
+
+
+class Share(Account):
+    """One connection, as the scheduler serves it. Its edge counts requests and bytes here."""
+
+    def __init__(self, scheduler: Scheduler, peer: str, port: str) -> None:
+        super().__init__("")
+        self.peer, self.port = peer, port
+        self.identify("", "")
+        self.requests = self.bytes_in = self.bytes_out = self.writes = self.cost_ns = 0
+        self.has_input = self.has_hung_up = self.is_paused = False
+        #: Its tasks that wait for a turn, in the order in which they were woken.
+        self.parked: list[_Parked] = []
+        self._scheduler = scheduler
+        self._queue = scheduler.queue
+        self._read: Read | None = None
+        self._fileno = -1
+        self._read_bytes = FIRST_READ_BYTES if scheduler.has_turns else READ_BYTES_MAX
+        self._charged_requests = self._requests_before_read = self._bytes_before_read = 0
+        self._read_last = False
+
+    def identify(self, user: str, client_id: str) -> None:
+        self.user, self.client_id = user, client_id[:_NAME_CHARACTERS_MAX]
+        self.client = "\0".join((self.peer.rpartition(":")[0], self.port, user, self.client_id))
+
+    @property
+    def was_attached(self) -> bool:
+        return self._fileno >= 0
+
+    def attach(self, fileno: int, read: Read) -> None:
+        """Call `read` for the input of this socket, until `detach`."""
+        self._scheduler.register(fileno, self)
+        self._fileno, self._read = fileno, read
+
+    def detach(self) -> None:
+        """Before the socket is closed; idempotent. The connection's tasks still get their turns."""
+        if self._read is not None:
+            self._read, self.has_input = None, False
+            self._scheduler.unregister(self._fileno)
+
+    def pause_reading(self) -> None:
+        self.is_paused = True
+
+    def resume_reading(self) -> None:
+        self.is_paused = False
+        if self.has_input:
+            self._scheduler.come_back_to(self)
+
+    async def run(
+        self, work: Callable[[*Ts], Awaitable[T]], *arguments: *Ts, urgent: bool = False
+    ) -> T:
+        """Await `work`, and charge its steps. They wait for their turns, unless it is `urgent`."""
+        result: T = await _Steps(self, work(*arguments).__await__(), urgent=urgent)
+        return result
+
+    # --- for the scheduler -------------------------------------------------------------------
+
+    def park(self) -> _Parked | None:
+        """What a woken task has to await before its next step; None: it may go on."""
+        if self.parked:
+            self._queue.add(self)
+        elif self._queue.admit(self):
+            return None
+        self.parked.append(_Parked())
+        self._scheduler.ask_for_turn()
+        return self.parked[-1]
+
+    def charge(self, cpu_ns: int) -> None:
+        cost_ns = cpu_ns + (self.requests - self._charged_requests) * _REQUEST_NS
+        self._charged_requests = self.requests
+        self.cost_ns += cost_ns
+        self._queue.charge(self, cost_ns)
+
+    def serve(self) -> None:
+        """One read or one step. They alternate, so that busy tasks hide no heartbeat or ping."""
+        if self.has_input and not self.is_paused and not (self.parked and self._read_last):
+            self._read_last = True
+            self.read(thread_time_ns())
+        elif self.parked:
+            self._read_last = False
+            self.parked.pop(0).resume()
+            if self.has_input:
+                self._scheduler.come_back_to(self)
+        if self.parked:
+            self._queue.add(self)
+
+    def read(self, begun_ns: int) -> int:
+        """Read once. Takes and returns the thread's CPU time, which costs a system call."""
+        assert self._read is not None, "a detached connection has no input"
+        requests = self.requests - self._requests_before_read
+        received = self.bytes_in - self._bytes_before_read
+        self._requests_before_read, self._bytes_before_read = self.requests, self.bytes_in
+        if (requests > READ_REQUESTS or received >= self._read_bytes) and self._scheduler.has_turns:
+            self._read_bytes = next_read_bytes(self._read_bytes, received, requests)
+        try:
+            # The end of a stream has no event of its own if it came together with the last bytes.
+            has_more = self._read(self._read_bytes) or self.has_hung_up
+        except Exception as error:
+            # The other connections of this turn would lose their events.
+            presentable(error, f"the connection from {self.peer}")
+            has_more = False
+        if has_more:
+            self._scheduler.come_back_to(self)
+        else:
+            self.has_input = False
+        ended_ns = thread_time_ns()
+        self.charge(ended_ns - begun_ns)
+        return ended_ns
+
+
+class Scheduler:
+    """Serves connections on the running loop. Without `has_turns`, nobody ever waits.
+
+    It holds a descriptor only while it has connections, so it needs no start or stop.
+    """
+
+    _epoll: select.epoll
+
+    def __init__(self, *, has_turns: bool = True) -> None:
+        self.has_turns = has_turns
+        self.queue: FairQueue[Share] = FairQueue(TURN_NS if has_turns else math.inf)
+        #: By their descriptors.
+        self.connections: dict[int, Share] = {}
+        #: The time for which connections waited while the loop's thread lacked a core or the GIL.
+        self.stalled_ns = 0
+        self._off_cpu_ns: int | None = None
+        self._unfinished: dict[Share, None] = {}
+        self._is_turn_due = False
+
+    def share(self, peer: str, port: str) -> Share:
+        """For a new connection to `listeners.PORT`."""
+        return Share(self, peer, port)
+
+    def register(self, fileno: int, share: Share) -> None:
+        if not self.connections:
+            self._epoll, self._loop = select.epoll(), asyncio.get_running_loop()
+            self._loop.add_reader(self._epoll.fileno(), self._on_events)
+        self._epoll.register(fileno, _EVENTS)
+        self.connections[fileno] = share
+
+    def unregister(self, fileno: int) -> None:
+        del self.connections[fileno]
+        self._epoll.unregister(fileno)
+        if not self.connections:
+            self._loop.remove_reader(self._epoll.fileno())
+            self._epoll.close()
+
+    def come_back_to(self, share: Share) -> None:
+        """Its socket may hold bytes that no further event will announce."""
+        self._unfinished[share] = None
+        self.ask_for_turn()
+
+    def ask_for_turn(self) -> None:
+        if not self._is_turn_due:
+            self._is_turn_due = True
+            asyncio.get_running_loop().call_soon(self._turn)
+
+    def _on_events(self) -> None:
+        if not self._is_turn_due:
+            self._is_turn_due = True
+            self._turn()
+
+    def _turn(self) -> None:
+        queue = self.queue
+        queue.begin_turn()
+        try:
+            ready, cpu_ns = self._ready(), thread_time_ns()
+            for share in ready:
+                if share.has_input and not share.is_paused and queue.admit(share):
+                    cpu_ns = share.read(cpu_ns)
+            if queue.waiting:
+                for share in queue.due():
+                    share.serve()
+        finally:
+            # Only here is the next turn asked for, so it follows the callbacks of this one's work.
+            self._is_turn_due = False
+            if queue.waiting or self._unfinished:
+                self.ask_for_turn()
+            if self._is_turn_due or self._off_cpu_ns is not None:
+                self._count_stall()
+
+    def _ready(self) -> dict[Share, None]:
+        """The connections with new bytes, then those that the last turn left some."""
+        ready: dict[Share, None] = {}
+        if connections := self.connections:
+            for fileno, events in self._epoll.poll(0):
+                share = connections[fileno]
+                share.has_input = True
+                if events != _ONLY_INPUT:
+                    share.has_hung_up = True
+                ready[share] = None
+        if self._unfinished:
+            ready |= self._unfinished
+            self._unfinished.clear()
+        return ready
+
+    def _count_stall(self) -> None:
+        off_cpu_ns = monotonic_ns() - thread_time_ns()
+        if self._off_cpu_ns is not None:
+            self.stalled_ns += max(off_cpu_ns - self._off_cpu_ns, 0)
+        self._off_cpu_ns = off_cpu_ns if self._is_turn_due else None
+
+
+class _Parked(asyncio.Future[None]):
+    """A future whose task takes its next step inside `resume`.
+
+    A plain future wakes its task in the loop's next turn. The scheduler would then have to wake
+    tasks without knowing how much of the turn the earlier ones use.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._asyncio_future_blocking = True
+        # The task counts as woken: if it is cancelled meanwhile, it learns so in its next step.
+        self.set_result(None)
+
+    def add_done_callback(
+        self, wake: Callable[[Any], object], /, *, context: Context | None = None
+    ) -> None:
+        assert context is not None, "only a task waits here"
+        self._wake, self._context = wake, context
+
+    def resume(self) -> None:
+        self._context.run(self._wake, self)
+
+
+class _Steps(Generator[Any, None, Any]):
+    """An awaitable between a task and its coroutine, which sees each step."""
+
+    __slots__ = ("_has_turn", "_is_urgent", "_share", "_steps")
+
+    def __init__(self, share: Share, steps: Generator[Any, None, Any], *, urgent: bool) -> None:
+        self._share = share
+        self._steps = steps
+        self._has_turn = self._is_urgent = urgent
+
+    def __await__(self) -> _Steps:
+        return self
+
+    def send(self, _: None = None, /) -> Any:
+        if not self._has_turn and (parked := self._share.park()) is not None:
+            self._has_turn = True
+            return parked
+        self._has_turn = self._is_urgent
+        begun_ns = thread_time_ns()
+        try:
+            return self._steps.send(None)
+        finally:
+            self._share.charge(thread_time_ns() - begun_ns)
+
+    __next__ = send
+
+    def throw(self, *error: Any) -> Any:
+        self._has_turn = self._is_urgent
+        try:
+            return self._steps.throw(*error)
+        finally:
+            # This frame is on the error's trace. A cycle would keep the request in memory.
+            del error
+
+    def close(self) -> None:
+        self._steps.close()

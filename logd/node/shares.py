@@ -1,0 +1,132 @@
+"""Who uses the loop: the recent rates of each client connection, and of the loop as a whole."""
+
+from __future__ import annotations
+
+import asyncio
+from time import monotonic_ns, thread_time_ns
+from typing import Final, NamedTuple
+
+from logd.node.scheduler import Scheduler, Share
+
+#: Rates cover the time since the sample before the last: between one and two of these.
+_SAMPLE_S: Final = 3.0
+_SAMPLES_PER_STEP: Final = 1_000
+#: Rates are taken over at least this time, so that a new connection's first request is no flood.
+_SPAN_NS_MIN: Final = 1_000_000_000
+#: The estimated cost of a write. Most are made in callbacks that serve many connections.
+_WRITE_NS: Final = 5_000
+
+
+class Usage(NamedTuple):
+    """One connection, and its rates over the last seconds."""
+
+    peer: str
+    #: The setting under `listeners`.
+    port: str
+    user: str
+    client_id: str
+    age_ms: int
+    requests_per_second: float
+    bytes_in_per_second: float
+    bytes_out_per_second: float
+    #: From 0 to 1.
+    loop_share: float
+    #: Whether it has waited for others because it was over its share.
+    is_slowed: bool
+
+
+class _Sample(NamedTuple):
+    """The counters of a connection or of the loop at one time."""
+
+    at_ns: int
+    cost_ns: int = 0
+    requests: int = 0
+    bytes_in: int = 0
+    bytes_out: int = 0
+    times_slowed: int = 0
+
+
+class _History:
+    """The last two samples of something, and when it began."""
+
+    __slots__ = ("begun_ns", "newer", "older")
+
+    def __init__(self, first: _Sample) -> None:
+        self.begun_ns = first.at_ns
+        self.older = self.newer = first
+
+    def add(self, sample: _Sample) -> None:
+        self.older, self.newer = self.newer, sample
+
+    def span_ns(self, now_ns: int) -> int:
+        return max(now_ns - self.older.at_ns, _SPAN_NS_MIN)
+
+
+class Shares(Scheduler):
+    """The scheduler of a node's clients, with their rates. Use it on the loop's thread only."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._histories: dict[Share, _History] = {}
+        self._of_loop = _History(_Sample(monotonic_ns(), self.busy_ns))
+
+    @property
+    def busy_ns(self) -> int:
+        """The time for which the loop has worked, or had connections waiting."""
+        return thread_time_ns() + self.stalled_ns
+
+    @property
+    def busy_share(self) -> float:
+        """From 0 to 1, over the last seconds."""
+        busy_ns = self.busy_ns - self._of_loop.older.cost_ns
+        return min(busy_ns / self._of_loop.span_ns(monotonic_ns()), 1)
+
+    def usage(self) -> list[Usage]:
+        now_ns = monotonic_ns()
+        found = [_usage(share, history, now_ns) for share, history in self._histories.items()]
+        # Costs are partly estimates. Together they cannot be more than the loop has worked.
+        total, busy = sum(each.loop_share for each in found), self.busy_share
+        if total > busy:
+            return [each._replace(loop_share=each.loop_share * busy / total) for each in found]
+        return found
+
+    def register(self, fileno: int, share: Share) -> None:
+        super().register(fileno, share)
+        self._histories[share] = _History(_Sample(monotonic_ns()))
+
+    def unregister(self, fileno: int) -> None:
+        del self._histories[self.connections[fileno]]
+        super().unregister(fileno)
+
+    async def keep_sampling(self) -> None:
+        """Run until cancelled. Without it, rates cover the whole life of a connection."""
+        while True:
+            await asyncio.sleep(_SAMPLE_S)
+            self._of_loop.add(_Sample(monotonic_ns(), self.busy_ns))
+            for count, (share, history) in enumerate(self._histories.copy().items(), 1):
+                history.add(_sample(share, monotonic_ns()))
+                if count % _SAMPLES_PER_STEP == 0:
+                    await asyncio.sleep(0)
+
+
+def _sample(share: Share, now_ns: int) -> _Sample:
+    cost_ns = share.cost_ns + share.writes * _WRITE_NS
+    return _Sample(
+        now_ns, cost_ns, share.requests, share.bytes_in, share.bytes_out, share.times_slowed
+    )
+
+
+def _usage(share: Share, history: _History, now_ns: int) -> Usage:
+    now, then, span_ns = _sample(share, now_ns), history.older, history.span_ns(now_ns)
+    return Usage(
+        share.peer,
+        share.port,
+        share.user,
+        share.client_id,
+        (now_ns - history.begun_ns) // 1_000_000,
+        (now.requests - then.requests) * 1e9 / span_ns,
+        (now.bytes_in - then.bytes_in) * 1e9 / span_ns,
+        (now.bytes_out - then.bytes_out) * 1e9 / span_ns,
+        (now.cost_ns - then.cost_ns) / span_ns,
+        now.times_slowed > then.times_slowed,
+    )

@@ -1,0 +1,218 @@
+"""asyncio's transport interface for a socket that the scheduler reads."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections import deque
+from collections.abc import Iterable
+from itertools import islice
+from typing import Final
+
+from logd_wire.limits import KIB
+
+from logd.node.scheduler import Share
+
+_Bytes = bytes | bytearray | memoryview
+
+_HIGH_WATER_BYTES: Final = 64 * KIB
+#: One read for a protocol that has no buffer of its own.
+_RECEIVE_BYTES: Final = 256 * KIB
+#: What one system call takes.
+_PIECES_MAX: Final = 1024
+_NO_SIGNAL: Final = int(socket.MSG_NOSIGNAL)
+
+
+class SocketTransport(asyncio.Transport):
+    """The transport of an accepted, non-blocking socket, which it owns.
+
+    Output is not copied, so readers can share it. The caller must not change what it has written.
+    """
+
+    def __init__(
+        self,
+        accepted: socket.socket,
+        protocol: asyncio.BufferedProtocol | asyncio.Protocol,
+        share: Share,
+    ) -> None:
+        super().__init__({"socket": accepted})
+        self._socket = accepted
+        self._protocol = protocol
+        self._share = share
+        self._loop = asyncio.get_running_loop()
+        #: None while the socket has taken everything.
+        self._unsent: deque[_Bytes] | None = None
+        self._unsent_bytes = 0
+        self._high_water, self._low_water = _HIGH_WATER_BYTES, _HIGH_WATER_BYTES // 4
+        self._is_congested = self._is_closing = self._is_lost = self._output_ended = False
+        try:
+            share.attach(accepted.fileno(), self._read)
+        except OSError:
+            accepted.close()
+            raise
+        protocol.connection_made(self)
+
+    # --- input -------------------------------------------------------------------------------
+
+    def pause_reading(self) -> None:
+        self._share.pause_reading()
+
+    def resume_reading(self) -> None:
+        self._share.resume_reading()
+
+    def _read(self, wanted: int) -> bool:
+        protocol = self._protocol
+        try:
+            if isinstance(protocol, asyncio.BufferedProtocol):
+                buffer: memoryview = protocol.get_buffer(wanted)  # type: ignore[assignment]
+                wanted = min(wanted, len(buffer))
+                if size := self._socket.recv_into(buffer, wanted):
+                    protocol.buffer_updated(size)
+            else:
+                wanted = min(wanted, _RECEIVE_BYTES)
+                if size := len(data := self._socket.recv(wanted)):
+                    protocol.data_received(data)
+            if not size:
+                self._share.detach()
+                if not protocol.eof_received():
+                    self.close()
+        except BlockingIOError:
+            return False
+        except OSError as error:
+            self._lose(error)
+            return False
+        except Exception as error:
+            self._lose(error)
+            raise
+        self._share.bytes_in += size
+        return size == wanted
+
+    # --- output ------------------------------------------------------------------------------
+
+    def write(self, data: _Bytes) -> None:
+        sent = 0
+        if self._unsent is None and not self._output_ended:
+            try:
+                sent = self._socket.send(data, _NO_SIGNAL)
+            except BlockingIOError:
+                pass
+            except OSError as error:
+                self._lose(error)
+            share = self._share
+            share.writes += 1
+            share.bytes_out += sent
+        if sent < len(data):
+            self._queue([memoryview(data)[sent:]])
+
+    def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
+        pieces = list(list_of_data)
+        if len(pieces) == 1:
+            self.write(pieces[0])
+        elif self._unsent is not None or self._output_ended:
+            self._queue(pieces)
+        else:
+            self._send(rest := deque(pieces))
+            if rest:
+                self._queue(rest)
+
+    def get_write_buffer_size(self) -> int:
+        return self._unsent_bytes
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        self._high_water = _HIGH_WATER_BYTES if high is None else high
+        self._low_water = self._high_water // 4 if low is None else low
+        self._check_congestion()
+
+    def _queue(self, pieces: list[_Bytes] | deque[_Bytes]) -> None:
+        if self._output_ended:
+            return
+        if self._unsent is None:
+            self._unsent = deque()
+            self._loop.add_writer(self._socket.fileno(), self._on_writable)
+        self._unsent += pieces
+        self._unsent_bytes += sum(map(len, pieces))
+        self._check_congestion()
+
+    def _send(self, pieces: deque[_Bytes]) -> int:
+        """Remove from `pieces` what the socket takes, and return its size."""
+        try:
+            sent = left = self._socket.sendmsg(islice(pieces, _PIECES_MAX), (), _NO_SIGNAL)
+        except BlockingIOError:
+            return 0
+        except OSError as error:
+            self._lose(error)
+            return 0
+        self._share.writes += 1
+        self._share.bytes_out += sent
+        while pieces and len(pieces[0]) <= left:
+            left -= len(pieces.popleft())
+        if left:
+            pieces[0] = memoryview(pieces[0])[left:]
+        return sent
+
+    def _on_writable(self) -> None:
+        assert self._unsent is not None, "the loop watches the socket only while bytes wait"
+        sent = self._send(self._unsent)
+        if self._is_lost:
+            return
+        self._unsent_bytes -= sent
+        if not self._unsent:
+            self._drop_unsent()
+            self._finish_output()
+        self._check_congestion()
+
+    def _drop_unsent(self) -> None:
+        if self._unsent is not None:
+            self._unsent, self._unsent_bytes = None, 0
+            self._loop.remove_writer(self._socket.fileno())
+
+    def _check_congestion(self) -> None:
+        if self._is_congested and self._unsent_bytes <= self._low_water:
+            self._is_congested = False
+            self._protocol.resume_writing()
+        elif not self._is_congested and self._unsent_bytes > self._high_water:
+            self._is_congested = True
+            self._protocol.pause_writing()
+
+    # --- the end -----------------------------------------------------------------------------
+
+    def can_write_eof(self) -> bool:
+        return True
+
+    def write_eof(self) -> None:
+        self._output_ended = True
+        self._finish_output()
+
+    def is_closing(self) -> bool:
+        return self._is_closing
+
+    def close(self) -> None:
+        self._is_closing = True
+        self._share.detach()
+        self.write_eof()
+
+    def abort(self) -> None:
+        self._lose(None)
+
+    def _finish_output(self) -> None:
+        """Carry out a `close` or a `write_eof`, if all that came before it is sent."""
+        if self._unsent is not None:
+            return
+        if self._is_closing:
+            self._lose(None)
+        elif self._output_ended:
+            try:
+                self._socket.shutdown(socket.SHUT_WR)
+            except OSError as error:
+                self._lose(error)
+
+    def _lose(self, error: Exception | None) -> None:
+        if self._is_lost:
+            return
+        self._is_lost = self._is_closing = self._output_ended = True
+        self._share.detach()
+        self._drop_unsent()
+        self._socket.close()
+        self._loop.call_soon(self._protocol.connection_lost, error)
+        # The protocol refers to its transport. A cycle would keep its buffers until a collection.
+        self._protocol = asyncio.Protocol()
