@@ -8,6 +8,7 @@ import logging
 import os
 import resource
 import signal
+import sys
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack, suppress
 from importlib import import_module
@@ -28,6 +29,9 @@ Ready = Callable[[ListenersSection], object]
 
 #: The collector of cycles looks at new objects once there are so many.
 _YOUNG_OBJECTS_MAX = 10_000
+#: How long a thread may keep the GIL from another. The loop gives it up at each system call, so
+#: with Python's 5 ms a thread that computes would add that much to each use of a socket.
+_SWITCH_INTERVAL_S = 0.0005
 
 
 async def serve(
@@ -50,6 +54,7 @@ def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) ->
     # The caller may have paused the collector for those imports.
     gc.freeze()
     gc.enable()
+    sys.setswitchinterval(_SWITCH_INTERVAL_S)
     os.umask(0o077)
     _allow_open_files()
     _runner()(_serve(reserved, entries, ready))
