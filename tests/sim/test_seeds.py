@@ -19,6 +19,7 @@ from tests.sim.queues import run_flows as flows
 from tests.sim.queues import run_nodes as queue_nodes
 from tests.sim.quorum import run as quorum
 from tests.sim.raft import run as raft
+from tests.sim.readers import run as readers
 from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
 from tests.sim.transactions import run as transactions
@@ -34,6 +35,7 @@ SEEDS = {
     "flows": (flows.COMMAND, range(12)),
     "quorum": (quorum.COMMAND, range(50)),
     "raft": (raft.COMMAND, range(500)),
+    "readers": (readers.COMMAND, range(100)),
     "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
     "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 60)),
 }
@@ -59,6 +61,7 @@ SAMPLE = {
     "flows": (0,),
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
+    "readers": range(4),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
 }

@@ -351,7 +351,7 @@ class FetchSession:
         if not ready:
             return []
         self._read_from_ns = self._clock.monotonic_ns()
-        room = self._borrow(min(self._chunk_bytes, max(self._credit, 1)))
+        room = self._borrow(min(self._chunk_bytes, self._frame_bytes_max, max(self._credit, 1)))
         while not self._closed:
             now = min(room, RECENT_BYTES_MAX) if recent else room
             reads, share = self._plan(ready, now)
