@@ -11,10 +11,11 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from logd.http.exposition import render
+from logd.http.exposition import process_metrics, render
 from logd.http.guard import Guard
 from logd.http.messages import Request, Response, json_response, text_response
 from logd.http.watch import NodeWatch
+from logd.runtime.pacing import paced
 
 _METHODS: Final = ("GET", "HEAD")
 #: Under this name every path is counted that is none of ours.
@@ -74,4 +75,7 @@ class Endpoints:
         async with self._scraping:
             snapshot = await self._watch.snapshot()
             counted = dict(self._requests)
-            return await asyncio.to_thread(render, snapshot, counted, request.accept)
+            process = await asyncio.to_thread(process_metrics)
+            return await paced(
+                self._watch.clock, render(snapshot, counted, request.accept, process)
+            )

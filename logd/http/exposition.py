@@ -7,8 +7,8 @@ texts and labels are those of the catalogue. All label values are escaped by it.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, cast
 
 from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
@@ -28,12 +28,18 @@ from logd.node.gauges import Gauges, PartitionGauges, RecoveryGauges
 from logd.observe import METRICS, Histogram, MetricKind, QuorumStatus
 from logd.observe.meters import OK
 from logd.runtime.groups.watch import GroupGauges
+from logd.runtime.pacing import Pausing, slices
 from logd.runtime.queues.watch import STATES, QueueGauges
 
 _NS: Final = 1_000_000_000
 _OPENMETRICS: Final = "application/openmetrics-text"
 _WEIGHT: Final = re.compile(r";\s*q=([0-9]*\.?[0-9]+)")
+_END: Final = b"# EOF\n"
+_GATHERED_AT_ONCE: Final = 1_000
+_LINES_AT_ONCE: Final = 100
 
+#: A metric's name, its value, and the values of its labels.
+_Sample = tuple[str, float | Histogram, *tuple[str, ...]]
 #: (path, status) -> requests to the admin port.
 AdminRequests = Mapping[tuple[str, int], int]
 
@@ -111,20 +117,51 @@ _OF_QUEUE_TOTALS: Final = {
     "logd_queue_moved_total": "moved",
 }
 
+_FAMILIES: Final[dict[MetricKind, Callable[..., Any]]] = {
+    MetricKind.COUNTER: CounterMetricFamily,
+    MetricKind.GAUGE: GaugeMetricFamily,
+    MetricKind.HISTOGRAM: HistogramMetricFamily,
+}
 _OUTCOMES: Final = ("committed", "aborted", "timed_out")
 _ROLES: Final = ("follower", "pre-candidate", "candidate", "leader")
 
 
-def render(snapshot: Snapshot, admin_requests: AdminRequests, accept: str) -> Response:
+def process_metrics() -> list[Metric]:
+    """The metrics of process and interpreter. They come from files, so a thread reads them."""
+    interpreter = CollectorRegistry()
+    GCCollector(interpreter)
+    return [*ProcessCollector(registry=None).collect(), *interpreter.collect()]
+
+
+def render(
+    snapshot: Snapshot, admin_requests: AdminRequests, accept: str, process: Sequence[Metric] = ()
+) -> Pausing[Response]:
     """Return the answer to a scrape; `accept` is the request's header, whatever it holds.
 
-    Takes milliseconds where there are many partitions, so it is called on a thread.
+    It runs on the loop. A thread would keep the GIL for milliseconds at each of the loop's
+    system calls.
     """
-    everything = _Everything(snapshot, admin_requests)
-    if _prefers_openmetrics(accept):
-        body = openmetrics.generate_latest(everything)
-        return Response(200, openmetrics.CONTENT_TYPE_LATEST, body)
-    return Response(200, CONTENT_TYPE_PLAIN_0_0_4, generate_latest(everything))
+    is_open = _prefers_openmetrics(accept)
+    write: Callable[[Collector], bytes] = (
+        openmetrics.generate_latest if is_open else generate_latest
+    )
+    by_name: dict[str, list[_Sample]] = {name: [] for name in METRICS}
+    for some in slices(_samples(snapshot, admin_requests), _GATHERED_AT_ONCE):
+        for sample in some:
+            by_name[sample[0]].append(sample)
+        yield
+    parts = []
+    for name, samples in by_name.items():
+        head = write(_Families(_family(name, ()))).removesuffix(_END)
+        parts.append(head)
+        # A histogram has a line for each of its buckets.
+        size = _LINES_AT_ONCE // (20 if METRICS[name].kind is MetricKind.HISTOGRAM else 1)
+        for some in slices(samples, size):
+            parts.append(write(_Families(_family(name, some)))[len(head) :].removesuffix(_END))
+            yield
+    parts.append(write(_Families(*process)))
+    content_type = openmetrics.CONTENT_TYPE_LATEST if is_open else CONTENT_TYPE_PLAIN_0_0_4
+    return Response(200, content_type, b"".join(parts))
 
 
 def _prefers_openmetrics(accept: str) -> bool:
@@ -139,148 +176,128 @@ def _prefers_openmetrics(accept: str) -> bool:
     return wanted > 0 and wanted >= plain
 
 
-class _Everything(Collector):
-    """Our metrics, then those of the process and the interpreter."""
+class _Families(Collector):
+    """Metrics in the form that prometheus-client writes."""
 
-    def __init__(self, snapshot: Snapshot, admin_requests: AdminRequests) -> None:
-        self._snapshot = snapshot
-        self._admin_requests = admin_requests
+    def __init__(self, *families: Metric) -> None:
+        self._families = families
 
     def collect(self) -> Iterable[Metric]:
-        families = _Families()
-        _add_node(families, self._snapshot)
-        _add_traffic(families, self._snapshot)
-        for (path, status), count in sorted(self._admin_requests.items()):
-            families.add("logd_admin_requests_total", count, path, str(status))
-        if self._snapshot.gauges is not None:
-            _add_gauges(families, self._snapshot.gauges)
-        yield from families.all()
-        yield from ProcessCollector(registry=None).collect()
-        interpreter = CollectorRegistry()
-        GCCollector(interpreter)
-        yield from interpreter.collect()
+        return self._families
 
 
-class _Families:
-    """Every family of the catalogue, and the samples of this scrape."""
-
-    def __init__(self) -> None:
-        self._plain: dict[str, CounterMetricFamily | GaugeMetricFamily] = {}
-        self._histograms: dict[str, HistogramMetricFamily] = {}
-        for metric in METRICS.values():
-            name, doc, labels = metric.name, metric.doc, metric.labels
-            match metric.kind:
-                case MetricKind.COUNTER:
-                    self._plain[name] = CounterMetricFamily(name, doc, labels=labels)
-                case MetricKind.GAUGE:
-                    self._plain[name] = GaugeMetricFamily(name, doc, labels=labels)
-                case MetricKind.HISTOGRAM:
-                    self._histograms[name] = HistogramMetricFamily(name, doc, labels=labels)
-
-    def all(self) -> list[Metric]:
-        return [*self._plain.values(), *self._histograms.values()]
-
-    def add(self, name: str, value: float, *labels: str) -> None:
-        self._plain[name].add_metric(labels, value)
-
-    def add_histogram(self, name: str, histogram: Histogram, *labels: str) -> None:
-        bounds = [*(str(bound / _NS) for bound in histogram.bounds_ns), "+Inf"]
-        buckets = list(zip(bounds, histogram.cumulative(), strict=True))
-        self._histograms[name].add_metric(labels, buckets, histogram.sum_ns / _NS)
+def _family(name: str, samples: Iterable[_Sample]) -> Metric:
+    metric = METRICS[name]
+    family = _FAMILIES[metric.kind](name, metric.doc, labels=metric.labels)
+    for _, value, *labels in samples:
+        if isinstance(value, Histogram):
+            bounds = [*(str(bound / _NS) for bound in value.bounds_ns), "+Inf"]
+            buckets = list(zip(bounds, value.cumulative(), strict=True))
+            family.add_metric(labels, buckets, value.sum_ns / _NS)
+        else:
+            family.add_metric(labels, value)
+    return cast("Metric", family)
 
 
-def _add_node(families: _Families, snapshot: Snapshot) -> None:
-    families.add("logd_build_info", 1, snapshot.version)
-    families.add("logd_node_info", 1, str(snapshot.node_id), snapshot.cluster_id)
-    families.add("logd_node_up", snapshot.ready)
-    families.add("logd_uptime_seconds", snapshot.uptime_ns / _NS)
-    families.add("logd_plaintext_listeners", snapshot.plaintext_listeners)
-    families.add("logd_tls_reload_failures_total", snapshot.tls_reload_failures)
+def _samples(snapshot: Snapshot, admin_requests: AdminRequests) -> Iterator[_Sample]:
+    yield from _of_node(snapshot)
+    yield from _of_traffic(snapshot)
+    for (path, status), count in sorted(admin_requests.items()):
+        yield "logd_admin_requests_total", count, path, str(status)
+    if snapshot.gauges is not None:
+        yield from _of_gauges(snapshot.gauges)
+
+
+def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
+    yield "logd_build_info", 1, snapshot.version
+    yield "logd_node_info", 1, str(snapshot.node_id), snapshot.cluster_id
+    yield "logd_node_up", snapshot.ready
+    yield "logd_uptime_seconds", snapshot.uptime_ns / _NS
+    yield "logd_plaintext_listeners", snapshot.plaintext_listeners
+    yield "logd_tls_reload_failures_total", snapshot.tls_reload_failures
     if snapshot.certificate_expires_s is not None:
-        families.add("logd_tls_certificate_expires_seconds", snapshot.certificate_expires_s)
+        yield "logd_tls_certificate_expires_seconds", snapshot.certificate_expires_s
     if snapshot.start_duration_ns is not None:
-        families.add("logd_start_duration_seconds", snapshot.start_duration_ns / _NS)
+        yield "logd_start_duration_seconds", snapshot.start_duration_ns / _NS
     if snapshot.free_bytes is not None:
-        families.add("logd_disk_free_bytes", snapshot.free_bytes)
-    families.add("logd_disk_free_min_bytes", snapshot.free_bytes_min)
-    families.add("logd_open_connections", snapshot.connections)
-    families.add("logd_calls_under_way", snapshot.calls)
+        yield "logd_disk_free_bytes", snapshot.free_bytes
+    yield "logd_disk_free_min_bytes", snapshot.free_bytes_min
+    yield "logd_open_connections", snapshot.connections
+    yield "logd_calls_under_way", snapshot.calls
     for software, connections in snapshot.kafka_clients:
-        families.add("logd_kafka_clients", connections, software)
-    families.add("logd_amqp_connections", snapshot.amqp_connections)
-    families.add("logd_amqp_channels", snapshot.amqp_channels)
-    families.add("logd_amqp_published_total", snapshot.amqp_published)
-    families.add("logd_amqp_unroutable_total", snapshot.amqp_unroutable)
+        yield "logd_kafka_clients", connections, software
+    yield "logd_amqp_connections", snapshot.amqp_connections
+    yield "logd_amqp_channels", snapshot.amqp_channels
+    yield "logd_amqp_published_total", snapshot.amqp_published
+    yield "logd_amqp_unroutable_total", snapshot.amqp_unroutable
     for log, histogram in snapshot.syncs:
-        families.add_histogram("logd_fsync_duration_seconds", histogram, log)
+        yield "logd_fsync_duration_seconds", histogram, log
 
 
-def _add_traffic(families: _Families, snapshot: Snapshot) -> None:
+def _of_traffic(snapshot: Snapshot) -> Iterator[_Sample]:
     for traffic in snapshot.traffic:
         topic = snapshot.gauges.label_of(traffic.topic) if snapshot.gauges else traffic.topic
         for name, number in _OF_TRAFFIC.items():
-            families.add(name, number(traffic), topic)
+            yield name, number(traffic), topic
     for requests in snapshot.requests:
-        _add_requests(families, requests)
+        yield from _of_requests(requests)
 
 
-def _add_requests(families: _Families, requests: ApiNumbers) -> None:
-    families.add("logd_requests_total", requests.ok, requests.api, OK)
+def _of_requests(requests: ApiNumbers) -> Iterator[_Sample]:
+    yield "logd_requests_total", requests.ok, requests.api, OK
     for code, count in sorted(requests.failures.items()):
-        families.add("logd_requests_total", count, requests.api, code)
+        yield "logd_requests_total", count, requests.api, code
     name = "logd_request_duration_seconds"
-    families.add_histogram(name, requests.ok_durations, requests.api, "ok")
+    yield name, requests.ok_durations, requests.api, "ok"
     if any(requests.failed_durations.counts):
-        families.add_histogram(name, requests.failed_durations, requests.api, "error")
+        yield name, requests.failed_durations, requests.api, "error"
 
 
-def _add_gauges(families: _Families, gauges: Gauges) -> None:
+def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
     for name, of_gauges in _OF_GAUGES.items():
-        families.add(name, of_gauges(gauges))
+        yield name, of_gauges(gauges)
     for budget, (held, limit) in gauges.budgets.items():
-        families.add("logd_budget_held_bytes", held, budget)
-        families.add("logd_budget_limit_bytes", limit, budget)
+        yield "logd_budget_held_bytes", held, budget
+        yield "logd_budget_limit_bytes", limit, budget
     for found in gauges.partitions:
         labels = gauges.label_of(found.topic), str(found.partition)
         for name, of_partition in _OF_PARTITION.items():
-            families.add(name, of_partition(found), *labels)
+            yield name, of_partition(found), *labels
     for name, of_recovery in _OF_RECOVERY.items():
-        families.add(name, of_recovery(gauges.recovery))
-    _add_groups(families, gauges.groups, gauges.label_of)
+        yield name, of_recovery(gauges.recovery)
+    yield from _of_groups(gauges.groups, gauges.label_of)
     for outcome in _OUTCOMES:
-        families.add(
-            "logd_transactions_total", gauges.transactions.outcomes.get(outcome, 0), outcome
-        )
-    families.add("logd_transaction_oldest_open_seconds", gauges.transactions.oldest_ms / 1000)
-    _add_queues(families, gauges.queues, gauges.label_of)
+        yield "logd_transactions_total", gauges.transactions.outcomes.get(outcome, 0), outcome
+    yield "logd_transaction_oldest_open_seconds", gauges.transactions.oldest_ms / 1000
+    yield from _of_queues(gauges.queues, gauges.label_of)
     for name, of_status in _OF_STATUS.items():
-        families.add(name, of_status(gauges.status))
+        yield name, of_status(gauges.status)
     for node_id, lag in gauges.status.lags:
-        families.add("logd_raft_replication_lag_entries", lag, str(node_id))
+        yield "logd_raft_replication_lag_entries", lag, str(node_id)
     for role in _ROLES:
-        families.add("logd_raft_role", role == gauges.status.role, role)
+        yield "logd_raft_role", role == gauges.status.role, role
 
 
-def _add_groups(families: _Families, groups: GroupGauges, label_of: Callable[[str], str]) -> None:
+def _of_groups(groups: GroupGauges, label_of: Callable[[str], str]) -> Iterator[_Sample]:
     for group_id, members in groups.members:
-        families.add("logd_group_members", members, group_id)
+        yield "logd_group_members", members, group_id
     for lag in groups.lags:
         labels = (lag.group_id, label_of(lag.topic), str(lag.partition))
-        families.add("logd_group_lag_records", lag.records, *labels)
+        yield "logd_group_lag_records", lag.records, *labels
         seconds = -1 if lag.lag_ms < 0 else lag.lag_ms / 1000
-        families.add("logd_group_lag_seconds", seconds, *labels)
+        yield "logd_group_lag_seconds", seconds, *labels
 
 
-def _add_queues(families: _Families, queues: QueueGauges, label_of: Callable[[str], str]) -> None:
+def _of_queues(queues: QueueGauges, label_of: Callable[[str], str]) -> Iterator[_Sample]:
     for topic, level in queues.levels.items():
         queue = label_of(topic)
         for state in STATES:
-            families.add("logd_queue_jobs", level[state], queue, state)
-        families.add("logd_queue_schedules", level["schedules"], queue)
-        families.add("logd_queue_sessions", level["sessions"], queue)
-        families.add("logd_queue_oldest_waiting_seconds", level["oldest_waiting_ms"] / 1000, queue)
+            yield "logd_queue_jobs", level[state], queue, state
+        yield "logd_queue_schedules", level["schedules"], queue
+        yield "logd_queue_sessions", level["sessions"], queue
+        yield "logd_queue_oldest_waiting_seconds", level["oldest_waiting_ms"] / 1000, queue
     for topic, totals in queues.totals.items():
         for name, key in _OF_QUEUE_TOTALS.items():
-            families.add(name, totals[key], label_of(topic))
-    families.add_histogram("logd_queue_turn_seconds", queues.turns)
-    families.add_histogram("logd_queue_load_seconds", queues.loads)
+            yield name, totals[key], label_of(topic)
+    yield "logd_queue_turn_seconds", queues.turns
+    yield "logd_queue_load_seconds", queues.loads

@@ -1,4 +1,4 @@
-"""What one scrape shows, taken down at one moment so that it can be written out on a thread."""
+"""What one scrape shows, as values that stay the same while they are written out."""
 
 from __future__ import annotations
 

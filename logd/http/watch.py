@@ -14,13 +14,14 @@ from logd.model.ids import format_id
 from logd.model.node_config import NodeConfig
 from logd.model.security_settings import exposed_listeners
 from logd.node.cluster import NodeCondition
-from logd.node.gauges import Gauges
+from logd.node.gauges import serving_facts
 from logd.node.node import Node
 from logd.node.services import Services
 from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
 from logd.observe.readiness import find_disk_reasons
 from logd.observe.software import SoftwareLabels
-from logd.runtime.ports import Ports
+from logd.runtime.pacing import paced
+from logd.runtime.ports import Clock, Ports
 from logd.tls.store import CertificateStore
 
 #: A disk that has not told its free space within this time does not answer.
@@ -89,6 +90,10 @@ class NodeWatch:
         return self._config
 
     @property
+    def clock(self) -> Clock:
+        return self._ports.clock
+
+    @property
     def services(self) -> Services | None:
         """None until the node serves."""
         return None if self._node is None else self._node.services
@@ -117,7 +122,7 @@ class NodeWatch:
 
     async def reasons(self) -> list[Reason]:
         """Why the node is not ready; empty when it is."""
-        return find_reasons(self._facts(self._gauges(), await self._free_bytes()))
+        return find_reasons(self._facts(await self._free_bytes()))
 
     async def disk_problems(self) -> list[Reason]:
         """What keeps the disk of a node that serves from taking records."""
@@ -137,12 +142,12 @@ class NodeWatch:
     async def snapshot(self) -> Snapshot:
         """How things stand now."""
         free_bytes = await self._free_bytes()
-        gauges = self._gauges()
+        gauges = None if self._node is None else await paced(self.clock, self._node.measure())
         tls = self._certificates
         base = Snapshot(
             version=self._version,
             node_id=self._config.node.id,
-            ready=not find_reasons(self._facts(gauges, free_bytes)),
+            ready=not find_reasons(self._facts(free_bytes)),
             uptime_ns=self._ports.clock.monotonic_ns() - self._begun_ns,
             free_bytes=free_bytes,
             free_bytes_min=self._config.log.free_bytes_min,
@@ -169,26 +174,16 @@ class NodeWatch:
             requests=_requests(self._node.meters),
         )
 
-    def _gauges(self) -> Gauges | None:
-        return None if self._node is None else self._node.gauges()
-
-    def _facts(self, gauges: Gauges | None, free_bytes: int | None) -> NodeFacts:
+    def _facts(self, free_bytes: int | None) -> NodeFacts:
         node = self._starting
         if node is not None and node.failure is not None:
             return NodeFacts(Phase.FAILED)
         if self._phase is Phase.STARTING and node is not None and node.joining:
             waiting = node.waiting
             return NodeFacts(Phase.JOINING, waiting.words, waiting.is_overdue)
-        if self._node is None or gauges is None or self._phase is not Phase.SERVING:
+        if self._node is None or self._phase is not Phase.SERVING:
             return NodeFacts(self._phase)
-        return replace(
-            self._node.disk_facts(free_bytes),
-            phase=Phase.STOPPING if gauges.stopping else Phase.SERVING,
-            status=gauges.status,
-            registered=gauges.registered,
-            fenced=gauges.fenced,
-            in_session=gauges.in_session,
-        )
+        return serving_facts(self._node.broker, self._node.disk_facts(free_bytes))
 
     async def _free_bytes(self) -> int | None:
         """Ask the disk; None when it does not answer. A disk that hangs is asked once, not by

@@ -21,6 +21,7 @@ from logd.model.access import (
     Rule,
 )
 from logd.node.checks import check_count
+from logd.runtime.pacing import Pacer
 
 T = TypeVar("T")
 
@@ -42,11 +43,13 @@ _DONE: Final[Fields] = {"error_message": None}
 async def describe_acls(call: Call, request: Fields) -> Fields:
     try:
         rules = call.edge.services.security.rules(call.caller)
-        found = list(filter(_matcher(request), rules))
+        matches = _matcher(request)
     except LogdError as error:
         return refusal_of(error)
     resources: dict[object, Fields] = {}
-    for rule in found:
+    async for rule in Pacer(call.edge.clock).each(rules):
+        if not matches(rule):
+            continue
         key = (rule.resource, rule.name, rule.pattern)
         resources.setdefault(key, {**_resource(rule), "acls": []})["acls"].append(_entry(rule))
     return {**_DONE, "resources": list(resources.values())}

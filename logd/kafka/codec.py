@@ -32,11 +32,15 @@ from logd.kafka.primitives import (
     encoded_varint,
 )
 from logd.kafka.schema import Field, Schema
+from logd.runtime.pacing import Pausing
 
 Fields = dict[str, Any]
 Side = Literal["request", "response"]
 Read = Callable[[Buffer, int], Any]
 Write = Callable[[Any, bytearray], list[Buffer]]
+
+#: Elements of arrays that are read or written between two pauses.
+ELEMENTS_AT_ONCE: Final = 250
 
 _FIXED: Final = {
     "bool": "?",
@@ -80,6 +84,14 @@ class Codec:
         """Appends the value to the bytearray. Returns that, and the buffers that follow it."""
         return _WriteSource(self).function()
 
+    @cached_property
+    def read_pausing(self) -> Callable[[Buffer, int], Pausing[Any]]:
+        return _ReadSource(self, pauses=True).function()
+
+    @cached_property
+    def write_pausing(self) -> Callable[[Any, bytearray], Pausing[list[Buffer]]]:
+        return _WriteSource(self, pauses=True).function()
+
     def encode(self, value: Any) -> bytes:
         return b"".join(self.write(value, bytearray()))
 
@@ -108,7 +120,8 @@ def with_encoded(array: str) -> CodecOf:
 class _Source:
     """The text of one function, and the objects that it names."""
 
-    def __init__(self, codec: Codec) -> None:
+    def __init__(self, codec: Codec, *, pauses: bool = False) -> None:
+        self._pauses = pauses
         self._codec = codec
         self._version, self._flexible = codec.version, codec.flexible
         self._lines: list[str] = []
@@ -125,6 +138,21 @@ class _Source:
         self._depth += 1
         yield
         self._depth -= 1
+
+    @contextmanager
+    def _function(self, head: str) -> Iterator[None]:
+        with self._block(head):
+            if self._pauses:
+                # A message without arrays needs a generator too.
+                self._add("yield from ()", "elements = 0")
+            yield
+
+    @contextmanager
+    def _loop(self, head: str) -> Iterator[None]:
+        with self._block(head):
+            yield
+            if self._pauses:
+                self._add("elements += 1", f"if not elements % {ELEMENTS_AT_ONCE}: yield")
 
     def _variable(self) -> str:
         return f"value{next(self._numbers)}"
@@ -176,7 +204,7 @@ class _ReadSource(_Source):
     """
 
     def function(self) -> Read:
-        with self._block("def read(data, at)"):
+        with self._function("def read(data, at)"):
             with self._block("try"):
                 self._add(f"left = {ELEMENTS_MAX}")
                 self._value(self._codec.field, "value")
@@ -235,7 +263,7 @@ class _ReadSource(_Source):
             self._add(f"{target}, at, left = {self._constant(raw.read)}(data, at, size, left)")
             return
         self._add(f"{target} = []")
-        with self._block("for _ in range(size)"):
+        with self._loop("for _ in range(size)"):
             self._value(field.element, element := self._variable())
             self._add(f"{target}.append({element})")
 
@@ -262,8 +290,8 @@ class _ReadSource(_Source):
 class _WriteSource(_Source):
     """A function that appends to `out`. At a large value, both move to `parts`."""
 
-    def function(self) -> Write:
-        with self._block("def write(value, out)"):
+    def function(self) -> Callable[..., Any]:
+        with self._function("def write(value, out)"):
             self._add("parts = []")
             self._value(self._codec.field, "value")
             self._add("if out: parts.append(out)", "return parts")
@@ -317,7 +345,7 @@ class _WriteSource(_Source):
                 self._put(element)
         else:
             self._length(field, f"len({value})")
-            with self._block(f"for {element} in {value}"):
+            with self._loop(f"for {element} in {value}"):
                 self._value(field.element, element)
 
     def _struct(self, parent: Field, value: str) -> None:

@@ -8,9 +8,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from logd_wire.errors import LogdError
 
 from logd.kafka.codec import Fields
+from logd.kafka.edge import Call
 from logd.kafka.errors import Code, code_of, is_transient, message_of
 from logd.node.checks import check_count
 from logd.node.limits import TOPICS_MAX
+from logd.runtime.pacing import Pacer
 
 
 def refusal(code: Code, message: str) -> Fields:
@@ -26,15 +28,19 @@ def refusal_of(error: LogdError) -> Fields:
 
 
 async def each_of(
-    items: Sequence[Fields], naming: Sequence[str], act: Callable[[Fields], Awaitable[Fields]]
+    call: Call,
+    items: Sequence[Fields],
+    naming: Sequence[str],
+    act: Callable[[Fields], Awaitable[Fields]],
 ) -> list[Fields]:
     """The result of `act` for each item, with the fields in `naming` that identify the item."""
     check_count("items", len(items), TOPICS_MAX)
-    keys = [tuple(item[name] for name in naming) for item in items]
+    pacer = Pacer(call.edge.clock)
+    keys = [tuple(item[name] for name in naming) async for item in pacer.each(items)]
     counts = Counter(keys)
     results = []
     outage: Fields = {}
-    for key, item in dict(zip(keys, items, strict=True)).items():
+    async for key, item in pacer.each(dict(zip(keys, items, strict=True)).items()):
         try:
             if counts[key] > 1:
                 result = refusal(Code.INVALID_REQUEST, "the request names it more than once")

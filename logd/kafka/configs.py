@@ -127,7 +127,7 @@ async def _alter(
         )
         return {}
 
-    return {"responses": await each_of(request["resources"], _NAMING, alter)}
+    return {"responses": await each_of(call, request["resources"], _NAMING, alter)}
 
 
 def _replacement(call: Call, asked: Fields) -> _Changes:

@@ -39,6 +39,7 @@ from logd.kafka.stream import SMALL_FRAME_BYTES, Stream
 from logd.model.node_config import LimitsSection
 from logd.node.incidents import presentable
 from logd.node.writer import Rest
+from logd.runtime.pacing import Pausing, paced, unpaced
 from logd.transactions import LateRequestError
 
 #: Batches without a response. librdkafka sends a request for each batch, and a round
@@ -81,7 +82,11 @@ class _Later(Owed):
     __slots__ = ("_encode", "_pending")
 
     def __init__(
-        self, pending: Pending, encode: Callable[[Fields], list[Buffer]], size: int, outbox: Outbox
+        self,
+        pending: Pending,
+        encode: Callable[[Fields], Pausing[list[Buffer]]],
+        size: int,
+        outbox: Outbox,
     ) -> None:
         super().__init__(size, 1)
         self.weight = _LATER_WEIGHT
@@ -94,7 +99,7 @@ class _Later(Owed):
         outbox.wake()
 
     def frame(self) -> bytes:
-        return b"".join(self._encode(self._pending.result()))
+        return b"".join(unpaced(self._encode(self._pending.result())))
 
 
 class Connection:
@@ -335,7 +340,8 @@ class Connection:
 
     async def _call(self, api: Api, frame: Buffer) -> None:
         begun_ns = self._clock.monotonic_ns()
-        header, request = framing.decode_request(frame, api.codec_of)
+        header, codec, at = framing.decode_header(frame, api.codec_of)
+        request = await paced(self._clock, codec.read_pausing(frame, at))
         session = self.session
         session.count_requests(1, header.client_id)
         if api.waits and (self.stream.ended or self._stopping):
@@ -347,12 +353,13 @@ class Connection:
         finally:
             self._handler_waits = False
         if isinstance(response, dict):
+            parts = await paced(self._clock, self._encode(api, header, begun_ns, response))
             if api.waits:
                 # The response may be a refusal that a new login would not get.
                 login.check_login(session)
             if self._outbox.weight:
                 await self._answer_all()
-            self.stream.write(self._encode(api, header, begun_ns, response))
+            self.stream.write(parts)
         else:
             self._written = header.schema
             encode = partial(self._encode, api, header, begun_ns)
@@ -380,9 +387,11 @@ class Connection:
             self._enter(Phase.WORKING)
             await self._outbox.drain()
 
-    def _encode(self, api: Api, header: Header, begun_ns: int, response: Fields) -> list[Buffer]:
+    def _encode(
+        self, api: Api, header: Header, begun_ns: int, response: Fields
+    ) -> Pausing[list[Buffer]]:
         """Also counts the request's outcome."""
-        parts = framing.encode_response(header, response, api.codec_of)
+        parts = yield from framing.encode_pausing(header, response, api.codec_of)
         meter = self.session.edge.requests.of(f"kafka.{header.schema.name}")
         duration_ns = self._clock.monotonic_ns() - begun_ns
         if code := response.get("error_code"):

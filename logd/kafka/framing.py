@@ -11,9 +11,10 @@ from typing import Final, NamedTuple
 
 from logd_wire.records import Buffer
 
-from logd.kafka.codec import CodecOf, Fields, codec_of
+from logd.kafka.codec import Codec, CodecOf, Fields, codec_of
 from logd.kafka.primitives import ELEMENTS_MAX, INT32, MalformedError, not_utf8, read_tags
 from logd.kafka.schema import SCHEMAS, Schema
+from logd.runtime.pacing import Pausing, unpaced
 
 #: The first bytes of a request tell whether the rest is worth receiving.
 PREFIX: Final = Struct(">ihh")
@@ -76,6 +77,12 @@ def schema_of(prefix: Buffer) -> Schema:
 
 def decode_request(frame: Buffer, codecs: CodecOf = codec_of) -> tuple[Header, Fields]:
     """Decode a whole frame. Raises MalformedError."""
+    header, codec, at = decode_header(frame, codecs)
+    return header, codec.read(frame, at)
+
+
+def decode_header(frame: Buffer, codecs: CodecOf) -> tuple[Header, Codec, int]:
+    """The header, and the body's codec and position. Raises MalformedError."""
     schema = schema_of(frame)
     version, correlation_id, size = _REQUEST_HEADER.unpack_from(frame)
     at = _REQUEST_HEADER.size + (size if size > 0 else 0)
@@ -88,15 +95,19 @@ def decode_request(frame: Buffer, codecs: CodecOf = codec_of) -> tuple[Header, F
         at = at + 1 if is_empty else read_tags(frame, at, ELEMENTS_MAX)[1]
     # An ApiVersions request that is too new is read and answered in version 0.
     codec = codecs(schema, "request", version if version in schema.versions else 0)
-    return Header(schema, version, correlation_id, client_id), codec.read(frame, at)
+    return Header(schema, version, correlation_id, client_id), codec, at
 
 
 def encode_response(header: Header, response: Fields, codecs: CodecOf = codec_of) -> list[Buffer]:
     """The frame of a response, in parts."""
+    return unpaced(encode_pausing(header, response, codecs))
+
+
+def encode_pausing(header: Header, response: Fields, codecs: CodecOf) -> Pausing[list[Buffer]]:
     schema, version, correlation_id, _ = header
     codec = codecs(schema, "response", version if version in schema.versions else 0)
     # A client reads the header of ApiVersions before it knows the response's version.
     first = bytearray(_RESPONSE_HEADER.size + (codec.flexible and schema is not _API_VERSIONS))
-    parts = codec.write(response, first)
+    parts = yield from codec.write_pausing(response, first)
     _RESPONSE_HEADER.pack_into(first, 0, sum(map(len, parts)) - INT32.size, correlation_id)
     return parts

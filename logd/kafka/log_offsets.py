@@ -12,6 +12,7 @@ from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of
 from logd.node.checks import check_count
 from logd.node.limits import OFFSET_QUERIES_MAX
+from logd.runtime.pacing import Pacer
 from logd.runtime.records.offset_lookup import Place
 
 #: -4 is the earliest offset on a local disk, where the whole log is.
@@ -26,12 +27,12 @@ _NOT_TRIMMED: Final = {
 
 
 async def list_offsets(call: Call, request: Fields) -> Fields:
-    topics = []
+    topics, pacer = [], Pacer(call.edge.clock)
     offset = partial(_offset, call, bool(request["isolation_level"]))
-    for topic in _topics(request):
+    async for topic in pacer.each(_topics(request)):
         answers = [
             {"partition_index": each["partition_index"], **await offset(topic["name"], each)}
-            for each in topic["partitions"]
+            async for each in pacer.each(topic["partitions"])
         ]
         topics.append({"name": topic["name"], "partitions": answers})
     return {"topics": topics}
@@ -59,11 +60,11 @@ async def _offset(call: Call, read_committed: bool, name: str, asked: Fields) ->
 
 
 async def offset_for_leader_epoch(call: Call, request: Fields) -> Fields:
-    topics = []
-    for topic in _topics(request):
+    topics, pacer = [], Pacer(call.edge.clock)
+    async for topic in pacer.each(_topics(request)):
         answers = [
             {"partition": each["partition"], **_end_of_epoch(call, topic["topic"], each)}
-            for each in topic["partitions"]
+            async for each in pacer.each(topic["partitions"])
         ]
         topics.append({"topic": topic["topic"], "partitions": answers})
     return {"topics": topics}
@@ -80,8 +81,8 @@ def _end_of_epoch(call: Call, name: str, asked: Fields) -> Fields:
 
 
 async def delete_records(call: Call, request: Fields) -> Fields:
-    topics = []
-    for topic in _topics(request):
+    topics, pacer = [], Pacer(call.edge.clock)
+    async for topic in pacer.each(_topics(request)):
         asked = {each["partition_index"]: each["offset"] for each in topic["partitions"]}
         try:
             starts = await call.edge.services.topics.delete_records(

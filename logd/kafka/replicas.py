@@ -15,7 +15,8 @@ from logd.kafka.errors import Code, message_of
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Operation
 from logd.model.ids import NO_NODE
-from logd.node.topics import Move
+from logd.node.topics import DESCRIBED_AT_ONCE, Move
+from logd.runtime.pacing import Pacer
 
 _PREFERRED_ELECTION: Final = 0
 
@@ -30,7 +31,7 @@ async def _selected(
     _, found = await topics.metadata(call.caller, list(wanted), all_topics=everything)
     return [
         (topic, [s for s in topic.partitions if everything or s.partition in wanted[topic.name]])
-        for _, topic in found
+        async for _, topic in Pacer(call.edge.clock).each(found)
         if isinstance(topic, TopicImage)
     ]
 
@@ -38,7 +39,9 @@ async def _selected(
 async def describe_log_dirs(call: Call, request: Fields) -> Fields:
     services, topics = call.edge.services, []
     directory = services.cluster.data_directory(call.caller)
+    pacer = Pacer(call.edge.clock, DESCRIBED_AT_ONCE)
     for topic, states in await _selected(call, request["topics"], "topic", "partitions"):
+        await pacer.count(len(topic.partitions))
         wanted = {state.partition for state in states}
         partitions = [
             {"partition_index": index, "partition_size": stats.size_bytes}
@@ -52,7 +55,8 @@ async def describe_log_dirs(call: Call, request: Fields) -> Fields:
 
 async def list_reassignments(call: Call, request: Fields) -> Fields:
     topics = []
-    for topic, states in await _selected(call, request["topics"], "name", "partition_indexes"):
+    selected = await _selected(call, request["topics"], "name", "partition_indexes")
+    async for topic, states in Pacer(call.edge.clock).each(selected):
         partitions = [
             {
                 "partition_index": state.partition,
@@ -70,9 +74,9 @@ async def list_reassignments(call: Call, request: Fields) -> Fields:
 
 async def alter_reassignments(call: Call, request: Fields) -> Fields:
     responses = []
-    for topic in request["topics"]:
+    async for topic in Pacer(call.edge.clock, 1).each(request["topics"]):
         move = partial(_move, call, topic["name"])
-        partitions = await each_of(topic["partitions"], ["partition_index"], move)
+        partitions = await each_of(call, topic["partitions"], ["partition_index"], move)
         responses.append({"name": topic["name"], "partitions": partitions})
     return {"error_message": None, "responses": responses}
 
@@ -101,10 +105,10 @@ async def elect_leaders(call: Call, request: Fields) -> Fields:
             if (indexes := [s.partition for s in states if _needs_election(s, preferred)])
         ]
     results = []
-    for each in asked:
+    async for each in Pacer(call.edge.clock, 1).each(asked):
         items = [{"partition_id": index} for index in each["partitions"]]
         elect = partial(_elect, call, each["topic"], preferred)
-        elected = await each_of(items, ["partition_id"], elect)
+        elected = await each_of(call, items, ["partition_id"], elect)
         results.append({"topic": each["topic"], "partition_result": elected})
     return {"replica_election_results": results}
 

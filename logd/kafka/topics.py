@@ -21,7 +21,7 @@ _NO_ID: Final = bytes(ID_BYTES)
 
 async def create_topics(call: Call, request: Fields) -> Fields:
     create = partial(_create, call, validate_only=request["validate_only"])
-    return {"topics": await each_of(request["topics"], ["name"], partial(_placing, create))}
+    return {"topics": await each_of(call, request["topics"], ["name"], partial(_placing, create))}
 
 
 async def _placing(act: Callable[[Fields], Awaitable[Fields]], asked: Fields) -> Fields:
@@ -66,7 +66,7 @@ async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
 async def delete_topics(call: Call, request: Fields) -> Fields:
     named = [{"name": name, "topic_id": _NO_ID} for name in request["topic_names"]]
     asked = request["topics"] or named
-    return {"responses": await each_of(asked, ["name", "topic_id"], partial(_delete, call))}
+    return {"responses": await each_of(call, asked, ["name", "topic_id"], partial(_delete, call))}
 
 
 async def _delete(call: Call, asked: Fields) -> Fields:
@@ -93,7 +93,7 @@ async def create_partitions(call: Call, request: Fields) -> Fields:
         )
         return {}
 
-    return {"results": await each_of(request["topics"], ["name"], partial(_placing, grow))}
+    return {"results": await each_of(call, request["topics"], ["name"], partial(_placing, grow))}
 
 
 APIS: Final = {

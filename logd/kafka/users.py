@@ -56,7 +56,9 @@ async def alter(call: Call, request: Fields) -> Fields:
         for change in request[kind]:
             empty = {"user": change["name"], "deletions": [], "upsertions": []}
             users.setdefault(change["name"], empty)[kind].append(change)
-    return {"results": await each_of(list(users.values()), ["user"], partial(_alter_user, call))}
+    return {
+        "results": await each_of(call, list(users.values()), ["user"], partial(_alter_user, call))
+    }
 
 
 async def _alter_user(call: Call, changes: Fields) -> Fields:

@@ -38,6 +38,8 @@ from logd.node.checks import (
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
+from logd.runtime.pacing import paced
+from logd.runtime.ports import Clock
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
 
@@ -80,7 +82,8 @@ class NodeCondition:
 class ClusterService:
     """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
 
-    def __init__(self, broker: Broker, access: Access) -> None:
+    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+        self._clock = clock
         self._broker = broker
         self._access = access
         #: Set by whatever watches the node's disk.
@@ -102,10 +105,10 @@ class ClusterService:
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return await self.find_condition() if self.find_condition else NodeCondition()
 
-    def oldest_transaction_ms(self, caller: Caller) -> int:
+    async def oldest_transaction_ms(self, caller: Caller) -> int:
         """The longest that a transaction has held readers back here."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
-        return oldest_transaction_ms(self._broker)
+        return await paced(self._clock, oldest_transaction_ms(self._broker))
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""

@@ -1,14 +1,15 @@
-"""How one node stands at one moment, as plain values: what metrics and readiness are made of.
+"""How one node stands, as plain values: what metrics and readiness are made of.
 
-Taken on the event loop, so it is quick: one pass over the partitions, at most
+Taken on the event loop, with pauses: one pass over the partitions, at most
 `metrics.partitions_max` of them in detail, and no file is touched.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from itertools import islice
+from dataclasses import dataclass, replace
+from typing import Final
 
 from logd_wire.errors import LogdError
 
@@ -18,13 +19,16 @@ from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId
 from logd.node.broker import Broker
 from logd.node.transaction_gauges import TransactionGauges, measure_transactions
-from logd.observe import QuorumStatus
+from logd.observe import NodeFacts, Phase, QuorumStatus
 from logd.runtime.groups.watch import GroupGauges
+from logd.runtime.pacing import ITEMS_AT_ONCE, Pausing, slices
 from logd.runtime.queues.watch import QueueGauges
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
+
+_COUNTED_AT_ONCE: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,15 +63,13 @@ class Gauges:
     """See the module's text. `partitions` is a part of `partition_count`."""
 
     status: QuorumStatus
-    #: Whether the committed metadata lists this node, and whether it says that it is fenced.
-    registered: bool
+    #: Whether the committed metadata says that this node is fenced.
     fenced: bool
     #: Whether the node's session with the controller lasts.
     in_session: bool
     #: Nodes that the committed metadata lists, and those of them that are fenced.
     node_count: int
     fenced_nodes: int
-    stopping: bool
     #: Bytes held and the most that may be, by what the budget is for.
     budgets: dict[str, tuple[int, int]]
     writer_queue: int
@@ -88,21 +90,26 @@ class Gauges:
     label_of: Callable[[str], str]
 
 
-def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Gauges:
+def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausing[Gauges]:
     """Return how things stand now."""
     image, here = broker.image, partitions.all()
-    states = [state for topic in image.topics.values() for state in topic.partitions]
     metrics = broker.config.metrics
     detailed = metrics.partitions_max if metrics.per_partition else 0
+    short = yield from _short_of_replicas(image)
+    damaged, recovery = yield from _of_logs(here)
+    details: list[PartitionGauges] = []
+    for some in slices(here[:detailed], ITEMS_AT_ONCE):
+        details += (_of_partition(partition, image) for partition in some)
+        yield
+    groups = yield from broker.groups.watch.gauges()
+    transactions = yield from measure_transactions(broker)
     own = image.nodes.get(broker.identity.node_id)
     return Gauges(
         status=_of_quorum(broker.quorum, broker.identity.node_id),
-        registered=own is not None,
         fenced=own is not None and own.fenced,
         in_session=broker.serving,
         node_count=len(image.nodes),
         fenced_nodes=sum(node.fenced for node in image.nodes.values()),
-        stopping=broker.stopping,
         budgets={
             name + suffix: (each.held, each.bytes_max)
             for name, budget in broker.budgets.items()
@@ -113,26 +120,45 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Gauge
         writer_busy_ms=driver.busy_ms,
         topic_count=len(image.topics),
         partition_count=len(here),
-        leaderless=sum(state.leader_id == NO_NODE for state in states),
-        under_replicated=sum(len(state.isr) < state.factor for state in states),
-        under_min_isr=_under_min_isr(image, MetadataSettings()),
-        damaged_partitions=sum(bool(partition.view.damage) for partition in here),
-        recovery=_recovery(here),
-        groups=broker.groups.watch.gauges(),
-        transactions=measure_transactions(broker),
+        leaderless=short["leaderless"],
+        under_replicated=short["under_replicated"],
+        under_min_isr=short["under_min_isr"],
+        damaged_partitions=damaged,
+        recovery=recovery,
+        groups=groups,
+        transactions=transactions,
         queues=broker.queues.watch.gauges(),
         label_of=image.shown_name,
-        partitions=tuple(_of_partition(partition, image) for partition in islice(here, detailed)),
+        partitions=tuple(details),
     )
 
 
-def _under_min_isr(image: ClusterImage, settings: MetadataSettings) -> int:
-    return sum(
-        state.leader_id != NO_NODE and len(state.isr) < settings.min_insync_replicas(topic)
-        for topic in image.topics.values()
-        for state in topic.partitions
-        if len(state.isr) < state.factor
+def serving_facts(broker: Broker, disk: NodeFacts) -> NodeFacts:
+    """What the readiness of a started node depends on. It looks at no partition."""
+    own = broker.image.nodes.get(broker.identity.node_id)
+    return replace(
+        disk,
+        phase=Phase.STOPPING if broker.stopping else Phase.SERVING,
+        status=_of_quorum(broker.quorum, broker.identity.node_id),
+        registered=own is not None,
+        fenced=own is not None and own.fenced,
+        in_session=broker.serving,
     )
+
+
+def _short_of_replicas(image: ClusterImage) -> Pausing[Counter[str]]:
+    counts: Counter[str] = Counter()
+    min_isr = MetadataSettings().min_insync_replicas
+    states = ((topic, state) for topic in image.topics.values() for state in topic.partitions)
+    for some in slices(states, _COUNTED_AT_ONCE):
+        for topic, state in some:
+            is_led = state.leader_id != NO_NODE
+            counts["leaderless"] += not is_led
+            if len(state.isr) < state.factor:
+                counts["under_replicated"] += 1
+                counts["under_min_isr"] += is_led and len(state.isr) < min_isr(topic)
+        yield
+    return counts
 
 
 def _of_quorum(status: ConsensusStatus, own_id: NodeId) -> QuorumStatus:
@@ -177,11 +203,16 @@ def _of_partition(partition: Partition, image: ClusterImage) -> PartitionGauges:
     )
 
 
-def _recovery(partitions: Iterable[Partition]) -> RecoveryGauges:
-    reports = [partition.log.recovery for partition in partitions]
-    return RecoveryGauges(
-        clean_logs=sum(report.clean for report in reports),
-        scanned_bytes=sum(report.scanned_bytes for report in reports),
-        kept_bytes=sum(report.copied_bytes for report in reports),
-        cut_bytes=sum(report.cut_bytes for report in reports),
-    )
+def _of_logs(partitions: Iterable[Partition]) -> Pausing[tuple[int, RecoveryGauges]]:
+    """How many are damaged, and what opening them took."""
+    damaged = clean = scanned = kept = cut = 0
+    for some in slices(partitions, _COUNTED_AT_ONCE):
+        for partition in some:
+            report = partition.log.recovery
+            damaged += bool(partition.view.damage)
+            clean += report.clean
+            scanned += report.scanned_bytes
+            kept += report.copied_bytes
+            cut += report.cut_bytes
+        yield
+    return damaged, RecoveryGauges(clean, scanned, kept, cut)

@@ -54,6 +54,7 @@ from logd.node.checks import (
     check_topic_id,
 )
 from logd.runtime.groups.lag import Lag
+from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
 
 #: Partition numbers by topic id, as requests list them.
@@ -209,7 +210,11 @@ class GroupService:
         found = await self._broker.groups.read(
             group_id, lambda groups: groups.fetch_offsets(wanted)
         )
-        return [each for each in found if self._access.may_see(caller, each.topic_id)]
+        return [
+            each
+            async for each in Pacer(self._clock).each(found)
+            if self._access.may_see(caller, each.topic_id)
+        ]
 
     async def fetch_stable_offsets(
         self,
@@ -241,7 +246,11 @@ class GroupService:
         groups, may = await self._broker.groups.listing(), self._access.may
         if may(caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME):
             return groups
-        return [g for g in groups if may(caller, Operation.DESCRIBE, Resource.GROUP, g.group_id)]
+        return [
+            g
+            async for g in Pacer(self._clock).each(groups)
+            if may(caller, Operation.DESCRIBE, Resource.GROUP, g.group_id)
+        ]
 
     async def describe(
         self, caller: Caller, group_id: str
@@ -278,20 +287,30 @@ class GroupService:
         """How far the group is behind in each partition."""
         self._access.check_group(caller, Operation.DESCRIBE, group_id)
         lags, may_see = await self._broker.groups.lag(group_id), self._access.may_see
-        return [lag for lag in lags if may_see(caller, lag.position.partition.topic_id)]
+        return [
+            lag
+            async for lag in Pacer(self._clock).each(lags)
+            if may_see(caller, lag.position.partition.topic_id)
+        ]
 
     async def lags(self, caller: Caller, group_ids: Iterable[str]) -> dict[str, list[Lag] | None]:
         """The lags of many groups; None: the caller may not describe it. Groups that are
         coordinated elsewhere, or exceed the partitions of one answer, are left out."""
         self._access.check_login(caller)
         may, may_see = self._access.may, self._access.may_see
-        allowed = {g: may(caller, Operation.DESCRIBE, Resource.GROUP, g) for g in group_ids}
+        pacer = Pacer(self._clock)
+        allowed = {
+            g: may(caller, Operation.DESCRIBE, Resource.GROUP, g)
+            async for g in pacer.each(group_ids)
+        }
         found = await self._broker.groups.lags(
             filter(allowed.get, allowed), limits.GROUP_PARTITIONS_MAX
         )
         shown: dict[str, list[Lag] | None] = {g: None for g in allowed if not allowed[g]}
         for group_id, lags in found.items():
-            shown[group_id] = [x for x in lags if may_see(caller, x.position.partition.topic_id)]
+            shown[group_id] = [
+                x async for x in pacer.each(lags) if may_see(caller, x.position.partition.topic_id)
+            ]
         return shown
 
     async def delete_offsets(self, caller: Caller, group_id: str, topics: ByTopic) -> None:

@@ -33,6 +33,7 @@ from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.machines.driver import LeaderContext
+from logd.runtime.pacing import Pausing, unpaced
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.ports import Ports
 from logd.runtime.queues.coordinator import QueueCoordinator
@@ -392,6 +393,10 @@ class Node:
 
     def gauges(self) -> Gauges:
         """How things stand at this moment; only once `broker` is there."""
+        return unpaced(self.measure())
+
+    def measure(self) -> Pausing[Gauges]:
+        """As `gauges`, with pauses."""
         return measure(self.broker, self._partitions, self._driver)
 
     def disk_facts(self, free_bytes: int | None) -> NodeFacts:

@@ -17,7 +17,6 @@ from logd.node.cluster import ClusterView
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
 
-_TOPICS_AT_ONCE: Final = 150
 _LISTINGS_MAX: Final = 16
 
 #: A name or an id that was asked for, and its answer.
@@ -47,7 +46,7 @@ class TopicFinder:
         if viewer in listings:
             return listings[viewer]
         listing = []
-        async for name in Pacer(self._clock, _TOPICS_AT_ONCE).each(sorted(image.topic_ids)):
+        async for name in Pacer(self._clock).each(sorted(image.topic_ids)):
             topic = image.topic_named(name)
             if self._access.may_see(caller, topic.topic_id):
                 listing.append((name, topic))
@@ -59,7 +58,7 @@ class TopicFinder:
         self, caller: Caller, asked: Sequence[str | bytes], auto_create: bool
     ) -> tuple[ClusterView, list[Found]]:
         """The cluster, and the topics of these names and ids, all as of one moment."""
-        pacer = Pacer(self._clock, _TOPICS_AT_ONCE)
+        pacer = Pacer(self._clock)
         refusals: dict[str | bytes, LogdError] = {}
         answers: dict[str | bytes, TopicImage | LogdError] = {}
         async for each in pacer.each(dict.fromkeys(asked)):

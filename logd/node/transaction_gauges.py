@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from logd.node.broker import Broker
+from logd.runtime.pacing import Pausing, slices
+from logd.runtime.records.partition import Partition
+
+_PARTITIONS_AT_ONCE: Final = 500
 
 
 class TransactionGauges(NamedTuple):
@@ -17,30 +21,34 @@ class TransactionGauges(NamedTuple):
     oldest_ms: int
 
 
-def measure_transactions(broker: Broker) -> TransactionGauges:
+def measure_transactions(broker: Broker) -> Pausing[TransactionGauges]:
+    oldest_ms = yield from oldest_transaction_ms(broker)
     coordinator = broker.transactions
     machines = coordinator.machines
     return TransactionGauges(
         ids=sum(machine.id_count for machine in machines),
         open=sum(machine.open_count for machine in machines),
         outcomes=dict(coordinator.outcomes),
-        oldest_ms=oldest_transaction_ms(broker),
+        oldest_ms=oldest_ms,
     )
 
 
-def oldest_transaction_ms(broker: Broker) -> int:
+def oldest_transaction_ms(broker: Broker) -> Pausing[int]:
     """The longest that a transaction has held readers back in a partition that this node leads.
 
     The partitions are asked, not the coordinators, so one whose marker is lost counts too.
     """
-    return max(_ages_ms(broker), default=0)
+    ages_ms = [pending.age_ms for pending in broker.groups.open_transactions()]
+    for some in slices(list(broker.local_partitions()), _PARTITIONS_AT_ONCE):
+        ages_ms += _ages_ms(broker, some)
+        if len(some) == _PARTITIONS_AT_ONCE:
+            yield
+    return max(ages_ms, default=0)
 
 
-def _ages_ms(broker: Broker) -> Iterator[int]:
-    for pending in broker.groups.open_transactions():
-        yield pending.age_ms
+def _ages_ms(broker: Broker, partitions: list[Partition]) -> Iterator[int]:
     now_ms = broker.steady_ms()
-    for partition in broker.local_partitions():
+    for partition in partitions:
         log, end = partition.log, partition.high_watermark
         found = log.transactions.all()
         if not found or not partition.leads(partition.leader_epoch):

@@ -12,6 +12,7 @@ from logd_wire.errors import (
     LogdError,
     UnknownTopicError,
 )
+from logd_wire.joined import field_of
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
 from logd.metadata.image import TopicImage
@@ -24,6 +25,7 @@ from logd.model.topic_config import (
 from logd.node.caller import Caller
 from logd.node.incidents import presentable
 from logd.node.topics import Move
+from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.runtime.replicas.cleaner import CompactionOutcome
@@ -84,15 +86,15 @@ class AdminHandlers:
 
     async def describe_topics(
         self, request: admin_pb2.DescribeTopicsRequest, caller: Caller
-    ) -> admin_pb2.DescribeTopicsResponse:
+    ) -> Serialized:
         """Describe the named topics in the order asked, or all by name."""
         names = self._topics.names(caller, request.names, internal=request.include_internal)
-        return admin_pb2.DescribeTopicsResponse(
-            topics=[
-                await self._described(name, caller, copies=request.copies, brief=request.brief)
-                async for name in names
-            ]
-        )
+        kind = admin_pb2.DescribeTopicsResponse
+        parts: list[bytes] = []
+        async for name in names:
+            topic = await self._described(name, caller, copies=request.copies, brief=request.brief)
+            parts += field_of(kind.TOPICS_FIELD_NUMBER, topic.SerializeToString())
+        return Serialized(kind, parts)
 
     async def trim_topic(
         self, request: admin_pb2.TrimTopicRequest, caller: Caller
@@ -185,10 +187,10 @@ class AdminHandlers:
     async def _description(
         self, caller: Caller, topic: TopicImage, *, brief: bool = False
     ) -> admin_pb2.TopicDescription:
-        partitions = []
+        description = self._with_config(caller, topic, (), brief=brief)
         async for state, stats in self._topics.partitions_of(topic):
-            described = _placed(state)
-            partitions.append(described)
+            description.partitions.append(_placed(state))
+            described = description.partitions[-1]
             if stats is None:
                 # Asked from its leader, by whoever wants to know.
                 described.start_offset = described.end_offset = -1
@@ -209,7 +211,7 @@ class AdminHandlers:
                 )
                 for each in stats.progress
             )
-        return self._with_config(caller, topic, partitions, brief=brief)
+        return description
 
     def _with_config(
         self,

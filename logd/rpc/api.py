@@ -100,7 +100,7 @@ class ServerStream(Protocol):
 
 
 class Serialized(NamedTuple):
-    """A response in parts, each a serialized message of its type. Their repeated fields add up."""
+    """A response that is serialized already, in parts that are joined when it is sent."""
 
     message_type: type[Message]
     parts: list[bytes]

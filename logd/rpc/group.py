@@ -15,6 +15,7 @@ from logd.rpc import group_values as values
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.runtime.groups.lag import Lag
+from logd.runtime.pacing import Pacer
 
 T = TypeVar("T")
 
@@ -87,9 +88,10 @@ class GroupHandlers:
                 require_stable=request.require_stable,
             )
         )
-        return group_pb2.FetchOffsetsResponse(
-            offsets=[values.offset_message(each, self._name) for each in offsets]
-        )
+        response = group_pb2.FetchOffsetsResponse()
+        async for each in Pacer(self._edge.clock).each(offsets):
+            response.offsets.append(values.offset_message(each, self._name))
+        return response
 
     # --- administration ----------------------------------------------------------------------
 
@@ -99,20 +101,18 @@ class GroupHandlers:
         """The groups that this node coordinates, by id."""
         listed = await self._groups.listing(caller)
         lags = await self._groups.lags(caller, (g.group_id for g in listed)) if request.lag else {}
-        told = {name: self._lag_response(each) for name, each in lags.items() if each is not None}
-        return group_pb2.ListGroupsResponse(
-            groups=[
-                group_pb2.ListedGroup(
-                    group_id=each.group_id,
-                    state=each.state,
-                    members=each.members,
-                    group_epoch=each.group_epoch,
-                    lag=told.get(each.group_id),
-                    lag_refused=each.group_id in lags and each.group_id not in told,
-                )
-                for each in listed
-            ]
-        )
+        response, pacer = group_pb2.ListGroupsResponse(), Pacer(self._edge.clock)
+        async for each in pacer.each(listed):
+            found = lags.get(each.group_id)
+            response.groups.add(
+                group_id=each.group_id,
+                state=each.state,
+                members=each.members,
+                group_epoch=each.group_epoch,
+                lag=None if found is None else await self._lag_response(found, pacer),
+                lag_refused=found is None and each.group_id in lags,
+            )
+        return response
 
     async def describe_group(
         self, request: group_pb2.DescribeGroupRequest, caller: Caller
@@ -125,7 +125,10 @@ class GroupHandlers:
             group_epoch=group.group_epoch,
             assignment_epoch=group.assignment_epoch,
             assignor=group.assignor,
-            members=[values.member_message(member, self._name) for member in group.members],
+            members=[
+                values.member_message(member, self._name)
+                async for member in Pacer(self._edge.clock).each(group.members)
+            ],
             coordinator=self._hint(state),
         )
 
@@ -133,15 +136,16 @@ class GroupHandlers:
         self, request: group_pb2.GroupLagRequest, caller: Caller
     ) -> group_pb2.GroupLagResponse:
         """How far a group is behind."""
-        return self._lag_response(await self._answered(self._groups.lag(caller, request.group_id)))
+        found = await self._answered(self._groups.lag(caller, request.group_id))
+        return await self._lag_response(found, Pacer(self._edge.clock))
 
-    def _lag_response(self, found: list[Lag]) -> group_pb2.GroupLagResponse:
-        found.sort(
-            key=lambda lag: (self._name(lag.position.partition.topic_id), lag.position.partition)
-        )
-        return group_pb2.GroupLagResponse(
-            partitions=[values.lag_message(each, self._name) for each in found]
-        )
+    async def _lag_response(self, found: list[Lag], pacer: Pacer) -> group_pb2.GroupLagResponse:
+        # The sort is stable, and the partitions of a topic are in order already.
+        found.sort(key=lambda lag: self._name(lag.position.partition.topic_id))
+        response = group_pb2.GroupLagResponse()
+        async for each in pacer.each(found):
+            response.partitions.append(values.lag_message(each, self._name))
+        return response
 
     async def delete_offsets(
         self, request: group_pb2.DeleteOffsetsRequest, caller: Caller

@@ -13,6 +13,7 @@ from logd.node.limits import OFFSET_QUERIES_MAX
 from logd.node.records import OffsetSpec
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
+from logd.runtime.pacing import Pacer
 
 METHOD: Final = "/logd.v1.Log/ListOffsets"
 
@@ -22,15 +23,17 @@ class OffsetHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._records = edge.services.records
+        self._clock = edge.clock
 
     async def list_offsets(
         self, request: log_pb2.ListOffsetsRequest, caller: Caller
     ) -> log_pb2.ListOffsetsResponse:
         """Answer each query on its own, one after the other: each may read from disk."""
         check_count("queries", len(request.queries), OFFSET_QUERIES_MAX)
-        return log_pb2.ListOffsetsResponse(
-            answers=[await self._answer(query, caller) for query in request.queries]
-        )
+        response = log_pb2.ListOffsetsResponse()
+        async for query in Pacer(self._clock).each(request.queries):
+            response.answers.append(await self._answer(query, caller))
+        return response
 
     async def _answer(self, query: log_pb2.OffsetQuery, caller: Caller) -> log_pb2.OffsetAnswer:
         try:

@@ -95,7 +95,7 @@ class QuorumHandlers:
             free_bytes=condition.free_bytes,
             free_bytes_min=condition.free_bytes_min,
             certificate_end_ms=condition.certificate_end_ms,
-            oldest_transaction_ms=self._cluster.oldest_transaction_ms(caller),
+            oldest_transaction_ms=await self._cluster.oldest_transaction_ms(caller),
         )
 
     async def read_raft_log(

@@ -13,6 +13,7 @@ from logd.model.ids import NodeId
 from logd.model.transactions import ProducerEpoch
 from logd.node.caller import Caller
 from logd.rpc.edge import Edge
+from logd.runtime.pacing import Pacer
 from logd.transactions import Description
 
 T = TypeVar("T")
@@ -80,7 +81,10 @@ class TransactionHandlers:
     ) -> pb.ListTransactionsResponse:
         """The ids that this node coordinates."""
         listed = await self._transactions.listing(caller, only_open=request.only_open)
-        return pb.ListTransactionsResponse(transactions=map(self._description, listed))
+        response = pb.ListTransactionsResponse()
+        async for each in Pacer(self._edge.clock).each(listed):
+            response.transactions.append(self._description(each))
+        return response
 
     async def describe(
         self, request: pb.DescribeTransactionRequest, caller: Caller

@@ -6,8 +6,9 @@ user chooses a count that takes about a millisecond.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Generator, Iterable
-from typing import TypeVar
+from collections.abc import AsyncIterator, Generator, Iterable, Iterator
+from itertools import islice
+from typing import Final, TypeVar
 
 from logd.runtime.ports import Clock
 
@@ -15,6 +16,8 @@ T = TypeVar("T")
 
 #: A computation that yields where it wants a pause, and returns its result.
 Pausing = Generator[None, None, T]
+#: For the usual item of a listing, which takes a few microseconds.
+ITEMS_AT_ONCE: Final = 100
 
 
 class Pacer:
@@ -22,7 +25,7 @@ class Pacer:
 
     __slots__ = ("_at_once", "_clock", "_done")
 
-    def __init__(self, clock: Clock, at_once: int) -> None:
+    def __init__(self, clock: Clock, at_once: int = ITEMS_AT_ONCE) -> None:
         self._clock = clock
         self._at_once = at_once
         self._done = 0
@@ -38,6 +41,13 @@ class Pacer:
         for item in items:
             yield item
             await self.count()
+
+
+def slices(items: Iterable[T], size: int) -> Iterator[list[T]]:
+    """Lists of `size` items; the last may be shorter."""
+    rest = iter(items)
+    while some := list(islice(rest, size)):
+        yield some
 
 
 async def paced(clock: Clock, work: Pausing[T]) -> T:

@@ -8,6 +8,7 @@ from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
 from logd.observe import METRICS, Metric, MetricKind
 from logd.observe.readiness import NodeFacts, Phase, find_reasons
+from logd.runtime.pacing import unpaced
 from tests.architecture.sources import ROOT, product_files
 from tools import gen_metrics
 
@@ -99,6 +100,6 @@ def test_before_the_node_there_are_headings_at_least() -> None:
         free_bytes_min=0,
         syncs=[],
     )
-    text = render(snapshot, {}, "").body.decode()
+    text = unpaced(render(snapshot, {}, "")).body.decode()
     for metric in METRICS.values():
         assert f"# TYPE {metric.name} {metric.kind.value}\n" in text

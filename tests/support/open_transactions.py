@@ -7,6 +7,7 @@ import contextlib
 
 from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
+from logd.runtime.pacing import unpaced
 
 OLDEST = "logd_transaction_oldest_open_seconds"
 
@@ -35,6 +36,6 @@ async def completed(cluster):
 
 def transaction_samples(cluster, node=1):
     snapshot = Snapshot("1", node, True, 1, 1, 0, [], gauges=cluster.processes[node].node.gauges())
-    lines = render(snapshot, {}, "").body.decode().splitlines()
+    lines = unpaced(render(snapshot, {}, "")).body.decode().splitlines()
     pairs = (line.split() for line in lines if line.startswith("logd_transaction"))
     return {name: float(value) for name, value in pairs}

@@ -6,6 +6,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
+from logd.runtime.pacing import unpaced
 
 
 async def add_failed(queue, count, first=0):
@@ -17,7 +18,7 @@ async def add_failed(queue, count, first=0):
 
 def queue_lines(cluster, node=1):
     snapshot = Snapshot("1", node, True, 1, 1, 0, [], gauges=cluster.processes[node].node.gauges())
-    lines = render(snapshot, {}, "").body.decode().splitlines()
+    lines = unpaced(render(snapshot, {}, "")).body.decode().splitlines()
     return [line for line in lines if line.startswith("logd_queue_")]
 
 

@@ -20,6 +20,7 @@ from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import describe_each, group_code, refusal
 from logd.kafka.groups.members import by_topic, host_of
+from logd.runtime.pacing import Pacer
 
 _FIRST_DESCRIBE_WITH_NOT_FOUND: Final = 6
 _CLASSIC_STATES: Final = {
@@ -37,7 +38,7 @@ def _protocol_type(group: GroupListing | GroupDescription) -> str:
 
 async def list_groups(call: Call, request: Fields) -> Fields:
     try:
-        groups = [_listed(each) for each in await call.edge.services.groups.listing(call.caller)]
+        found = await call.edge.services.groups.listing(call.caller)
     except LogdError as error:
         code = group_code(call, error)
         # The request is for this node, so there is no other coordinator to look for.
@@ -46,6 +47,7 @@ async def list_groups(call: Call, request: Fields) -> Fields:
             if code is Code.NOT_COORDINATOR
             else code
         }
+    groups = [_listed(each) async for each in Pacer(call.edge.clock).each(found)]
     for field, name in (("group_state", "states_filter"), ("group_type", "types_filter")):
         if wanted := {each.lower() for each in request[name]}:
             groups = [each for each in groups if each[field].lower() in wanted]
@@ -80,7 +82,9 @@ async def _describe(call: Call, group_id: str) -> Fields:
         "group_state": _CLASSIC_STATES[group.state],
         "protocol_type": _protocol_type(group),
         "protocol_data": group.assignor if group.state == "stable" else "",
-        "members": [_member(call, group, each) for each in group.members],
+        "members": [
+            _member(call, group, each) async for each in Pacer(call.edge.clock).each(group.members)
+        ],
     }
 
 
@@ -105,7 +109,8 @@ async def delete_groups(call: Call, request: Fields) -> Fields:
     group_ids = dict.fromkeys(request["groups_names"])
     return {
         "results": [
-            {"group_id": each, "error_code": await _delete(call, each)} for each in group_ids
+            {"group_id": each, "error_code": await _delete(call, each)}
+            async for each in Pacer(call.edge.clock).each(group_ids)
         ]
     }
 

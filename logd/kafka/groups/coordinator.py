@@ -20,10 +20,13 @@ from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.rights import authorized_operations
 from logd.model.access import Resource
 from logd.node.incidents import presentable
+from logd.runtime.pacing import Pacer
 
 _GROUP_KEY: Final = 0
 _TRANSACTION_KEY: Final = 1
 _FIRST_VERSION_WITH_MANY_KEYS: Final = 4
+#: A group takes as long to describe as this many members.
+_GROUP_COST: Final = 3
 _NOBODY: Final[Fields] = {"node_id": -1, "port": -1}
 #: The cluster's level is too low, or the groups' log is unreadable: an operator has to act.
 _BLOCKED: Final = frozenset({ErrorCode.UNSUPPORTED_VERSION, ErrorCode.DATA_LOSS})
@@ -62,12 +65,13 @@ async def describe_each(
     call: Call, request: Fields, field: str, describe: Callable[[Call, str], Awaitable[Fields]]
 ) -> Fields:
     """The response with a description of each group that `field` of the request names."""
-    groups = []
+    groups, pacer = [], Pacer(call.edge.clock)
     for group_id in dict.fromkeys(request[field]):
         group = await describe(call, group_id) | {"group_id": group_id}
         if request["include_authorized_operations"] and not group.get("error_code"):
             group["authorized_operations"] = authorized_operations(call, Resource.GROUP, group_id)
         groups.append(group)
+        await pacer.count(_GROUP_COST + len(group.get("members", ())))
     return {"groups": groups}
 
 
@@ -75,9 +79,11 @@ async def find_coordinator(call: Call, request: Fields) -> Fields:
     key_type = request["key_type"]
     if call.version < _FIRST_VERSION_WITH_MANY_KEYS:
         return _NOBODY | await _find(call, key_type, request["key"])
-    keys = request["coordinator_keys"]
+    keys = Pacer(call.edge.clock).each(request["coordinator_keys"])
     return {
-        "coordinators": [_NOBODY | await _find(call, key_type, key) | {"key": key} for key in keys]
+        "coordinators": [
+            _NOBODY | await _find(call, key_type, key) | {"key": key} async for key in keys
+        ]
     }
 
 

@@ -25,6 +25,7 @@ from logd.kafka.edge import Api, Call, Pending
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import group_code
 from logd.model.ids import TopicId
+from logd.runtime.pacing import Pacer
 
 _FIRST_FETCH_WITH_MANY_GROUPS: Final = 8
 
@@ -117,14 +118,19 @@ async def commit(
 
 
 async def fetch(call: Call, request: Fields) -> Fields:
-    fetch_one = partial(_fetch, call, is_stable=request["require_stable"])
+    pacer = Pacer(call.edge.clock)
+    fetch_one = partial(_fetch, call, pacer, is_stable=request["require_stable"])
     if call.version < _FIRST_FETCH_WITH_MANY_GROUPS:
         return await fetch_one(request)
     asked = {each["group_id"]: each for each in request["groups"]}
-    return {"groups": [await fetch_one(asked[each]) | {"group_id": each} for each in asked]}
+    return {
+        "groups": [
+            await fetch_one(asked[each]) | {"group_id": each} async for each in pacer.each(asked)
+        ]
+    }
 
 
-async def _fetch(call: Call, asked: Fields, *, is_stable: bool) -> Fields:
+async def _fetch(call: Call, pacer: Pacer, asked: Fields, *, is_stable: bool) -> Fields:
     stored: dict[str, dict[int, OffsetCommitted | None]] = {}
     unstable: dict[tuple[str, int], Code] = {}
     code = Code.NONE
@@ -139,11 +145,11 @@ async def _fetch(call: Call, asked: Fields, *, is_stable: bool) -> Fields:
             stored.setdefault(each.topic, {})[each.partition] = None
             unstable[each.topic, each.partition] = Code.UNSTABLE_OFFSET_COMMIT
     wanted: dict[str, dict[int, OffsetCommitted | None]] = {}
-    for topic in asked["topics"] or ():
+    async for topic in pacer.each(asked["topics"] or ()):
         found = stored.get(topic["name"], {})
         of_topic = wanted.setdefault(topic["name"], {})
         of_topic.update((index, found.get(index)) for index in topic["partition_indexes"])
-    codes = {name: code or _topic_code(call, name) for name in wanted}
+    codes = {name: code or _topic_code(call, name) async for name in pacer.each(wanted)}
     return {
         "error_code": code,
         "topics": [
@@ -151,7 +157,7 @@ async def _fetch(call: Call, asked: Fields, *, is_stable: bool) -> Fields:
                 "name": name,
                 "partitions": [
                     _offset(index, offset, codes.get(name) or unstable.get((name, index), code))
-                    for index, offset in offsets.items()
+                    async for index, offset in pacer.each(offsets.items())
                 ],
             }
             for name, offsets in (stored if asked["topics"] is None else wanted).items()

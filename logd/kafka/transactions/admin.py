@@ -12,6 +12,7 @@ from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.groups.coordinator import group_code
 from logd.node.checks import check_count
 from logd.node.limits import OFFSET_QUERIES_MAX
+from logd.runtime.pacing import Pacer
 from logd.transactions import Description, State
 
 #: With those of Kafka's that no id has here.
@@ -37,7 +38,9 @@ async def list_transactions(call: Call, request: Fields) -> Fields:
 
     return {
         "unknown_state_filters": sorted(states - _STATES),
-        "transaction_states": [_listed(each) for each in found if is_wanted(each)],
+        "transaction_states": [
+            _listed(each) async for each in Pacer(call.edge.clock).each(found) if is_wanted(each)
+        ],
     }
 
 
@@ -58,7 +61,11 @@ def _code(call: Call, error: LogdError) -> Code:
 async def describe_transactions(call: Call, request: Fields) -> Fields:
     names = dict.fromkeys(request["transactional_ids"])
     check_count("transactional ids", len(names), OFFSET_QUERIES_MAX)
-    return {"transaction_states": [await _describe(call, name) for name in names]}
+    return {
+        "transaction_states": [
+            await _describe(call, name) async for name in Pacer(call.edge.clock).each(names)
+        ]
+    }
 
 
 async def _describe(call: Call, name: str) -> Fields:
@@ -79,9 +86,12 @@ async def describe_producers(call: Call, request: Fields) -> Fields:
     for topic in request["topics"]:
         asked.setdefault(topic["name"], {}).update(dict.fromkeys(topic["partition_indexes"]))
     check_count("partitions", sum(map(len, asked.values())), OFFSET_QUERIES_MAX)
-    topics = []
+    topics, pacer = [], Pacer(call.edge.clock)
     for name, indexes in asked.items():
-        answers = [{"partition_index": n, **await _producers(call, name, n)} for n in indexes]
+        answers = [
+            {"partition_index": n, **await _producers(call, name, n)}
+            async for n in pacer.each(indexes)
+        ]
         topics.append({"name": name, "partitions": answers})
     return {"topics": topics}
 

@@ -136,6 +136,7 @@ class Membership:
             find=self._find_led,
             image=lambda: self.metadata.image,
             disk=self._ports.disk,
+            clock=self._ports.clock,
             transport=self._ports.transport,
             address_of=self.addresses.of,
         )

@@ -8,7 +8,6 @@ import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import asdict
 from functools import partial
-from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
@@ -50,6 +49,7 @@ from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
 from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
+from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, slices
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -288,40 +288,55 @@ class GroupCoordinator:
             groups.describe(group_id, self._clock.monotonic_ms())
             return positions(groups, group_id)
 
-        found = await self.read(group_id, look)
-        answers = await self._bounds.of(queries(found))
-        return lags(found, answers, self._steady.wall_ms())
+        return (await self._lags_at({group_id: await self.read(group_id, look)}))[group_id]
 
     async def lags(self, group_ids: Iterable[str], partitions_max: int) -> dict[str, list[Lag]]:
         """As `lag`, with one question to each leader. Leaves out the groups that are not
         coordinated here, and those that would exceed `partitions_max`."""
         by_driver: dict[GroupDriver, list[str]] = {}
-        for group_id in group_ids:
+        pacer = Pacer(self._clock)
+        async for group_id in pacer.each(group_ids):
             with contextlib.suppress(LogdError):
                 by_driver.setdefault(self._coordinators.driver_of(group_id), []).append(group_id)
         found: dict[str, list[Position]] = {}
-        for driver, some in by_driver.items():
+        for driver, its_groups in by_driver.items():
             with contextlib.suppress(LogdError):
-                more = await driver.read(partial(positions_of_many, some, partitions_max))
-                partitions_max -= sum(map(len, more.values()))
-                found |= more
-        asked = {group_id: queries(each) for group_id, each in found.items()}
-        distinct = list(dict.fromkeys(chain.from_iterable(asked.values())))
-        answers = dict(zip(distinct, await self._bounds.of(distinct), strict=True))
+                for some in slices(its_groups, ITEMS_AT_ONCE):
+                    more = await driver.read(partial(positions_of_many, some, partitions_max))
+                    partitions = sum(map(len, more.values()))
+                    partitions_max -= partitions
+                    found |= more
+                    await pacer.count(len(some) + partitions)
+        return await self._lags_at(found)
+
+    async def _lags_at(self, found: dict[str, list[Position]]) -> dict[str, list[Lag]]:
+        pacer = Pacer(self._clock)
+        asked = []
+        for group_id, of_group in found.items():
+            for some in slices(of_group, ITEMS_AT_ONCE):
+                asked.append((group_id, some, queries(some)))
+                await pacer.count(len(some))
+        distinct = list({query: None for *_, some in asked async for query in pacer.each(some)})
+        pairs = zip(distinct, await self._bounds.of(distinct), strict=True)
+        answers = {query: answer async for query, answer in pacer.each(pairs)}
         wall_ms = self._steady.wall_ms()
-        return {
-            group_id: lags(each, [answers[query] for query in asked[group_id]], wall_ms)
-            for group_id, each in found.items()
-        }
+        result: dict[str, list[Lag]] = {group_id: [] for group_id in found}
+        for group_id, some, its_queries in asked:
+            result[group_id] += lags(some, [answers[query] for query in its_queries], wall_ms)
+            await pacer.count(len(some))
+        return result
 
     async def listing(self) -> list[GroupListing]:
         """The groups that this node coordinates, by id. Waits a moment for partitions that are
         loading, then raises CoordinatorLoadingError: the list would lack their groups."""
         await wait_loaded(self._coordinators.all_drivers, self._clock)
         listed: list[GroupListing] = []
+        pacer = Pacer(self._clock)
         for driver in self._coordinators.all_drivers():
             with contextlib.suppress(NotCoordinatorError):
-                listed += await driver.read(Groups.listing)
+                some = await driver.read(Groups.listing)
+                listed += some
+                await pacer.count(len(some))
         return sorted(listed, key=lambda each: each.group_id)
 
     async def read(self, group_id: str, look: Callable[[Groups], T]) -> T:

@@ -41,7 +41,7 @@ def positions(groups: Groups, group_id: str) -> list[Position]:
     owners = groups.assigned(group_id)
     return [
         Position(each, owners.get(each, ""), offsets.get(each, -1))
-        for each in sorted({*offsets, *owners})
+        for each in sorted({**offsets, **owners})
     ]
 
 

@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from logd.groups import Groups
+from logd.groups import GroupListing, Groups
 from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
 from logd.runtime.groups.driver import GroupDriver
 from logd.runtime.groups.lag import Lag, lags, positions, queries
+from logd.runtime.pacing import Pausing
 from logd.runtime.ports import Clock
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.steady_clock import SteadyClock
@@ -69,14 +70,18 @@ class GroupWatch:
         loaded = (driver.machine for driver in list(self._drivers.values()))
         return [machine for machine in loaded if machine is not None]
 
-    def gauges(self) -> GroupGauges:
+    def gauges(self) -> Pausing[GroupGauges]:
         """As of now, without a file being touched."""
         machines = self._machines()
-        listed = [each for machine in machines for each in machine.listing()]
+        coordinated = len(self._drivers)
+        listed: list[GroupListing] = []
+        for machine in machines:
+            listed += machine.listing()
+            yield
         return GroupGauges(
             count=len(listed),
-            coordinated=len(self._drivers),
-            loading=len(self._drivers) - len(machines),
+            coordinated=coordinated,
+            loading=coordinated - len(machines),
             members=tuple(
                 (each.group_id, each.members) for each in islice(listed, self._series_max)
             ),

@@ -15,6 +15,7 @@ from logd_wire.isolation import AbortedBatches
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
+from logd.runtime.pacing import Pacer
 from logd.runtime.peers import (
     AskBounds,
     Bounds,
@@ -23,7 +24,7 @@ from logd.runtime.peers import (
     BoundsTold,
     PeerTransport,
 )
-from logd.runtime.ports import Disk
+from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.queue_stream import COUNTED_BYTES_MAX, Tail, count_unread, find_tail
 from logd.storage import LogView, PartitionLog
@@ -55,6 +56,7 @@ class LogBounds:
         find: FindLed,
         image: Callable[[], ClusterImage],
         disk: Disk,
+        clock: Clock,
         transport: PeerTransport | None,
         address_of: Callable[[NodeId], str],
     ) -> None:
@@ -63,6 +65,7 @@ class LogBounds:
         self._find = find
         self._image = image
         self._disk = disk
+        self._clock = clock
         self._transport = transport
         self._address_of = address_of
         self._tails: WeakKeyDictionary[PartitionLog, Tail] = WeakKeyDictionary()
@@ -78,7 +81,7 @@ class LogBounds:
         """Return the bounds of each partition, or the error, in the order of the queries."""
         answers: dict[int, BoundsAnswer] = {}
         by_leader: dict[NodeId, list[int]] = {}
-        for number, query in enumerate(queries):
+        async for number, query in Pacer(self._clock).each(enumerate(queries)):
             try:
                 by_leader.setdefault(self._leader_of(query.partition), []).append(number)
             except LogdError as error:
@@ -125,7 +128,7 @@ class LogBounds:
 
     async def here(self, queries: Sequence[BoundsQuery]) -> tuple[BoundsAnswer, ...]:
         """Answers of this node alone, in the order of the queries."""
-        return tuple([await self._here(query) for query in queries])
+        return tuple([await self._here(query) async for query in Pacer(self._clock).each(queries)])
 
     async def _here(self, query: BoundsQuery) -> BoundsAnswer:
         try:

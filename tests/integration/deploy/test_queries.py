@@ -12,6 +12,7 @@ from logd.http.exposition import render
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.observe import METRICS, MetricKind
+from logd.runtime.pacing import unpaced
 from logd.testing import run
 from tests.architecture.sources import ROOT
 from tests.integration.http.test_alerts import FILES, RULES
@@ -87,7 +88,7 @@ async def scrape_of_a_busy_node(cluster):
     node.meters.requests.of("Produce").ok_durations.observe(1_000_000)
     node.meters.requests.of("Produce").failures["NOT_LEADER"] = 1
     await asyncio.sleep(30)
-    return render(await watch.snapshot(), {}, "").body.decode()
+    return unpaced(render(await watch.snapshot(), {}, "")).body.decode()
 
 
 def test_every_panel_shows_something_of_a_real_scrape(tmp_path):

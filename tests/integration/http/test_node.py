@@ -317,7 +317,12 @@ async def test_a_label_is_escaped(tmp_path: Path) -> None:
         gauges = node.gauges()
         fields = {key: getattr(gauges, key) for key in gauges.__dataclass_fields__}
         changed = type(gauges)(**{**fields, "partitions": (broken,)})
-        node.gauges = lambda: changed  # type: ignore[method-assign]
+
+        def measure():
+            yield
+            return changed
+
+        node.measure = measure  # type: ignore[method-assign]
         samples = await scrape(node)
         assert value(samples, "logd_partition_isr", topic=forged, partition="0") == 1
         assert "forged" not in {name for name, _ in samples}

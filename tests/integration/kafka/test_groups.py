@@ -130,7 +130,7 @@ async def test_logd_sees_classic_members_offsets_and_lags(kafka, client):
     assert [each.offset for each in await groups.fetch_offsets(ME, "g", None)] == [1]
     lags = [(each.position.member_id, each.records) for each in await groups.lag(ME, "g")]
     assert lags == [(me["member_id"], 2), (me["member_id"], -1)]
-    assert kafka.node.broker.groups.watch.gauges().members == (("g", 1),)
+    assert kafka.node.gauges().groups.members == (("g", 1),)
 
 
 async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):

@@ -35,7 +35,8 @@ def test_others_have_their_turn_while_partitions_are_described(copies: bool, rou
             Edge(Services(cluster.processes[1].node.broker, clock), clock, offload)
         )
         request = admin_pb2.DescribeTopicsRequest(names=["t"], copies=copies)
-        response = await handlers.describe_topics(request, Caller("test"))
+        sent = await handlers.describe_topics(request, Caller("test"))
+        response = sent.message_type.FromString(sent.SerializeToString())
         assert len(response.topics[0].partitions) == 2 * DESCRIBED_AT_ONCE
         assert clock.pauses == [0] * (2 * rounds + 1), "after each few partitions, and the topic"
 
