@@ -8,6 +8,8 @@
 enum { TRANSACTIONAL = 0x10, SEQUENCE_MASK = 0x7FFFFFFF, WINDOW_ENTRY_BYTES = 24 };
 /* Copying a larger batch into a run costs more than a write of its own. */
 enum { JOINED_BYTES_MAX = 16 * 1024 };
+/* The write behind each run lets the event loop have the GIL. */
+enum { COPIED_BATCHES_MAX = 512 };
 
 /* A run that grows. The numbers up to `append_ms` begin as those of `runs.SegmentEnd`. */
 typedef struct {
@@ -277,7 +279,7 @@ PyObject *speed_copied_run(PyObject *module, PyObject *args)
         goto done;
     const uint8_t *bytes = (const uint8_t *)PyBytes_AS_STRING(batches);
     Py_ssize_t at = start;
-    for (;;) {
+    while (it.count < COPIED_BATCHES_MAX) {
         batch_fields fields = {0};
         uint32_t crc;
         const int64_t size = look(state, &it, bytes + at, PyBytes_GET_SIZE(batches) - at, &fields);

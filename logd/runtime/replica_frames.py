@@ -12,11 +12,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from logd_wire.errors import LogdError
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
+
+#: Positions or chunks that one step of the event loop takes: about a millisecond of work.
+STEP_PARTITIONS: Final = 128
 
 
 @dataclass(frozen=True, slots=True)

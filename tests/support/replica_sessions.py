@@ -54,7 +54,7 @@ class Rig:
 
     @property
     def clock(self) -> Any:
-        return SimpleNamespace(monotonic_ms=lambda: self.bench.now_ms)
+        return SimpleNamespace(monotonic_ms=lambda: self.bench.now_ms, sleep_ms=asyncio.sleep)
 
     async def wrote(self, *batches: int, size: int = 10) -> None:
         """Batches of so many records each, durable here."""

@@ -55,10 +55,12 @@ class Feed:
         "_kept_from",
         "_last_ms",
         "_leader_epoch",
+        "_read_at_bytes",
         "_told",
         "asked",
         "early",
         "had_all",
+        "is_being_read",
         "kept_bytes",
         "key",
         "partition",
@@ -74,6 +76,8 @@ class Feed:
         self.early: ReplicaPosition | None = None
         #: Whether the follower had the whole log when it asked.
         self.had_all = False
+        self.is_being_read = False
+        self._read_at_bytes = partition.appended_bytes
         self._told: _News | None = None
         #: Of the last position that was asked.
         self._leader_epoch = LeaderEpoch(-1)
@@ -123,6 +127,11 @@ class Feed:
         elif self not in self._feeds.news:
             self._feeds.on_news(self)
 
+    @property
+    def grown_bytes(self) -> int:
+        """What producers have appended since the last chunk that was read."""
+        return self.partition.appended_bytes - self._read_at_bytes
+
     def lacks_records(self, asked: ReplicaPosition) -> bool:
         return asked.end_offset < self._end_offset
 
@@ -166,6 +175,7 @@ class Feed:
     ) -> ReplicaChunk:
         """Answer the position with records; the follower then sends the next one."""
         self.asked = None
+        self._read_at_bytes = self.partition.appended_bytes
         self.keep_from(next_offset)
         return self._tell(records, append_time_ms, earlier)
 

@@ -50,7 +50,12 @@ from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.replica import ReportsDamage
-from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaStream
+from logd.runtime.replica_frames import (
+    STEP_PARTITIONS,
+    ReplicaChunk,
+    ReplicaPosition,
+    ReplicaStream,
+)
 from logd.runtime.shield import shield
 from logd.runtime.signal import Wake, ended, until_either_ends
 
@@ -233,12 +238,14 @@ class _LeaderLink:
             if chunks is None:
                 raise NetworkError(f"node {self._leader} ended the stream")
             now_ms = self._clock.monotonic_ms()
-            for chunk in chunks:
+            for count, chunk in enumerate(chunks, 1):
                 copying = self._copying.get(chunk.partition)
                 if copying is not None:
                     copying.take(chunk, now_ms)
                     if len(chunk.records) > BASE_BATCH_BYTES_MAX:
                         await copying.written()
+                if not count % STEP_PARTITIONS:
+                    await self._clock.sleep_ms(0)
 
 
 class _Copying:

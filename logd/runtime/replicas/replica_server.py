@@ -7,17 +7,18 @@
 A position is an acknowledgement, which the partition's leadership hears at once, and a request.
 News without records, a high watermark mostly, waits a moment for records to travel with: those of
 its own partition, or a frame that leaves anyway.
+
+Where the follower is out of sync, no producer waits for it. Those partitions are read apart from
+the others, and beside the others' records only one chunk's worth of them is on its way at a time.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from itertools import takewhile
-from typing import Final, NamedTuple
+from typing import Final
 
-from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
-from logd_wire.limits import KIB, MIB
+from logd_wire.errors import ErrorCode, NotLeaderError
 
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.replication import Diverges, Fits, check_position
@@ -25,38 +26,28 @@ from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.fetch_session import RECENT_MS
 from logd.runtime.records.partition import Partition
 from logd.runtime.replica_frames import (
+    STEP_PARTITIONS,
     EpochEnd,
     ReplicaChunk,
     ReplicaPosition,
     ReplicaSource,
 )
 from logd.runtime.replicas.replica_feed import Feed, Feeds
+from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FeedReads, refusal_of
 from logd.runtime.signal import Wake, until_either_ends
-from logd.storage import AppendTimes, LogView
 
-#: Records of one partition in one frame; a batch may exceed them.
-CHUNK_BYTES: Final = MIB
-#: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
-#: mapping and its page faults.
-FRAME_BYTES: Final = 2 * MIB - 128 * KIB
-#: Partitions read from their logs for one frame; those with kept batches come on top.
-FRAME_READS_MAX: Final = 64
+#: Records of partitions in sync pace the catching up of others for so long.
+PACED_MS: Final = 1_000
+#: The longest wait for the follower to store a backlog's chunks: it need not answer at all.
+BACKLOG_WAIT_MS: Final = 50
+#: A partition that has grown by so much since its last chunk is not paced, so it does catch up.
+UNPACED_GROWTH_BYTES: Final = CHUNK_BYTES // 8
 #: How long news without records waits for records, and from when on it joins those of others.
 NEWS_DELAY_MS: Final = 50
 NEWS_JOINS_MS: Final = 40
 
 #: The partition of a key; None: it is not on this node.
 FindPartition = Callable[[TopicPartitionId], Partition | None]
-
-
-class _Read(NamedTuple):
-    feed: Feed
-    asked: ReplicaPosition
-    view: LogView
-
-
-#: Records, the offset behind them, the append time of the last batch, and earlier ones.
-_Found = tuple[bytes, int, int, AppendTimes]
 
 
 class ReplicaService:
@@ -83,17 +74,19 @@ class ReplicaService:
     async def serve(self, follower: NodeId, source: ReplicaSource) -> None:
         session = self.begin(follower)
         try:
-            await until_either_ends(_read(session, source), _write(session, source))
+            await until_either_ends(_read(session, source, self._clock), _write(session, source))
         finally:
             if self._sessions.get(follower) is session:
                 del self._sessions[follower]
             session.close()
 
 
-async def _read(session: ReplicaSession, source: ReplicaSource) -> None:
+async def _read(session: ReplicaSession, source: ReplicaSource, clock: Clock) -> None:
     while (positions := await source.read()) is not None:
-        for position in positions:
+        for count, position in enumerate(positions, 1):
             session.take(position)
+            if not count % STEP_PARTITIONS:
+                await clock.sleep_ms(0)
 
 
 async def _write(session: ReplicaSession, source: ReplicaSource) -> None:
@@ -107,7 +100,6 @@ class ReplicaSession:
     def __init__(self, follower: NodeId, find: FindPartition, disk: Disk, clock: Clock) -> None:
         self._follower = follower
         self._find = find
-        self._disk = disk
         self._clock = clock
         self._feeds: dict[TopicPartitionId, Feed] = {}
         #: Feeds that may have records or a refusal. Dicts keep the order.
@@ -119,6 +111,13 @@ class ReplicaSession:
         self._looked_ms = -RECENT_MS
         self._ready: list[ReplicaChunk] = []
         self._wake = Wake(clock)
+        self._reads = FeedReads(disk, self._wake.set)
+        #: For partitions in which the follower is out of sync; the sizes of their chunks that it
+        #: has not answered, and when the last of them left.
+        self._backlog = FeedReads(disk, self._wake.set)
+        self._unanswered: dict[TopicPartitionId, int] = {}
+        self._backlog_ms = 0
+        self._paced_until_ms = 0
         self._closed = False
 
     def close(self) -> None:
@@ -130,6 +129,8 @@ class ReplicaSession:
             feed.close()
             feed.partition.follower_gone(self._follower)
         self._feeds.clear()
+        self._reads.close()
+        self._backlog.close()
         self._wake.set()
 
     # --- positions ---------------------------------------------------------------------------
@@ -148,6 +149,8 @@ class ReplicaSession:
             return
         if feed is not None:
             feed.asked = feed.early = None
+        if self._unanswered and self._unanswered.pop(key, 0):
+            self._wake.set()
         if position.stop:
             self._drop(key)
             return
@@ -157,7 +160,7 @@ class ReplicaSession:
             return
         if self._follower not in partition.state.replicas:
             error = NotLeaderError(f"node {self._follower} has no replica of {partition.name}")
-            self._answer(_refusal(position, error))
+            self._answer(refusal_of(position, error))
             return
         if feed is None or feed.partition is not partition or not feed.expects(position):
             refusal = _check(position, partition)
@@ -177,7 +180,7 @@ class ReplicaSession:
             f"partition {key} is not led here in epoch {position.leader_epoch}",
             code=ErrorCode.FENCED_LEADER_EPOCH,
         )
-        self._answer(_refusal(position, error))
+        self._answer(refusal_of(position, error))
 
     def _acknowledge(self, partition: Partition, position: ReplicaPosition) -> None:
         partition.follower_at(
@@ -217,56 +220,85 @@ class ReplicaSession:
 
     async def next_chunks(self) -> Sequence[ReplicaChunk]:
         """Wait for records, news or refusals; an empty list means that the session is closed."""
+        reads, backlog = self._reads, self._backlog
         while not self._closed:
-            chunks: list[ReplicaChunk] = []
-            if self._due:
-                looked_ms, self._looked_ms = self._looked_ms, self._clock.monotonic_ms()
-                chunks, reads, room = self._look()
-                if reads:
-                    chunks += await self._read_logs(reads, room, self._looked_ms - looked_ms)
+            chunks = self._records() if self._due or reads.waiting or reads.under_way else []
+            if backlog.waiting or backlog.under_way:
+                chunks += self._backlog_records()
             if self._ready:
                 chunks, self._ready = self._ready + chunks, []
             if self._news:
                 chunks += self._due_news(joins=bool(chunks))
             if chunks and not self._closed:
                 return chunks
-            if not (self._due or self._closed):
+            if not (self._due or (reads.waiting and not reads.under_way)):
                 await self._wake.wait(self._news_deadline_ms() if self._news else None)
         return []
 
-    async def _read_logs(self, reads: list[_Read], room: int, since_ms: int) -> list[ReplicaChunk]:
-        """As much as `room` holds; the partitions left over are the first of the next frame."""
-        # What was written a moment ago is in the page cache.
-        recent = since_ms <= RECENT_MS and all(read.feed.had_all for read in reads)
-        results = await self._disk.read(partial(_read_until_full, reads, room), recent=recent)
-        self._due = dict.fromkeys(read.feed for read in reads[len(results) :]) | self._due
-        return [chunk for chunk in map(_chunk, reads, results) if chunk is not None]
+    def _records(self) -> list[ReplicaChunk]:
+        """Return the chunks that are at hand, other than the backlog's, and begin the next read."""
+        reads, now_ms = self._reads, self._clock.monotonic_ms()
+        looked_ms, self._looked_ms = self._looked_ms, now_ms
+        chunks, room = [], FRAME_BYTES
+        if reads.under_way:
+            chunks = reads.chunks()
+            room -= sum(len(chunk.records) for chunk in chunks)
+        room = self._look(chunks, room)
+        if reads.waiting and not reads.under_way and room >= CHUNK_BYTES // 2:
+            reads.begin(room, is_prompt=now_ms - looked_ms <= RECENT_MS)
+            chunks += reads.chunks()
+        if chunks:
+            self._paced_until_ms = now_ms + PACED_MS
+        return chunks
 
-    def _look(self) -> tuple[list[ReplicaChunk], list[_Read], int]:
-        """Go through what is due: chunks of kept batches, what is to be read, and room for that."""
-        chunks: list[ReplicaChunk] = []
-        reads: list[_Read] = []
-        room = FRAME_BYTES
+    def _backlog_records(self) -> list[ReplicaChunk]:
+        """As `_records`, for the backlog."""
+        backlog, now_ms = self._backlog, self._clock.monotonic_ms()
+        is_paced = now_ms < self._paced_until_ms
+        if not is_paced or now_ms >= self._backlog_ms + BACKLOG_WAIT_MS:
+            self._unanswered.clear()
+        chunks = backlog.chunks()
+        while backlog.waiting and not (chunks or backlog.under_way):
+            room = CHUNK_BYTES - sum(self._unanswered.values()) if is_paced else FRAME_BYTES
+            if room < CHUNK_BYTES // 2:
+                self._wake.set_by(self._backlog_ms + BACKLOG_WAIT_MS)
+                break
+            backlog.begin(room, is_prompt=False)
+            chunks = backlog.chunks()
+        for chunk in chunks:
+            self._unanswered[chunk.partition] = len(chunk.records)
+            self._backlog_ms = now_ms
+        return chunks
+
+    def _look(self, chunks: list[ReplicaChunk], room: int) -> int:
+        """Add the kept batches that are due, and queue the reads. Returns what is left of `room`."""
         due, self._due = self._due, {}
         for feed in due:
             if feed.early is not None:
                 self.take(feed.early)
             asked = feed.asked
-            if asked is None:
+            if asked is None or feed.is_being_read:
                 continue
             if feed.partition.led_epoch != asked.leader_epoch:
                 feed.asked = None
                 error = NotLeaderError(f"{feed.partition.name} is not led here any more")
-                chunks.append(_refusal(asked, error))
-            elif room < CHUNK_BYTES // 2 or len(reads) == FRAME_READS_MAX:
+                chunks.append(refusal_of(asked, error))
+            elif not feed.kept_bytes:
+                self._queue_read(feed)
+            elif feed.kept_bytes > room:
                 self._due[feed] = None
-            elif feed.kept_bytes:
+            else:
                 room -= feed.kept_bytes
                 chunks.append(feed.kept_chunk())
                 self._news.pop(feed, None)
-            elif feed.lacks_records(asked):
-                reads.append(_Read(feed, asked, feed.partition.view))
-        return chunks, reads, room
+        return room
+
+    def _queue_read(self, feed: Feed) -> None:
+        if self._follower in feed.partition.state.isr or feed.grown_bytes >= UNPACED_GROWTH_BYTES:
+            self._backlog.waiting.pop(feed, None)
+            self._reads.waiting[feed] = None
+        elif feed not in self._reads.waiting:
+            self._backlog.waiting[feed] = None
 
     def _news_deadline_ms(self) -> int:
         return next(iter(self._news.values())) + NEWS_DELAY_MS
@@ -281,21 +313,6 @@ class ReplicaSession:
         for feed in feeds:
             del news[feed]
         return [chunk for chunk in map(Feed.news_chunk, feeds) if chunk is not None]
-
-
-def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
-    feed = read.feed
-    if feed.asked is not read.asked:
-        # Another position came while the disk was read.
-        return None
-    if isinstance(result, LogdError):
-        feed.asked = None
-        return _refusal(read.asked, result)
-    return feed.chunk(*result)
-
-
-def _refusal(position: ReplicaPosition, error: LogdError) -> ReplicaChunk:
-    return ReplicaChunk(position.partition, position.leader_epoch, error=error)
 
 
 def _check(position: ReplicaPosition, partition: Partition) -> ReplicaChunk | None:
@@ -319,23 +336,3 @@ def _check(position: ReplicaPosition, partition: Partition) -> ReplicaChunk | No
     if isinstance(verdict, Diverges):
         return chunk._replace(diverging=EpochEnd(verdict.epoch, verdict.end_offset))
     return chunk._replace(too_low=True)
-
-
-def _read_until_full(reads: list[_Read], room: int) -> list[_Found | LogdError]:
-    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill `room`."""
-    results: list[_Found | LogdError] = []
-    for _, asked, view in reads:
-        offset, bytes_max = asked.end_offset, min(CHUNK_BYTES, room)
-        try:
-            found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
-            # Of the last batch: a copy must not take what it has for older than it is.
-            last_ms = view.append_time_at(found.next_offset - 1)
-            earlier = view.earlier_append_times(offset, found.next_offset, last_ms)
-            results.append((found.records, found.next_offset, last_ms, earlier))
-            room -= len(found.records)
-        except LogdError as error:
-            results.append(error)
-        if room < CHUNK_BYTES // 2:
-            # A chunk that is cut short costs the follower a sync more.
-            break
-    return results

@@ -202,7 +202,7 @@ BUGS = (
     ),
     Bug(
         "a chunk is sent for a position that is old",
-        SERVER,
+        "logd/runtime/replicas/replica_reads.py",
         "    if feed.asked is not read.asked:\n",
         "    if feed.asked is None:\n",
         SESSION_TESTS,

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
+from types import SimpleNamespace
+
+import pytest
 from logd_wire import read_header
 
 from logd.model.ids import LeaderEpoch, TopicPartitionId
 from logd.runtime.records.fetch_session import RECENT_MS
+from logd.runtime.replica_frames import STEP_PARTITIONS, ReplicaPosition
 from logd.runtime.replicas.replica_feed import KEPT_BYTES_MAX, KEPT_MS_MAX, STREAM_KEPT_BYTES_MAX
+from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FRAME_READS_MAX
 from logd.runtime.replicas.replica_server import (
-    CHUNK_BYTES,
-    FRAME_BYTES,
-    FRAME_READS_MAX,
+    BACKLOG_WAIT_MS,
     NEWS_JOINS_MS,
+    PACED_MS,
+    UNPACED_GROWTH_BYTES,
 )
+from tests.support.loops import settle
 from tests.support.partitions import batch_of, led_by
 from tests.support.replica_sessions import KEY, Rig, offsets
 
@@ -172,3 +179,77 @@ async def test_news_that_has_waited_joins_the_records_of_another_partition(rig: 
     ask(rig, 1)
     records, news = await rig.session.next_chunks()
     assert (offsets(records), news.partition, news.high_watermark) == ([0], KEY, 1)
+
+
+# --- a follower that catches up ------------------------------------------------------------------
+
+
+@pytest.fixture
+async def behind(rig: Rig):
+    """The log of partitions 1 to 5: a chunk that the follower lacks. It keeps up in partition 0."""
+    other = Rig()
+    other.bench.free_bytes = 1 << 30
+    await other.bench.lead(led_by(1, isr=(1, 3)))
+    await other.wrote(*[1] * 20, size=CHUNK_BYTES // 20)
+    rig.at(0, -1)
+    for number in range(1, 6):
+        key = TopicPartitionId(KEY.topic_id, number)
+        rig.found[key] = other.partition
+        rig.at(0, -1, partition=key)
+    yield other
+    await other.bench.close()
+
+
+async def sent_now(rig: Rig) -> list[int]:
+    """The partitions whose records leave while the follower says nothing."""
+    sent: list[int] = []
+    while True:
+        waiting = rig.asking()
+        await settle()
+        if waiting.cancel():
+            return sent
+        sent += [chunk.partition.partition for chunk in waiting.result() if chunk.records]
+
+
+@pytest.mark.parametrize("size", [10, KEPT_BYTES_MAX], ids=["kept", "read"])
+async def test_a_partition_in_sync_does_not_wait_for_the_read_of_a_backlog(rig, behind, size):
+    rig.disk.held = held = []
+    assert await sent_now(rig) == []
+    rig.disk.held = None
+    await rig.wrote(1, size=size)
+    assert await sent_now(rig) == [0]
+    waiting = await rig.quiet()
+    held.pop()()
+    await settle()
+    assert [chunk.partition.partition for chunk in waiting.result()] == [1, 2]
+
+
+async def test_a_backlog_leaves_chunk_by_chunk_only_beside_other_records(rig, behind):
+    await rig.wrote(1)
+    assert await sent_now(rig) == [0, 1]
+    waiting = await rig.quiet()
+    rig.at(20, partition=TopicPartitionId(KEY.topic_id, 1))
+    await settle()
+    assert [chunk.partition.partition for chunk in waiting.result()] == [2]
+    rig.bench.now_ms += BACKLOG_WAIT_MS
+    assert await sent_now(rig) == [3], "the follower has not answered"
+    rig.bench.now_ms += PACED_MS
+    assert await sent_now(rig) == [4, 5]
+
+
+async def test_a_backlog_that_grows_is_not_held_back(rig, behind):
+    await rig.wrote(1)
+    assert await sent_now(rig) == [0, 1]
+    await behind.wrote(1, size=UNPACED_GROWTH_BYTES)
+    assert await sent_now(rig) == [2, 3, 4, 5]
+    rig.at(19, partition=TopicPartitionId(KEY.topic_id, 2))
+    assert await sent_now(rig) == []
+
+
+async def test_a_frame_of_many_positions_is_taken_in_steps(rig: Rig) -> None:
+    keys = [TopicPartitionId(KEY.topic_id, 1 + number) for number in range(3 * STEP_PARTITIONS)]
+    positions, refusals = asyncio.Queue(), asyncio.Queue()
+    positions.put_nowait([ReplicaPosition(key, 4, 12, 0, -1) for key in keys])
+    positions.put_nowait(None)
+    await rig.service.serve(2, SimpleNamespace(read=positions.get, write=refusals.put))
+    assert len(refusals.get_nowait()) == STEP_PARTITIONS

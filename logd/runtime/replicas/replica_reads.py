@@ -1,0 +1,117 @@
+"""Reads of the logs for one follower's stream. The stream goes on while the disk works."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from logd_wire.errors import LogdError
+from logd_wire.limits import KIB, MIB
+
+from logd.runtime.ports import Disk
+from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+from logd.runtime.replicas.replica_feed import Feed
+from logd.storage import AppendTimes, LogView
+
+#: Records of one partition in one frame; a batch may exceed them.
+CHUNK_BYTES: Final = MIB
+#: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
+#: mapping and its page faults.
+FRAME_BYTES: Final = 2 * MIB - 128 * KIB
+#: Partitions read from their logs at a time; those with kept batches come on top.
+FRAME_READS_MAX: Final = 64
+
+
+class _Read(NamedTuple):
+    feed: Feed
+    asked: ReplicaPosition
+    view: LogView
+
+
+#: Records, the offset behind them, the append time of the last batch, and earlier ones.
+_Found = tuple[bytes, int, int, AppendTimes]
+
+
+class FeedReads:
+    """A queue of feeds whose records are to be read, and the one read that is under way."""
+
+    def __init__(self, disk: Disk, on_done: Callable[[], None]) -> None:
+        self._disk = disk
+        self._on_done = on_done
+        #: In the order of their turns.
+        self.waiting: dict[Feed, None] = {}
+        self.under_way: asyncio.Future[list[_Found | LogdError]] | None = None
+        self._reads: list[_Read] = []
+
+    def begin(self, room: int, *, is_prompt: bool) -> None:
+        """Read as much as `room` holds. `is_prompt`: the stream has not stood still."""
+        self._reads = reads = []
+        while self.waiting and len(reads) < FRAME_READS_MAX:
+            feed = next(iter(self.waiting))
+            del self.waiting[feed]
+            asked = feed.asked
+            if asked and feed.partition.leads(asked.leader_epoch) and feed.lacks_records(asked):
+                feed.is_being_read = True
+                reads.append(_Read(feed, asked, feed.partition.view))
+        if reads:
+            # What was written a moment ago is in the page cache.
+            recent = is_prompt and all(read.feed.had_all for read in reads)
+            work = partial(_read_until_full, reads, room)
+            self.under_way = asyncio.ensure_future(self._disk.read(work, recent=recent))
+            if not self.under_way.done():
+                self.under_way.add_done_callback(lambda _: self._on_done())
+
+    def chunks(self) -> list[ReplicaChunk]:
+        """Those of a read that has ended. The partitions left over are the first of the next."""
+        if self.under_way is None or not self.under_way.done():
+            return []
+        results, reads = self.under_way.result(), self._reads
+        self.under_way, self._reads = None, []
+        self.waiting = dict.fromkeys(read.feed for read in reads[len(results) :]) | self.waiting
+        chunks = [chunk for chunk in map(_chunk, reads, results) if chunk is not None]
+        for feed, _, _ in reads:
+            feed.is_being_read = False
+            feed.look()
+        return chunks
+
+    def close(self) -> None:
+        self.waiting.clear()
+        if self.under_way is not None:
+            self.under_way.cancel()
+
+
+def refusal_of(position: ReplicaPosition, error: LogdError) -> ReplicaChunk:
+    return ReplicaChunk(position.partition, position.leader_epoch, error=error)
+
+
+def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
+    feed = read.feed
+    if feed.asked is not read.asked:
+        # Another position came while the disk was read.
+        return None
+    if isinstance(result, LogdError):
+        feed.asked = None
+        return refusal_of(read.asked, result)
+    return feed.chunk(*result)
+
+
+def _read_until_full(reads: list[_Read], room: int) -> list[_Found | LogdError]:
+    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill `room`."""
+    results: list[_Found | LogdError] = []
+    for _, asked, view in reads:
+        offset, bytes_max = asked.end_offset, min(CHUNK_BYTES, room)
+        try:
+            found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
+            # Of the last batch: a copy must not take what it has for older than it is.
+            last_ms = view.append_time_at(found.next_offset - 1)
+            earlier = view.earlier_append_times(offset, found.next_offset, last_ms)
+            results.append((found.records, found.next_offset, last_ms, earlier))
+            room -= len(found.records)
+        except LogdError as error:
+            results.append(error)
+        if room < CHUNK_BYTES // 2:
+            # A chunk that is cut short costs the follower a sync more.
+            break
+    return results
