@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import INT64_MAX
-from logd_wire.errors import LogdError, StorageFullError
+from logd_wire.errors import LogdError
 from logd_wire.runs import Run, SegmentEnd, copied_run, stamp_run
 
 from logd.storage.config import LogConfig
@@ -68,7 +68,7 @@ class RunLog(ABC):
         self,
         batches: list[Buffer],
         headers: Sequence[BatchHeader],
-        leader_epoch: int,
+        epoch: int,
         now_ms: int,
         plan: PlannedRun | None = None,
     ) -> list[Appended | LogdError]:
@@ -78,17 +78,16 @@ class RunLog(ABC):
         """
         results: list[Appended | LogdError] = []
         while (at := len(results)) < len(batches):
-            plan = plan or self.plan_run(batches, at, leader_epoch, now_ms)
-            if plan is not None:
-                results += self._add_stamped(plan, batches, at)
-                plan = None
-                continue
+            plan = plan or self.plan_run(batches, at, epoch, now_ms)
             try:
-                results.append(
-                    self.append(batches[at], headers[at], leader_epoch=leader_epoch, now_ms=now_ms)
+                results += (
+                    self.add_stamped(plan, batches, at)
+                    if plan
+                    else [self.append(batches[at], headers[at], leader_epoch=epoch, now_ms=now_ms)]
                 )
             except LogdError as error:
-                results.append(error)
+                results += [error] * (len(plan.run[1]) if plan else 1)
+            plan = None
         return results
 
     def plan_run(
@@ -143,15 +142,13 @@ class RunLog(ABC):
         segment = self._segments.active
         return PlannedRun(run, self._files, (self._writer.open(segment).file, run[0], segment.size))
 
-    def _add_stamped(
+    def add_stamped(
         self, plan: PlannedRun, batches: list[Buffer], start: int
-    ) -> Sequence[Appended | LogdError]:
+    ) -> Sequence[Appended]:
+        """As `add_run`, with the arguments of `plan_run`; returns where the batches lie."""
         segment, data, places = self._segments.active, plan.run[0], plan.run[1]
         recent = with_run(segment.recent, data, places, batches, start) if self._sync.staged else ()
-        try:
-            self.add_run(plan, recent)
-        except StorageFullError as error:
-            return [error] * len(places)
+        self.add_run(plan, recent)
         return places
 
     def add_run(self, plan: PlannedRun, recent: Recent = ()) -> None:

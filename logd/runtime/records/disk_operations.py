@@ -16,7 +16,7 @@ from logd_wire.records import Buffer
 from logd_wire.timestamps import with_max_timestamp
 
 from logd.runtime.records.control_types import ControlType
-from logd.storage import Appended, AppendTimes, LogKey, PartitionLog, append_copied
+from logd.storage import Appended, AppendTimes, LogKey, PartitionLog, PlannedRun, append_copied
 
 T = TypeVar("T")
 
@@ -27,6 +27,10 @@ RUN_BYTES_MAX: Final = 256 * KIB
 #: Takes a batch as it was queued, without its offset stamped in; where it lies; and the options
 #: of its `Entry`.
 WriteListener = Callable[[Buffer, Appended, Any], None]
+#: Takes adjacent batches as they are stored, their base and next offset, and their append time.
+#: Beyond `LISTENED_BYTES_MAX` it may get no bytes.
+RunListener = Callable[[bytes, int, int, int], None]
+LISTENED_BYTES_MAX: Final = 32 * KIB
 Decide = Callable[[], None]
 #: Gets a result or its error, once and on the loop. A future would cost a turn of the loop more.
 Reply = Callable[[T | LogdError], None]
@@ -73,6 +77,7 @@ class WrittenLog(Protocol):
     uses_reserve: bool
     #: Told of each appended batch in offset order, before its sync; not of copies or duplicates.
     write_listeners: list[WriteListener]
+    run_listeners: list[RunListener]
     decider: Decider | None
     #: Whether other nodes copy what is written here.
     has_followers: bool
@@ -108,6 +113,8 @@ class QueuedAppend:
     """
 
     __slots__ = (
+        "_batches",
+        "_plan",
         "control",
         "count",
         "entries",
@@ -116,6 +123,7 @@ class QueuedAppend:
         "refused",
         "results",
         "size",
+        "stored",
         "takes_more",
         "target",
     )
@@ -135,35 +143,51 @@ class QueuedAppend:
         #: `perform` moves refused batches out of `entries`, and gives the others a result each.
         self.refused: list[tuple[Reply[Any], LogdError]] = []
         self.results: Sequence[Appended] = ()
+        #: All its batches as they are stored, if one write has stored them.
+        self.stored = b""
+        self._plan: PlannedRun | None = None
         self.is_answered = False
 
     @property
     def waits_for_sync(self) -> bool:
         return self.target.sync_before_ack
 
+    def plan(self, now_ms: int) -> PlannedRun | None:
+        """Return the first write of `perform`, which must be the next thing done to the log."""
+        if not self.target.checks_records:
+            self._batches = batches = [entry[0] for entry in self.entries]
+            self._plan = self.target.log.plan_run(batches, 0, self.leader_epoch, now_ms)
+        return self._plan
+
     def perform(self, now_ms: int) -> None:
         """On the writer. Raises the LogdError or OSError that concerns the whole run."""
-        target = self.target
+        target, plan = self.target, self._plan
+        if plan is not None and len(plan.run[1]) == len(self.entries):
+            self.results = target.log.add_stamped(plan, self._batches, 0)
+            self.stored = plan.run[0]
+            return
+        # A planned batch cannot be refused any more, even if the topic has changed meanwhile.
+        checks = plan is None and target.checks_records
         for entry in self.entries:
-            if target.checks_records or entry[1].max_timestamp < entry[1].base_timestamp:
-                self.entries = self._sift([self._checked(each) for each in self.entries])
+            if checks or entry[1].max_timestamp < entry[1].base_timestamp:
+                self.entries = self._sift([self._checked(each, checks) for each in self.entries])
                 break
         batches, headers = [], []
         for entry in self.entries:
             batches.append(entry[0])
             headers.append(entry[1])
-        results = target.log.append_run(batches, headers, self.leader_epoch, now_ms)
+        results = target.log.append_run(batches, headers, self.leader_epoch, now_ms, plan)
         self.results = self._sift(results)
         if results and not self.results and isinstance(results[-1], StorageFullError):
             # The round notes the shortage.
             raise results[-1]
 
-    def _checked(self, entry: Entry) -> Entry | LogdError:
+    def _checked(self, entry: Entry, checks_records: bool) -> Entry | LogdError:
         target, batch, header = self.target, entry[0], entry[1]
         if header.is_control:
             return entry
         try:
-            if target.checks_records:
+            if checks_records:
                 target.check_records(batch)
             if header.max_timestamp < header.base_timestamp:
                 batch, header = with_max_timestamp(batch, header)
@@ -219,11 +243,19 @@ class QueuedCopy:
     reply: Reply[int]
     size: int
     end_offset: int = -1
+    _plan: PlannedRun | None = None
     is_answered: bool = False
     #: Only its size counts towards a round, so that the positions of a frame share their answer.
     count: ClassVar[int] = 0
     is_append: ClassVar[bool] = True
     is_copy: ClassVar[bool] = True
+
+    def plan(self, now_ms: int) -> PlannedRun | None:
+        """As `QueuedAppend.plan`."""
+        if not (self.forgotten_end or self.earlier):
+            known_ms = self.append_ms if self.append_ms >= 0 else now_ms
+            self._plan = self.target.log.plan_copy(self.batches, 0, known_ms)
+        return self._plan
 
     def perform(self, now_ms: int) -> None:
         # The log that the target has by now: it may have been made anew.
@@ -231,7 +263,9 @@ class QueuedCopy:
         if self.forgotten_end:
             log.cleaning.forget_below(self.forgotten_end)
         known_ms = self.append_ms if self.append_ms >= 0 else now_ms
-        self.end_offset = append_copied(log, self.batches, append_ms=known_ms, earlier=self.earlier)
+        self.end_offset = append_copied(
+            log, self.batches, append_ms=known_ms, earlier=self.earlier, plan=self._plan
+        )
 
     def answer(self) -> None:
         if not self.is_answered:
@@ -298,6 +332,8 @@ def announce_appends(operations: Iterable[Operation]) -> None:
                 each.answer_refused()
             if target.write_listeners and each.results:
                 _tell_listeners(each)
+            if target.run_listeners and each.results:
+                _tell_run_listeners(each)
             if not target.sync_before_ack:
                 unsynced[target] = None
     for target in unsynced:
@@ -309,3 +345,17 @@ def _tell_listeners(run: QueuedAppend) -> None:
         if not result.duplicate:
             for listener in tuple(run.target.write_listeners):
                 listener(batch, result, options)
+
+
+def _tell_run_listeners(run: QueuedAppend) -> None:
+    listeners, results = run.target.run_listeners, run.results
+    if run.stored:
+        for listener in listeners:
+            listener(run.stored, results[0][0], results[-1][1], results[-1][2])
+        return
+    for entry, result in zip(run.entries, results, strict=True):
+        if not result.duplicate:
+            is_small = run.size <= LISTENED_BYTES_MAX
+            stored = result.as_stored(entry[0], run.leader_epoch) if is_small else b""
+            for listener in listeners:
+                listener(stored, *result[:3])

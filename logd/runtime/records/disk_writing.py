@@ -7,9 +7,18 @@ from dataclasses import dataclass, field
 
 from logd_wire.errors import LogdError, StorageFullError
 
-from logd.runtime.records.disk_operations import Operation, WrittenLog
+from logd.runtime.records.disk_operations import Operation, QueuedCall, WrittenLog
 from logd.runtime.records.free_space import Shortage, check_room, full_error
-from logd.storage import Frame, HandleBudget, Journal, Ledger, LogKey, SyncPoint, is_no_space
+from logd.storage import (
+    Frame,
+    HandleBudget,
+    Journal,
+    Ledger,
+    LogKey,
+    SyncPoint,
+    is_no_space,
+    write_runs,
+)
 
 Points = Sequence[tuple[WrittenLog, SyncPoint | None]]
 
@@ -54,6 +63,7 @@ class Writing:
             written.ledger_dirty = self._write_ledger(due)
         room = self.free_bytes() - self.free_bytes_min
         now_ms, tight, logs = self.wall_ms(), self.handles.is_tight(), written.logs
+        _write_first_runs(operations, now_ms, room)
         for operation in operations:
             target, waits, size = operation.target, operation.waits_for_sync, operation.size
             if target is None or not waits or target.has_followers:
@@ -113,6 +123,22 @@ class Writing:
             else:
                 self.shortage.no_space_ms = now_ms
         return error
+
+
+def _write_first_runs(operations: Sequence[Operation], now_ms: int, room: int) -> None:
+    """Plan the first run of each log, and write them together: after each system call, this thread
+    may wait long for the GIL. It stops where an operation may be refused, or touch other logs."""
+    plans, seen = [], set()
+    for operation in operations:
+        room -= operation.size
+        if room < 0 or isinstance(operation, QueuedCall):
+            break
+        if operation.target not in seen:
+            seen.add(operation.target)
+            if plan := operation.plan(now_ms):
+                plans.append(plan)
+    if len(plans) > 1:
+        write_runs(plans)
 
 
 def prepare_syncs(targets: Iterable[WrittenLog]) -> Points:

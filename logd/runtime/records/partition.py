@@ -30,6 +30,7 @@ from logd.runtime.records.disk_operations import (
     Decider,
     QueuedAppend,
     Reply,
+    RunListener,
     WriteListener,
     reply_to,
 )
@@ -92,6 +93,7 @@ class Partition(Replica):
         #: Grows with every byte appended; fetch sessions compare it to know what is waiting.
         self.appended_bytes = 0
         self.write_listeners: list[WriteListener] = []
+        self.run_listeners: list[RunListener] = []
         self.decider: Decider | None = None
 
     def reconfigure(self, config: TopicConfig) -> None:

@@ -102,6 +102,8 @@ class LogCopies:
             appended = Appended(_NOT_KEPT, partition.view.written_end_offset, now_ms, False)
             for listener in tuple(partition.write_listeners):
                 listener(b"", appended, None)
+            for told in partition.run_listeners:
+                told(b"", _NOT_KEPT, appended.next_offset, now_ms)
             partition.published()
             partition.written()
 

@@ -10,17 +10,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from logd_wire.limits import KIB, MIB
-from logd_wire.records import Buffer
+from logd_wire.limits import MIB
 
 from logd.model.ids import LeaderEpoch, TopicPartitionId
+from logd.runtime.records.disk_operations import LISTENED_BYTES_MAX
 from logd.runtime.records.partition import Partition
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
-from logd.storage import Appended, AppendTimes
+from logd.storage import AppendTimes
 
 #: Bytes that are kept for one partition, and for one stream. Beyond them, a read costs little
 #: beside the bytes themselves.
-KEPT_BYTES_MAX: Final = 32 * KIB
+KEPT_BYTES_MAX: Final = LISTENED_BYTES_MAX
 STREAM_KEPT_BYTES_MAX: Final = 4 * MIB
 #: A chunk has one append time for batches that are less than this apart.
 KEPT_MS_MAX: Final = 1_000
@@ -83,18 +83,18 @@ class Feed:
         self._leader_epoch = LeaderEpoch(-1)
         #: Of the log, as far as its batches have been announced.
         self._end_offset = 0
-        #: The batches from `_kept_from` to `_kept_end`, stamped with `_leader_epoch`. They are sent
-        #: only while that leadership lasts.
+        #: The batches from `_kept_from` to `_kept_end`. They are sent only while the leadership of
+        #: `_leader_epoch` lasts.
         self._kept: list[bytes] = []
         self._kept_from = self._kept_end = -1
         self.kept_bytes = 0
         self._first_ms = self._last_ms = -1
         partition.listen(self.look, to_writes=True)
-        partition.write_listeners.append(self._keep)
+        partition.run_listeners.append(self._keep)
 
     def close(self) -> None:
         self.partition.unlisten(self.look)
-        self.partition.write_listeners.remove(self._keep)
+        self.partition.run_listeners.remove(self._keep)
         self.asked = self.early = None
         self.keep_from(-1)
 
@@ -142,23 +142,23 @@ class Feed:
         self._kept.clear()
         self._kept_from = self._kept_end = offset
 
-    def _keep(self, batch: Buffer, appended: Appended, _options: object) -> None:
-        base_offset, next_offset, time_ms = appended[:3]
+    def _keep(self, stored: bytes, base_offset: int, next_offset: int, time_ms: int) -> None:
         self._end_offset = max(self._end_offset, next_offset)
         if base_offset != self._kept_end:
             return
         if not self._kept:
             self._first_ms = time_ms
-        size, feeds = len(batch), self._feeds
+        size, feeds = len(stored), self._feeds
         if (
-            self.kept_bytes + size > KEPT_BYTES_MAX
+            not stored
+            or self.kept_bytes + size > KEPT_BYTES_MAX
             or feeds.kept_bytes + size > STREAM_KEPT_BYTES_MAX
             or not 0 <= time_ms - self._first_ms < KEPT_MS_MAX
         ):
             # One read gets all of them.
             self.keep_from(self._kept_from)
             return
-        self._kept.append(appended.as_stored(batch, self._leader_epoch))
+        self._kept.append(stored)
         self._kept_end, self._last_ms = next_offset, time_ms
         self.kept_bytes += size
         feeds.kept_bytes += size

@@ -48,11 +48,16 @@ class FeedReads:
     def begin(self, room: int, *, is_prompt: bool) -> None:
         """Read as much as `room` holds. `is_prompt`: the stream has not stood still."""
         self._reads = reads = []
-        while self.waiting and len(reads) < FRAME_READS_MAX:
-            feed = next(iter(self.waiting))
+        for feed in list(self.waiting):
+            if len(reads) == FRAME_READS_MAX:
+                break
             del self.waiting[feed]
             asked = feed.asked
-            if asked and feed.partition.leads(asked.leader_epoch) and feed.lacks_records(asked):
+            if (
+                asked
+                and feed.partition.led_epoch == asked.leader_epoch
+                and feed.lacks_records(asked)
+            ):
                 feed.is_being_read = True
                 reads.append(_Read(feed, asked, feed.partition.view))
         if reads:

@@ -149,11 +149,15 @@ class ReplicaSession:
             return
         if feed is not None:
             feed.asked = feed.early = None
-        if self._unanswered and self._unanswered.pop(key, 0):
-            self._wake.set()
         if position.stop:
             self._drop(key)
-            return
+        else:
+            self._take_request(position, feed)
+        if self._unanswered and self._unanswered.pop(key, 0):
+            self._wake.set()
+
+    def _take_request(self, position: ReplicaPosition, feed: Feed | None) -> None:
+        key = position.partition
         partition = self._find(key)
         if partition is None or partition.led_epoch != position.leader_epoch:
             self._take_unled(position, partition)
@@ -240,11 +244,11 @@ class ReplicaSession:
         reads, now_ms = self._reads, self._clock.monotonic_ms()
         looked_ms, self._looked_ms = self._looked_ms, now_ms
         chunks, room = [], FRAME_BYTES
-        if reads.under_way:
+        if was_reading := reads.under_way is not None:
             chunks = reads.chunks()
             room -= sum(len(chunk.records) for chunk in chunks)
         room = self._look(chunks, room)
-        if reads.waiting and not reads.under_way and room >= CHUNK_BYTES // 2:
+        if reads.waiting and not was_reading and room >= CHUNK_BYTES // 2:
             reads.begin(room, is_prompt=now_ms - looked_ms <= RECENT_MS)
             chunks += reads.chunks()
         if chunks:
@@ -271,7 +275,7 @@ class ReplicaSession:
         return chunks
 
     def _look(self, chunks: list[ReplicaChunk], room: int) -> int:
-        """Add the kept batches that are due, and queue the reads. Returns what is left of `room`."""
+        """Add the kept batches that are due, and queue the reads. Returns the room left."""
         due, self._due = self._due, {}
         for feed in due:
             if feed.early is not None:

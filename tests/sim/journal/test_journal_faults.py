@@ -157,7 +157,10 @@ async def test_a_batch_that_meets_a_full_disk_does_not_come_back():
     rig = await warm()
     limits = iter([1_000, 10, 0])
     rig.files.write_limit = lambda path, size: next(limits, size)
-    answers = await asyncio.gather(rig.send(A), rig.send(A), return_exceptions=True)
+    first = rig.send(A)
+    # This call gives each batch of the round a write of its own.
+    rig.driver.call(lambda: None, rig.targets[A])
+    answers = await asyncio.gather(first, rig.send(A), return_exceptions=True)
     assert [type(answer) for answer in answers] == [type(None), StorageFullError]
     await rig.append(A)
     await rig.survive_power_loss()

@@ -125,8 +125,8 @@ async def test_batches_of_different_times_are_read_with_their_times(rig: Rig) ->
     batch, partition = batch_of(), rig.partition
     later_ms = 1_000 + KEPT_MS_MAX
     appended = partition.log.append(batch, read_header(batch), leader_epoch=4, now_ms=later_ms)
-    for listener in partition.write_listeners:
-        listener(batch, appended, None)
+    for listener in partition.run_listeners:
+        listener(appended.as_stored(batch, 4), 1, 2, later_ms)
     chunk = await rig.chunk()
     assert (chunk.append_time_ms, chunk.earlier_times) == (later_ms, ((1, 1_000),))
 
@@ -197,7 +197,7 @@ async def behind(rig: Rig):
         rig.found[key] = other.partition
         rig.at(0, -1, partition=key)
     yield other
-    await other.bench.close()
+    await other.bench.spawn.cancel_all()
 
 
 async def sent_now(rig: Rig) -> list[int]:

@@ -204,7 +204,8 @@ async def test_what_cannot_be_read_is_told(rig: Rig) -> None:
         led_epoch=4,
         may_begin_to_lead=rig.partition.may_begin_to_lead,
         listen=lambda _, to_writes: None,
-        write_listeners=[],
+        run_listeners=[],
+        appended_bytes=0,
         unlisten=lambda _: None,
         follower_at=lambda *_: None,
         follower_gone=lambda _: None,
@@ -393,7 +394,7 @@ async def test_a_session_that_is_closed_ends_and_listens_to_nothing(rig: Rig) ->
     waiting = await rig.quiet()
     rig.session.close()
     assert await waiting == []
-    assert rig.partition._listeners == {} and rig.partition.write_listeners == []
+    assert rig.partition._listeners == {} and rig.partition.run_listeners == []
     rig.at(0, -1)
     assert await rig.session.next_chunks() == []
     assert rig.partition._listeners == {}
