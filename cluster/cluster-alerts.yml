@@ -70,6 +70,13 @@ groups:
           severity: warning
         annotations:
           summary: "More than one sync in a hundred takes over 100 ms. Check the disk."
+      - alert: LogdLoopIsSaturated
+        expr: rate(logd_loop_busy_seconds_total[5m]) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node's event loop is over 90 % busy. See `logd cluster clients`."
       - alert: LogdCertificateExpires
         expr: logd_tls_certificate_expires_seconds < 14 * 86400
         labels:

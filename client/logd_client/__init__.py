@@ -115,6 +115,7 @@ if TYPE_CHECKING:
     )
     from logd_client.admin import Admin
     from logd_client.app import Added, App, Queue, Task
+    from logd_client.connection_values import ClientListing, ConnectionInfo, NodeLoad
     from logd_client.consumer import Consumer
     from logd_client.event_stream import EventStream
     from logd_client.exchange_values import (
@@ -177,6 +178,7 @@ else:
         "admin": "Admin",
         "app": "Added App Queue Task",
         "consumer": "Consumer",
+        "connection_values": "ClientListing ConnectionInfo NodeLoad",
         "event_stream": "EventStream",
         "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MessageRoute",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
@@ -223,11 +225,13 @@ __all__ = [
     "BufferFullError",
     "BulkDelivery",
     "Child",
+    "ClientListing",
     "ClosedError",
     "ClusterInfo",
     "CompactedPartition",
     "ConfigEntry",
     "ConfigError",
+    "ConnectionInfo",
     "Consumer",
     "ConsumerStatus",
     "CoordinatorLoadingError",
@@ -276,6 +280,7 @@ __all__ = [
     "NetworkError",
     "NoOffsetError",
     "NodeInfo",
+    "NodeLoad",
     "NotCoordinatorError",
     "NotLeaderError",
     "Offset",

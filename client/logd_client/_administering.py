@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from importlib import import_module
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import ConfigError
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from logd_client._engine.exchange_admin import ExchangeAdmin
     from logd_client._engine.transaction_admin import TransactionAdmin
+    from logd_client.connection_values import ClientListing
 
 
 def new_lifecycle(
@@ -43,6 +44,18 @@ def exchanges_of(engine: AdminEngine) -> ExchangeAdmin:
         engine.calls
     )
     return found
+
+
+def clients_of(
+    engine: AdminEngine, node_id: int | None, limit: int
+) -> Coroutine[Any, Any, ClientListing]:
+    """Only this call pays for importing its module."""
+    if node_id is not None:
+        node_id = integer("node_id", node_id, 0, 2**31 - 1)
+    limit = integer("limit", limit, 0, 2**31 - 1)
+    module = import_module("logd_client._engine.client_listing")
+    call: Coroutine[Any, Any, ClientListing] = module.list_clients(engine.cluster, node_id, limit)
+    return call
 
 
 def transactions_of(engine: AdminEngine) -> TransactionAdmin:

@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, Unpack
 
 from logd_client._administering import (
+    clients_of,
     directory_bytes,
     exchanges_of,
     new_lifecycle,
@@ -42,6 +43,7 @@ from logd_client.values import (
 )
 
 if TYPE_CHECKING:
+    from logd_client.connection_values import ClientListing
     from logd_client.exchange_values import ExchangeDescription, ExchangeInfo, MessageRoute
     from logd_client.queue_admin import QueueAdmin
     from logd_client.transaction_info import TransactionInfo
@@ -188,6 +190,13 @@ class Admin:
         """One node's part in the metadata quorum; None: of any node that answers."""
         call = self._life.use().describe_quorum(node_id)
         return self._life.run(call, "describe_quorum")
+
+    def list_clients(self, node_id: int | None = None, *, limit: int = 100) -> ClientListing:
+        """The `limit` loudest client connections of one node, or of all nodes; 0: every one.
+
+        A node that is down or of an older release has a `problem`. Raises if no node answers."""
+        call = clients_of(self._life.use(), node_id, limit)
+        return self._life.run(call, "list_clients")
 
     def read_raft_log(
         self, start: int = 0, *, max_entries: int = 100, node_id: int | None = None

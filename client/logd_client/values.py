@@ -227,6 +227,8 @@ class QuorumInfo:
     free_bytes_min: int | None = None
     #: When its certificate expires, since the Unix epoch; None: it has none, or does not say.
     certificate_end_ms: int | None = None
+    #: The part of the last seconds in which its event loop was busy; None: it does not say.
+    busy_share: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

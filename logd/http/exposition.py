@@ -224,6 +224,7 @@ def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
     yield "logd_disk_free_min_bytes", snapshot.free_bytes_min
     yield "logd_open_connections", snapshot.connections
     yield "logd_calls_under_way", snapshot.calls
+    yield "logd_loop_busy_seconds_total", snapshot.loop_busy_ns / _NS
     for software, connections in snapshot.kafka_clients:
         yield "logd_kafka_clients", connections, software
     yield "logd_amqp_connections", snapshot.amqp_connections

@@ -53,6 +53,7 @@ class Snapshot:
     cluster_id: str = ""
     connections: int = 0
     calls: int = 0
+    loop_busy_ns: int = 0
     kafka_clients: tuple[tuple[str, int], ...] = ()
     amqp_connections: int = 0
     amqp_channels: int = 0

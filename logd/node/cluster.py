@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from logd_wire.errors import (
     InvalidRequestError,
@@ -35,6 +36,7 @@ from logd.node.checks import (
     check_range,
     check_text,
 )
+from logd.node.shares import Shares, Usage
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
@@ -71,18 +73,29 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class NodeCondition:
-    """What keeps a node from writing, and how near its disk and its certificate are to that."""
+    """What keeps a node from writing, and how near disk, certificate and loop are to their ends."""
 
     problems: Sequence[Reason] = ()
     free_bytes: int | None = None
     free_bytes_min: int | None = None
     certificate_end_ms: int | None = None
+    busy_share: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Clients:
+    """The loudest of a node's `total` client connections, and how busy its loop is."""
+
+    loudest: Sequence[Usage]
+    total: int
+    busy_share: float
 
 
 class ClusterService:
     """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+    def __init__(self, broker: Broker, access: Access, clock: Clock, shares: Shares) -> None:
+        self._shares = shares
         self._clock = clock
         self._broker = broker
         self._access = access
@@ -101,7 +114,7 @@ class ClusterService:
         return ClusterView.of(self._broker)
 
     async def condition(self, caller: Caller) -> NodeCondition:
-        """The state of this node's disk and certificate."""
+        """The state of this node's disk, certificate and loop."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return await self.find_condition() if self.find_condition else NodeCondition()
 
@@ -109,6 +122,14 @@ class ClusterService:
         """The longest that a transaction has held readers back here."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return await paced(self._clock, oldest_transaction_ms(self._broker))
+
+    async def clients(self, caller: Caller, limit: int) -> Clients:
+        """This node's connections, the largest share of the loop first. A limit of 0 lists all."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        check_range("limit", limit, 0, INT32_MAX)
+        found = await paced(self._clock, self._shares.usage())
+        found.sort(key=attrgetter("loop_share"), reverse=True)
+        return Clients(found[: limit or None], len(found), self._shares.busy_share)
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""

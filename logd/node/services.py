@@ -43,4 +43,4 @@ class Services:
         self.topology = TopologyService(broker, access, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
         self.backups = BackupService(broker, access, audit)
-        self.cluster = ClusterService(broker, access, clock)
+        self.cluster = ClusterService(broker, access, clock, self.shares)

@@ -7,10 +7,12 @@ from time import monotonic_ns, thread_time_ns
 from typing import Final, NamedTuple
 
 from logd.node.scheduler import Scheduler, Share
+from logd.runtime.pacing import Pausing, slices
 
 #: Rates cover the time since the sample before the last: between one and two of these.
 _SAMPLE_S: Final = 3.0
 _SAMPLES_PER_STEP: Final = 1_000
+_USAGES_PER_STEP: Final = 300
 #: Rates are taken over at least this time, so that a new connection's first request is no flood.
 _SPAN_NS_MIN: Final = 1_000_000_000
 #: The estimated cost of a write. Most are made in callbacks that serve many connections.
@@ -81,14 +83,21 @@ class Shares(Scheduler):
         busy_ns = self.busy_ns - self._of_loop.older.cost_ns
         return min(busy_ns / self._of_loop.span_ns(monotonic_ns()), 1)
 
-    def usage(self) -> list[Usage]:
-        now_ns = monotonic_ns()
-        found = [_usage(share, history, now_ns) for share, history in self._histories.items()]
+    def usage(self) -> Pausing[list[Usage]]:
+        found: list[Usage] = []
+        for some in slices(self._histories.copy().items(), _USAGES_PER_STEP):
+            now_ns = monotonic_ns()
+            found += (_usage(share, history, now_ns) for share, history in some)
+            yield
         # Costs are partly estimates. Together they cannot be more than the loop has worked.
         total, busy = sum(each.loop_share for each in found), self.busy_share
-        if total > busy:
-            return [each._replace(loop_share=each.loop_share * busy / total) for each in found]
-        return found
+        if total <= busy:
+            return found
+        scaled: list[Usage] = []
+        for usages in slices(found, _USAGES_PER_STEP):
+            scaled += (each._replace(loop_share=each.loop_share * busy / total) for each in usages)
+            yield
+        return scaled
 
     def register(self, fileno: int, share: Share) -> None:
         super().register(fileno, share)

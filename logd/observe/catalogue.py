@@ -81,6 +81,11 @@ _NODE: Final = (
     _counter("logd_amqp_published_total", "Messages that AMQP clients published to this node."),
     _counter("logd_amqp_unroutable_total", "Published messages that matched no queue."),
     _gauge("logd_calls_under_way", "Active client calls and streams."),
+    _counter(
+        "logd_loop_busy_seconds_total",
+        "Time in which the event loop has worked, or had connections waiting. "
+        "At a rate near 1 the node is saturated.",
+    ),
     _gauge(
         "logd_budget_held_bytes",
         "Bytes of batches in memory: unacknowledged for `produce`, unsent for `fetch`. "

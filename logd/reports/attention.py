@@ -10,6 +10,7 @@ from logd_wire.words import counted
 
 from logd.model.units import rough_size
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
+from logd.reports.clients import is_saturated
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
 from logd.reports.health import is_hanging, partition_problems
@@ -118,6 +119,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
         title, nodes = f"{who} is {node.state}", command("cluster", "nodes")
         yield Finding("node_fenced", WARNING, title, cause, remedy, nodes, name=name)
     yield from _of_disk(seen, node)
+    yield from _of_loop(seen, node)
     end_ms = node.certificate_end_ms
     if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
         is_over = end_ms <= now_ms
@@ -132,6 +134,20 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
             "Renew it; the node reads the new files without a restart",
             command("tls", "issue", "NAME", "--renew"),
             name=name,
+        )
+
+
+def _of_loop(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
+    said = seen.answers.get(node.id)
+    if said and is_saturated(said.busy_share):
+        yield Finding(
+            "loop_saturated",
+            WARNING,
+            f"Node {node.id} is saturated",
+            f"Its event loop is {said.busy_share:.0%} busy, so its loudest clients are slowed.",
+            "See who they are, and let them send batches or add a node",
+            command("cluster", "clients", "--node", str(node.id)),
+            name=str(node.id),
         )
 
 

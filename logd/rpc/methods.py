@@ -114,6 +114,7 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "TrimTopic": UnaryMethod(admin_pb2.TrimTopicRequest, admin.trim_topic),
         "DescribeCluster": UnaryMethod(admin_pb2.DescribeClusterRequest, quorum.describe_cluster),
         "DescribeQuorum": UnaryMethod(admin_pb2.DescribeQuorumRequest, quorum.describe_quorum),
+        "ListClients": UnaryMethod(admin_pb2.ListClientsRequest, quorum.list_clients),
         "ReadRaftLog": UnaryMethod(admin_pb2.ReadRaftLogRequest, quorum.read_raft_log),
         "AddNode": UnaryMethod(admin_pb2.AddNodeRequest, quorum.add_node),
         "RemoveNode": UnaryMethod(admin_pb2.RemoveNodeRequest, quorum.remove_node),

@@ -8,11 +8,13 @@ from typing import Final
 from logd_proto.v1 import admin_pb2
 
 from logd.consensus.log_types import Role
+from logd.model.access import ANONYMOUS, USER_PREFIX
 from logd.model.ids import LogIndex, format_id
 from logd.node.caller import Caller
 from logd.node.cluster import ClusterView
 from logd.rpc.edge import Edge
 from logd.rpc.handshake import nodes
+from logd.runtime.pacing import Pacer
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.quorum.record_descriptions import describe_payload
 
@@ -95,8 +97,31 @@ class QuorumHandlers:
             free_bytes=condition.free_bytes,
             free_bytes_min=condition.free_bytes_min,
             certificate_end_ms=condition.certificate_end_ms,
+            busy_share=condition.busy_share,
             oldest_transaction_ms=await self._cluster.oldest_transaction_ms(caller),
         )
+
+    async def list_clients(
+        self, request: admin_pb2.ListClientsRequest, caller: Caller
+    ) -> admin_pb2.ListClientsResponse:
+        """This node's client connections, the loudest first."""
+        found = await self._cluster.clients(caller, request.limit)
+        response = admin_pb2.ListClientsResponse(total=found.total, busy_share=found.busy_share)
+        async for each in Pacer(self._edge.clock).each(found.loudest):
+            response.connections.add(
+                address=each.peer.removeprefix("ipv4:").removeprefix("ipv6:"),
+                port=each.port,
+                user="" if each.user == ANONYMOUS else each.user.removeprefix(USER_PREFIX),
+                # One id that is not UTF-8 must not fail the whole list.
+                client_id=each.client_id.encode(errors="replace").decode(),
+                age_ms=each.age_ms,
+                requests_per_second=each.requests_per_second,
+                bytes_in_per_second=each.bytes_in_per_second,
+                bytes_out_per_second=each.bytes_out_per_second,
+                loop_share=each.loop_share,
+                slowed=each.is_slowed,
+            )
+        return response
 
     async def read_raft_log(
         self, request: admin_pb2.ReadRaftLogRequest, caller: Caller

@@ -271,7 +271,8 @@ class SimTransport:
         self._network = network
         self._name = name
 
-    def connect(self, address: str) -> SimChannel:
+    def connect(self, address: str, client_id: str = "") -> SimChannel:
+        del client_id
         return SimChannel(self._network, self._name, address)
 
     async def is_refused(self, address: str, *, timeout_ms: float) -> bool:

@@ -102,6 +102,7 @@ GRPC = {
     "Admin/DescribeCluster": needs("DESCRIBE cluster"),
     "Admin/DescribeQuorum": needs("DESCRIBE cluster"),
     "Admin/DescribeConfig": needs("DESCRIBE_CONFIGS cluster"),
+    "Admin/ListClients": needs("DESCRIBE cluster"),
     "Admin/ReadRaftLog": needs(SUPER),
     "Group/FindCoordinator": needs("DESCRIBE group g", **G),
     "Group/Heartbeat": needs(CONSUMER, **JOIN, subscription={"topics": ["t"]}),

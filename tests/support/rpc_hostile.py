@@ -46,6 +46,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "DescribeCluster": admin_pb2.DescribeClusterRequest,
     ADMIN + "DescribeConfig": admin_pb2.DescribeConfigRequest,
     ADMIN + "DescribeQuorum": admin_pb2.DescribeQuorumRequest,
+    ADMIN + "ListClients": admin_pb2.ListClientsRequest,
     ADMIN + "ReadRaftLog": admin_pb2.ReadRaftLogRequest,
     ADMIN + "AddNode": admin_pb2.AddNodeRequest,
     ADMIN + "RemoveNode": admin_pb2.RemoveNodeRequest,

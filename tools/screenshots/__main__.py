@@ -48,6 +48,7 @@ PAGES: Final = {
     "flow": f"/queues/invoices/jobs/{jobs.FLOW}",
     "exchanges": "/exchanges?exchange=shop.events&key=order.paid",
     "cluster": "/cluster",
+    "clients": "/cluster/clients",
     "login": "/login",
     "not-found": "/topics/ordres",
 }

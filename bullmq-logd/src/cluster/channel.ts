@@ -117,6 +117,7 @@ export class Channel {
 
   private metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata();
+    metadata.set("logd-client-id", "bullmq-logd");
     if (this.settings.login) metadata.set("authorization", this.settings.login);
     return metadata;
   }

@@ -177,7 +177,7 @@ class Cluster:
         found = self._connections.get(address)
         if found is None:
             found = Connection(
-                self._transport.connect(address),
+                self._transport.connect(address, self.config.client_id),
                 self.config.client_id,
                 self.metadata,
                 self._candidates,

@@ -223,6 +223,7 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse) -> QuorumInfo:
         free_bytes=answer.free_bytes if answer.HasField("free_bytes") else None,
         free_bytes_min=answer.free_bytes_min if answer.HasField("free_bytes_min") else None,
         certificate_end_ms=answer.certificate_end_ms or None,
+        busy_share=answer.busy_share if answer.HasField("busy_share") else None,
     )
 
 

@@ -58,10 +58,10 @@ class Http2Transport:
         self._security = security
         self._dialer = partial(Dialer, patience=patience, resolve=resolve)
 
-    def connect(self, address: str) -> Http2Channel:
+    def connect(self, address: str, client_id: str = "") -> Http2Channel:
         security = PLAINTEXT if is_socket_file(address) else self._security
         dialer = self._dialer(address, partial(_certificates, security))
-        return Http2Channel(address, self._responses, security, dialer)
+        return Http2Channel(address, self._responses, security, dialer, client_id)
 
 
 class Http2Channel:
@@ -73,8 +73,11 @@ class Http2Channel:
         responses: Mapping[str, type[Message]],
         security: Security,
         dialer: Dialer,
+        client_id: str = "",
     ) -> None:
         self.address = address
+        # Each call names the client, because the dialer may connect again without a Hello.
+        self._naming = {"logd-client-id": _percent_encoded(client_id)} if client_id else {}
         self._responses = responses
         self._security = security
         self._dialer = dialer
@@ -135,6 +138,7 @@ class Http2Channel:
                     "content-type": "application/grpc",
                     "te": "trailers",
                     "user-agent": "logd-client",
+                    **self._naming,
                 }.items()
             )
         return block + header_block(metadata) if metadata else block
@@ -280,6 +284,14 @@ async def _exchange(connection: Connection, call: Call, message: bytes) -> bytes
 
 def _certificates(security: Security) -> Certificates | None:
     return None if security.tls is None else security.tls()
+
+
+def _percent_encoded(text: str) -> str:
+    """Importing `urllib.parse` would lengthen every client's start."""
+    return "".join(
+        chr(byte) if 0x20 < byte < 0x7F and byte != ord("%") else f"%{byte:02X}"
+        for byte in text.encode()
+    )
 
 
 def _authority(address: str) -> str:

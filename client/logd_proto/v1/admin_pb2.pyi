@@ -406,7 +406,7 @@ class DescribeQuorumRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeQuorumResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "role", "term", "vote", "leader_id", "commit_index", "applied_index", "end_index", "snapshot_index", "snapshot_term", "voters", "progress", "problems", "oldest_transaction_ms", "free_bytes", "free_bytes_min", "certificate_end_ms")
+    __slots__ = ("cluster_id", "node_id", "role", "term", "vote", "leader_id", "commit_index", "applied_index", "end_index", "snapshot_index", "snapshot_term", "voters", "progress", "problems", "oldest_transaction_ms", "free_bytes", "free_bytes_min", "certificate_end_ms", "busy_share")
     class ProblemsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -432,6 +432,7 @@ class DescribeQuorumResponse(_message.Message):
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_MIN_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_END_MS_FIELD_NUMBER: _ClassVar[int]
+    BUSY_SHARE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: int
     role: QuorumRole
@@ -450,7 +451,8 @@ class DescribeQuorumResponse(_message.Message):
     free_bytes: int
     free_bytes_min: int
     certificate_end_ms: int
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[QuorumRole, str]] = ..., term: _Optional[int] = ..., vote: _Optional[int] = ..., leader_id: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., end_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_term: _Optional[int] = ..., voters: _Optional[_Iterable[_Union[QuorumVoter, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[QuorumProgress, _Mapping]]] = ..., problems: _Optional[_Mapping[str, str]] = ..., oldest_transaction_ms: _Optional[int] = ..., free_bytes: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., certificate_end_ms: _Optional[int] = ...) -> None: ...
+    busy_share: float
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[QuorumRole, str]] = ..., term: _Optional[int] = ..., vote: _Optional[int] = ..., leader_id: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., end_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_term: _Optional[int] = ..., voters: _Optional[_Iterable[_Union[QuorumVoter, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[QuorumProgress, _Mapping]]] = ..., problems: _Optional[_Mapping[str, str]] = ..., oldest_transaction_ms: _Optional[int] = ..., free_bytes: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., certificate_end_ms: _Optional[int] = ..., busy_share: _Optional[float] = ...) -> None: ...
 
 class QuorumVoter(_message.Message):
     __slots__ = ("node_id", "directory_id", "address")
@@ -675,3 +677,43 @@ class RouteStep(_message.Message):
     source: str
     binding: ExchangeBinding
     def __init__(self, source: _Optional[str] = ..., binding: _Optional[_Union[ExchangeBinding, _Mapping]] = ...) -> None: ...
+
+class ListClientsRequest(_message.Message):
+    __slots__ = ("limit",)
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    limit: int
+    def __init__(self, limit: _Optional[int] = ...) -> None: ...
+
+class ListClientsResponse(_message.Message):
+    __slots__ = ("connections", "total", "busy_share")
+    CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    BUSY_SHARE_FIELD_NUMBER: _ClassVar[int]
+    connections: _containers.RepeatedCompositeFieldContainer[ClientConnection]
+    total: int
+    busy_share: float
+    def __init__(self, connections: _Optional[_Iterable[_Union[ClientConnection, _Mapping]]] = ..., total: _Optional[int] = ..., busy_share: _Optional[float] = ...) -> None: ...
+
+class ClientConnection(_message.Message):
+    __slots__ = ("address", "port", "user", "client_id", "age_ms", "requests_per_second", "bytes_in_per_second", "bytes_out_per_second", "loop_share", "slowed")
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    BYTES_IN_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    BYTES_OUT_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    LOOP_SHARE_FIELD_NUMBER: _ClassVar[int]
+    SLOWED_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    port: str
+    user: str
+    client_id: str
+    age_ms: int
+    requests_per_second: float
+    bytes_in_per_second: float
+    bytes_out_per_second: float
+    loop_share: float
+    slowed: bool
+    def __init__(self, address: _Optional[str] = ..., port: _Optional[str] = ..., user: _Optional[str] = ..., client_id: _Optional[str] = ..., age_ms: _Optional[int] = ..., requests_per_second: _Optional[float] = ..., bytes_in_per_second: _Optional[float] = ..., bytes_out_per_second: _Optional[float] = ..., loop_share: _Optional[float] = ..., slowed: bool = ...) -> None: ...

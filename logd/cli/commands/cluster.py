@@ -71,6 +71,39 @@ def nodes(ctx: typer.Context) -> None:
     tell_no_quorum(invocation, found)
 
 
+CLIENTS_HELP = """List the client connections of all ports, the loudest first.
+
+LOOP% is the part of the last seconds that the node's event loop has worked for a connection.
+SLOWED says that it was over its share, and has waited for quieter ones.
+
+\b
+Examples:
+  logd cluster clients                    the 20 loudest of all nodes
+  logd cluster clients --node 2 -n 5
+  logd cluster clients --limit 0 -F json  every connection
+"""
+
+
+@app.command("clients", cls=Command, help=CLIENTS_HELP)
+def clients(
+    ctx: typer.Context,
+    node: Annotated[
+        int | None,
+        typer.Option("--node", metavar="ID", min=0, help="Only this one.", autocompletion=node_ids),
+    ] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", "-n", metavar="N", min=0, help="At most so many; 0: all.")
+    ] = 20,
+) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views.client_view import emit_clients
+
+    invocation = invocation_of(ctx)
+    with open_admin(invocation) as admin:
+        found = admin.list_clients(node, limit=limit)
+    emit_clients(invocation, found)
+
+
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
 
 A release can join the cluster if it reads the level. An upgrade leaves the level as it is, so that

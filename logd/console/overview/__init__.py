@@ -1,9 +1,10 @@
-"""The pages about the cluster as a whole: `/` and `/cluster`."""
+"""The pages about the cluster as a whole: `/`, `/cluster` and `/cluster/clients`."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from logd.console.overview.clients import clients
 from logd.console.overview.cluster import cluster
 from logd.console.overview.home import home
 from logd.console.web import get
@@ -11,4 +12,5 @@ from logd.console.web import get
 ROUTES: Final = [
     get("/", home, live_s=1, in_outage=True),
     get("/cluster", cluster, live_s=2),
+    get("/cluster/clients", clients, live_s=2),
 ]

@@ -42,12 +42,12 @@ class PeerNetwork:
         self._problems: dict[str, str] = {}
         self._probes: dict[str, asyncio.Task[None]] = {}
 
-    def connect(self, address: str) -> Http2Channel:
+    def connect(self, address: str, client_id: str = "") -> Http2Channel:
         security = PLAINTEXT
         if self._store is not None and self._store.settings.peer_ca:
             security = Security(partial(self._certificates, self._store, address))
         transport = Http2Transport(responses=PEER_RESPONSES, security=security, patience=_PATIENCE)
-        return transport.connect(address)
+        return transport.connect(address, client_id)
 
     async def is_refused(self, address: str, *, timeout_ms: float) -> bool:
         try:

@@ -31,6 +31,7 @@ PAGES = {
     f"/queues/emails/jobs/done%20{QUOTED}": True,
     f"/exchanges?exchange={quote(PRINTABLE, safe='')}&key={QUOTED}": True,
     "/cluster": True,
+    "/cluster/clients": True,
     "/login": False,
     f"/groups/no{QUOTED}": True,
 }

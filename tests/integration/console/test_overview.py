@@ -14,6 +14,8 @@ from tests.support.nodes import free_port
 
 #: A node reports these for a moment after its process has stood still.
 PASSING = {"disk_silent", "disk_stalled", "node_fenced", "no_controller"}
+#: The node shares its loop with the test.
+PASSING |= {"loop_saturated"}
 
 
 async def showing(console, path, wanted, **query):

@@ -8,7 +8,7 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from logd.http.exposition import render
+from logd.http.exposition import process_metrics, render
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.observe import METRICS, MetricKind
@@ -88,7 +88,7 @@ async def scrape_of_a_busy_node(cluster):
     node.meters.requests.of("Produce").ok_durations.observe(1_000_000)
     node.meters.requests.of("Produce").failures["NOT_LEADER"] = 1
     await asyncio.sleep(30)
-    return unpaced(render(await watch.snapshot(), {}, "")).body.decode()
+    return unpaced(render(await watch.snapshot(), {}, "", process_metrics())).body.decode()
 
 
 def test_every_panel_shows_something_of_a_real_scrape(tmp_path):

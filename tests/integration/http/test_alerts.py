@@ -99,6 +99,7 @@ FAULTS = [
         _NODE,
         "",
     ),
+    ("LogdLoopIsSaturated", _of_two(loop_busy_seconds_total="0+53x10 590+60x9"), 16, _NODE, ""),
     (
         "LogdCertificateExpires",
         _of_two(tls_certificate_expires_seconds="1210230-60x20"),

@@ -32,7 +32,7 @@ class MemberTransport:
         self._world = world
         self._rng = rng
 
-    def connect(self, address: str) -> MemberChannel:
+    def connect(self, address: str, client_id: str = "") -> MemberChannel:
         return MemberChannel(self._inner.connect(address), self._world, self._rng)
 
 

@@ -134,7 +134,7 @@ class _Alone(SimChannel):
 
 
 class _Transport(SimTransport):
-    def connect(self, address: str) -> SimChannel:
+    def connect(self, address: str, client_id: str = "") -> SimChannel:
         return _Channel(self._network, self._name, address)
 
 

@@ -181,7 +181,7 @@ class MemoryCluster:
 
     # ---- the transport and the operator --------------------------------------------------------
 
-    def connect(self, address: str) -> MemoryChannel:
+    def connect(self, address: str, client_id: str = "") -> MemoryChannel:
         return MemoryChannel(self, address)
 
     async def travel(self) -> None:

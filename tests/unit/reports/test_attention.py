@@ -25,3 +25,9 @@ def found(**said):
 def test_the_time_left_of_a_certificate_is_never_rounded_up(left_ms, words):
     [finding] = found(certificate_end_ms=left_ms)
     assert finding.title == f"The certificate of node 1 expires in {words}"
+
+
+def test_a_saturated_loop_leads_to_its_clients():
+    assert found(busy_share=None) == found(busy_share=0.9) == []
+    [finding] = found(busy_share=0.97)
+    assert "97% busy" in finding.cause and finding.command == "logd cluster clients --node 1"

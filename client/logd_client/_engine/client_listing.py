@@ -1,0 +1,79 @@
+"""Asks nodes for their client connections, and merges the answers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+
+from logd_proto.v1 import admin_pb2
+from logd_wire.errors import AuthError, ErrorCode, LogdError, NetworkError, TimeoutError
+
+from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
+from logd_client._transport import methods
+from logd_client.connection_values import ClientListing, ConnectionInfo, NodeLoad
+
+_Answer = admin_pb2.ListClientsResponse | LogdError
+
+
+async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> ClientListing:
+    """Fenced nodes are asked too: their clients may be why they are fenced."""
+    await cluster.refresh(())
+    node_ids = sorted(cluster.metadata.nodes) if node_id is None else [node_id]
+    answers = await asyncio.gather(*(_ask(cluster, each, limit) for each in node_ids))
+    errors = [each for each in answers if isinstance(each, LogdError)]
+    for error in errors:
+        if isinstance(error, AuthError):
+            raise error
+    if errors and len(errors) == len(answers):
+        raise errors[0]
+    nodes: list[NodeLoad] = []
+    found: list[ConnectionInfo] = []
+    for asked, answer in zip(node_ids, answers, strict=True):
+        if isinstance(answer, LogdError):
+            nodes.append(NodeLoad(asked, problem=answer.message))
+        else:
+            nodes.append(NodeLoad(asked, answer.total, answer.busy_share))
+            found += _connections(asked, answer)
+    found.sort(key=lambda each: each.loop_share, reverse=True)
+    return ClientListing(tuple(nodes), tuple(found[: limit or None]))
+
+
+async def _ask(cluster: Cluster, node_id: int, limit: int) -> _Answer:
+    request = admin_pb2.ListClientsRequest(limit=limit)
+    timeout_ms = min(ASK_TIMEOUT_MS, cluster.config.request_timeout_ms)
+    try:
+        answer: _Answer = await cluster.ask_node(
+            node_id, methods.LIST_CLIENTS, request, timeout_ms=timeout_ms
+        )
+    except (NetworkError, TimeoutError) as error:
+        return NetworkError(
+            f"node {node_id} does not answer: {error.message}",
+            hint="`logd cluster nodes` shows its state",
+            broker=error.broker,
+        )
+    except LogdError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            return error
+        return LogdError(
+            f"node {node_id} runs an older release, which does not list its clients",
+            hint="upgrade it",
+            code=error.code,
+        )
+    return answer
+
+
+def _connections(node_id: int, answer: admin_pb2.ListClientsResponse) -> Iterator[ConnectionInfo]:
+    for each in answer.connections:
+        yield ConnectionInfo(
+            node_id=node_id,
+            address=each.address,
+            port=each.port,
+            user=each.user,
+            client_id=each.client_id,
+            age_ms=each.age_ms,
+            requests_per_second=each.requests_per_second,
+            bytes_in_per_second=each.bytes_in_per_second,
+            bytes_out_per_second=each.bytes_out_per_second,
+            loop_share=each.loop_share,
+            slowed=each.slowed,
+        )

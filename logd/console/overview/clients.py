@@ -1,0 +1,26 @@
+"""`/cluster/clients`: the connections that use most of the nodes' loops."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.words import counted
+
+from logd.console.web import Response, Visit
+from logd.reports.clients import connection_count, is_saturated
+
+_ROWS: Final = 100
+
+
+async def clients(visit: Visit) -> Response:
+    """The page, for all nodes or for that of `?node=`."""
+    node_id = visit.integer("node", high=2**31 - 1)
+    found = await visit.admin.list_clients(node_id, limit=_ROWS)
+    return visit.page(
+        "overview/clients.html",
+        found=found,
+        node_id=node_id,
+        total=connection_count(found),
+        counted=counted,
+        is_saturated=is_saturated,
+    )
