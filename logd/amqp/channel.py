@@ -26,7 +26,7 @@ from logd.amqp.transactions import Transactions
 _ANSWERS: Final = frozenset({"basic.ack", "basic.nack", "basic.reject"})
 #: Stands in the backlog for the node's own channel.close.
 _REFUSE: Final = "refuse"
-_COMMANDS_PER_TURN: Final = 256
+_COMMANDS_PER_TURN: Final = 128
 
 
 class _State(Enum):
@@ -125,8 +125,9 @@ class Channel:
             if not self._backlog:
                 break
             name, arguments, size = self._backlog.popleft()
+            self._session.backlog_moves = True
             continuation = self._start(name, arguments)
-        self._worker = None
+        self._worker, self._session.backlog_moves = None, False
         self._leave_if_closed()
         self._session.regulate()
 

@@ -153,6 +153,9 @@ class Connection:
         if session is not None and not session.is_ending:
             unfinished = self._assembler.held + session.transaction_bytes
             waiting = session.large_backlog_bytes
+            holds = unfinished or session.backlog_bytes or edge.unfinished.total
+            if not (holds or self.wire.paused or self.wire.has_unread_replies):
+                return
         for_large = BATCH_BYTES_MAX if self._assembler.has_large else 0
         if unfinished > limits.produce_bytes_per_connection + for_large:
             text = (
@@ -169,7 +172,8 @@ class Connection:
         if session is None or session.is_ending:
             self.wire.set_reading(reading=True)
             return
-        is_tight = edge.backlog_bytes > limits.produce_bytes // 2
+        # Reading far ahead only serves to find acks and other channels behind a stuck backlog.
+        is_tight = session.backlog_moves or edge.backlog_bytes > limits.produce_bytes // 2
         most = SMALL_BYTES if is_tight else limits.produce_bytes_per_connection // 4
         has_room = session.backlog_bytes <= most and edge.unfinished.may_read(self._set_reading)
         self.wire.set_reading(reading=has_room and not self.wire.has_unread_replies)
@@ -187,6 +191,9 @@ class Connection:
         if low_on:
             text = f"the AMQP connection from {self._who} is blocked: a queue is low on {low_on}"
             self._edge.warn((self._host, low_on), text)
+            if self._session:
+                self._session.backlog_moves = False
+                self._set_reading()
         if self._session and "connection.blocked" in self._session.negotiated.capabilities:
             method = (
                 ("connection.blocked", f"low on {low_on}") if low_on else ("connection.unblocked",)
@@ -261,6 +268,9 @@ class Connection:
                 self.wire.abort()
             return
         self._note_activity(now_ms)
+        if self._session:
+            # The next sweep reads on, unless the backlog has advanced by then.
+            self._session.backlog_moves = False
         heartbeat_ms = self._session.negotiated.heartbeat_s * 1000 if self._session else 0
         if stall := self._stall(now_ms, heartbeat_ms):
             self.fail(stall)

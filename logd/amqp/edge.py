@@ -71,6 +71,10 @@ class Session:
     backlog_bytes: int = 0
     #: Of those, the large messages. They keep their place in `AmqpEdge.unfinished`.
     large_backlog_bytes: int = 0
+    #: Whether a backlog has advanced since the last sweep, and no queue has run out of room since.
+    backlog_moves: bool = False
+    #: Copies of messages for further queues, since a publish has last let the loop go on.
+    copies: int = 0
     transaction_bytes: int = 0
     subscriptions: int = 0
     gets: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_GETS_MAX))

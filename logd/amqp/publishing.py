@@ -35,6 +35,7 @@ from logd.model.messages import Message, to_message
 from logd.node.messages import RoutedMessage
 
 PUBLISH_ID: Final = methods.id_of(methods.PUBLISH)
+COPIES_PER_STEP: Final = 2_000
 
 
 class Publishing:
@@ -105,7 +106,16 @@ class Publishing:
             self._count(1)
             if not self._messages.try_send(routed):
                 return self._context.unless_abandoned(self._messages.send([routed]))
-        return None
+        return self._after_fanout(len(routed.queues) - 1) if len(routed.queues) > 1 else None
+
+    def _after_fanout(self, copies: int) -> Continuation | None:
+        """Let the loop go on after many copies: the size of a read does not bound them."""
+        session = self._session
+        session.copies += copies
+        if session.copies < COPIES_PER_STEP:
+            return None
+        session.copies, session.backlog_moves = 0, True
+        return asyncio.sleep(0)
 
     def _checked_properties(self, properties: bytes, handling: Handling) -> bytes:
         """Check `user_id`, and fill in the address of direct reply-to."""
@@ -181,7 +191,10 @@ class Publishing:
     def _confirm(self, numbers: list[int]) -> None:
         """One ack covers the ascending `numbers` up to the first message that is still open."""
         channel, reply = self._context.number, self._session.wire.reply
-        covered = bisect(numbers, next(iter(self._unconfirmed), numbers[-1]))
+        if not self._unconfirmed:
+            reply(methods.ack(channel, numbers[-1], len(numbers) > 1))
+            return
+        covered = bisect(numbers, next(iter(self._unconfirmed)))
         if covered:
             reply(methods.ack(channel, numbers[covered - 1], covered > 1))
         for number in numbers[covered:]:
