@@ -12,7 +12,7 @@ class _Awaited(Parcel):
 
 def send_record(messages, queue, record, sender):
     """Returns a future of the error, which is None once the record is committed."""
-    parcel = _Awaited(sender, [record])
+    parcel = _Awaited([sender], [record])
     parcel.result = asyncio.get_running_loop().create_future()
     messages.send([queue.queue_id], parcel)
     return parcel.result

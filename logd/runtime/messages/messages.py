@@ -28,7 +28,7 @@ from logd.runtime.messages.expiry import QueueExpiry
 from logd.runtime.messages.forwarder import Forwarder
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.memory import MemoryQueue, sized_records
-from logd.runtime.messages.outbox import NewProducer, Outbox, Parcel
+from logd.runtime.messages.outbox import NewProducer, Outbox, Parcel, Sender
 from logd.runtime.messages.relay import QueueGoneError, Relay
 from logd.runtime.messages.relay_server import serve_relay
 from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
@@ -102,6 +102,16 @@ class Messages:
                     queue_id, self._relay, self._new_producer, self._appends, self._encoder
                 )
             outboxes[queue_id].add(parcel)
+
+    def open_parcel(self, queue_id: bytes) -> Parcel | None:
+        """The parcel that a message to this queue may join, if both have the same queues."""
+        outbox = self._outboxes.get(queue_id)
+        return outbox.open_parcel() if outbox else None
+
+    def last_parcel(self, queue_id: bytes, sender: Sender) -> Parcel | None:
+        """The sender's last parcel that this queue has not answered."""
+        outbox = self._outboxes.get(queue_id)
+        return outbox.last_parcel(sender) if outbox else None
 
     async def counts(self, queue: QueueRef) -> Done:
         """Waiting messages and consumers, after all that this node's clients have answered."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -49,7 +49,7 @@ _MAYBE_APPENDED: Final = (ErrorCode.OUTCOME_UNKNOWN, ErrorCode.NOT_ENOUGH_REPLIC
 
 
 class Sender(Protocol):
-    """The client from which parcels come."""
+    """A client whose messages are in a parcel."""
 
     def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
         """Messages of this sender wait for room on a disk or in memory, or no longer."""
@@ -57,15 +57,19 @@ class Sender(Protocol):
 
 
 class Parcel(ABC):
-    """Consecutive messages of one sender to the same queues, and the receiver of their results."""
+    """Consecutive messages to the same queues, and the receiver of their results."""
 
-    __slots__ = ("is_taken", "records", "sender", "together")
+    __slots__ = ("is_open", "is_taken", "records", "senders", "together")
 
-    def __init__(self, sender: Sender, records: list[WireRecord], together: bool = False) -> None:
-        self.sender = sender
-        #: The sender may add more until a queue has taken the parcel into a batch.
+    def __init__(
+        self, senders: Collection[Sender], records: list[WireRecord], *, together: bool = False
+    ) -> None:
+        self.senders = senders
         self.records = records
+        #: Whether a queue has taken it into a batch.
         self.is_taken = False
+        #: Whether messages may join: it is not taken, and is the last parcel of all its queues.
+        self.is_open = not together
         #: Its messages get a batch of their own, up to 1 MiB.
         self.together = together
 
@@ -126,11 +130,23 @@ class Outbox:
         self._producer_id, self._epoch, self._sequence = -1, EPOCH_MAX + 1, 0
         self._blocked: dict[Sender, None] = {}
 
+    def open_parcel(self) -> Parcel | None:
+        waiting = self._waiting
+        return waiting[-1] if waiting and waiting[-1].is_open else None
+
+    def last_parcel(self, sender: Sender) -> Parcel | None:
+        return next((each for each in reversed(self._waiting) if sender in each.senders), None)
+
     def add(self, parcel: Parcel) -> None:
+        if self._waiting:
+            self._waiting[-1].is_open = False
         self._waiting.append(parcel)
         if not self._is_busy:
             self._is_busy = True
-            self._agenda.add(parcel.sender, self._begin)
+            self._begin_soon()
+
+    def _begin_soon(self) -> None:
+        self._agenda.add(next(iter(self._waiting[0].senders)), self._begin)
 
     def _begin(self, at_most: int = BATCH_RECORDS_MAX) -> int:
         """Send the next batch, and return how many messages it has."""
@@ -154,14 +170,15 @@ class Outbox:
         """
         parcels = iter(self._waiting)
         first = next(parcels)
-        is_behind, first.is_taken = first.is_taken and not self._is_cut, True
+        is_behind = first.is_taken and not self._is_cut
+        first.is_taken, first.is_open = True, False
         records = first.records[self._answered : self._answered + at_most]
         for parcel in () if first.together else parcels:
             if parcel.together or len(records) >= BATCH_MESSAGES:
                 break
             if is_behind and not parcel.is_taken:
                 break
-            parcel.is_taken = True
+            parcel.is_taken, parcel.is_open = True, False
             records += parcel.records
         del records[at_most:]
         return records
@@ -261,7 +278,7 @@ class Outbox:
         return isinstance(error, StorageFullError)
 
     def _block(self) -> None:
-        for sender in dict.fromkeys(parcel.sender for parcel in self._waiting):
+        for sender in dict.fromkeys(each for parcel in self._waiting for each in parcel.senders):
             if sender not in self._blocked:
                 self._blocked[sender] = None
                 sender.blocked(self._queue_id, True)
@@ -273,7 +290,7 @@ class Outbox:
         while count:
             parcel, start = waiting[0], self._answered
             # One that is given up may never have been in a batch.
-            parcel.is_taken, end = True, len(parcel.records)
+            parcel.is_open, end = False, len(parcel.records)
             if start + count < end:
                 end = self._answered = start + count
             else:
@@ -283,7 +300,7 @@ class Outbox:
             parcel.sent(self._queue_id, start, end, error)
         self._is_busy = bool(waiting)
         if waiting:
-            self._agenda.add(waiting[0].sender, self._begin)
+            self._begin_soon()
 
 
 def _fitting(error: LogdError, count: int) -> int:
