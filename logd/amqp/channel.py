@@ -72,7 +72,8 @@ class Channel:
         if self._worker is None or (name in _ANSWERS and not self._barriers):
             if continuation := self._start(name, arguments):
                 self._count(name, size, 1)
-                self._worker = asyncio.create_task(self._work(name, size, continuation))
+                work = self._session.share.run(self._work, name, size, continuation)
+                self._worker = asyncio.create_task(work)
         else:
             self._count(name, size, 1)
             self._backlog.append((name, arguments, size))

@@ -86,7 +86,7 @@ class Connection:
             self._assembler.frame_max = negotiated.frame_max
             messages = self._edge.services.messages.session(negotiated.login.caller, self)
             self._session = Session(
-                self._edge, self.wire, negotiated, messages, self.fail, self.regulate
+                self._edge, self.wire, self.share, negotiated, messages, self.fail, self.regulate
             )
             self._assembler.usual_bytes = min(MIB, self._edge.limits.amqp_message_bytes)
             self._assembler.body_bytes_max = messages.body_bytes_max

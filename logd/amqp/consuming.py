@@ -162,7 +162,7 @@ class Consuming:
         self._context.reply("basic.consume-ok", source.tag, unless=no_wait)
         if self._delivers:
             self._consumers[source.tag] = source
-            self._tasks[source] = asyncio.create_task(self._serve(source))
+            self._tasks[source] = asyncio.create_task(self._session.share.run(self._serve, source))
             self._prefetch.offer()
 
     async def _declare_reply_queue(self, no_ack: bool) -> str:

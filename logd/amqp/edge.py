@@ -23,6 +23,7 @@ from logd.amqp.memory import Unfinished
 from logd.amqp.wire import READ_BYTES, Wire
 from logd.model.node_config import LimitsSection
 from logd.node.messages import MessageSession
+from logd.node.scheduler import Share
 from logd.node.services import Services
 from logd.node.tcp_listener import Warnings
 from logd.runtime.ports import Clock
@@ -62,6 +63,7 @@ class Session:
 
     edge: AmqpEdge
     wire: Wire
+    share: Share
     negotiated: Negotiated
     messages: MessageSession
     #: Closes the connection.

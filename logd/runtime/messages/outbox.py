@@ -43,7 +43,7 @@ NewProducer = Callable[[], Awaitable[tuple[int, int]]]
 
 BATCH_BYTES: Final = 256 * KIB
 #: A batch with so many messages takes no further parcel, which bounds the step that makes it.
-BATCH_MESSAGES: Final = 2_000
+BATCH_MESSAGES: Final = 1_000
 EPOCH_MAX: Final = 2**15 - 1
 _MAYBE_APPENDED: Final = (ErrorCode.OUTCOME_UNKNOWN, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 

@@ -42,7 +42,7 @@ _HEARTBEAT_MS: Final = 2_000
 #: Leases beyond those that have arrived. A client that does not read leaves the rest to others.
 _AHEAD_MAX: Final = 4_000
 #: The most that one `receive` returns, which bounds a step of its caller.
-RECEIVED_MAX: Final = 400
+RECEIVED_MAX: Final = 256
 #: Acks wait so long for others while their client holds so many messages, and four times theirs.
 _LINGER_S: Final = 0.01
 _LINGER_HELD_MIN: Final = 64

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import itertools
 import random
 
 import pika.spec
@@ -60,3 +61,17 @@ def test_pika_reads_and_writes_every_method_alike():
         twin = pika.spec.methods[class_id << 16 | method_id]().decode(payload, 4)
         assert twin.NAME.lower() == name.replace("-", "")
         assert methods.decode(payload[:4] + b"".join(twin.encode())) == (name, arguments)
+
+
+def test_a_message_that_arrives_whole_is_read_as_it_is_frame_by_frame():
+    message = publishing("q", b"body", properties=b"\x10\0\2")
+    for at, value in itertools.product(range(len(message)), (0, 1, 2, 3, 13, 206, 255)):
+        data = message[:at] + bytes([value]) + message[at + 1 :] + message
+        assert parse(data, len(data)) == parse(data, 1)
+
+
+def test_consecutive_acks_of_a_channel_are_one_command():
+    acks = [(1, 10, False), (1, 2**63, False), (2, 3, False), (2, 4, True), (2, 5, False)]
+    commands, _ = parse(b"".join(methods.ack(*each) for each in acks), 1_000)
+    assert [(each[0], *each[2]) for each in commands] == [(1, [10, 2**63], False), *acks[2:]]
+    assert parse(methods.ack(10, 1, False) * 2, 1_000) == 530
