@@ -23,7 +23,7 @@ from logd.kafka.fetch_table import FetchTable, Listing, Row
 from logd.kafka.framing import Header, encode_response
 from logd.kafka.leaders import name_leader
 from logd.kafka.primitives import COPIED_BYTES_MAX, INT32, encoded_length
-from logd.runtime.records.fetch_once import News
+from logd.runtime.records.fetch_positions import News
 
 #: The epochs of a full request that asks for a session, and of one that does not.
 _INITIAL_EPOCH: Final = 0
@@ -66,7 +66,6 @@ class _Fetching:
         self._begun_ns, now_ms = self._now_ns(), clock.monotonic_ms()
         self._correlation_id, session_id, epoch, body = self._requests.read(frame)
         self._session.count_requests(1, self._requests.client_id)
-        self._poller.check_count(body.entries_count)
         listing: Listing | None = None
         if epoch in (_INITIAL_EPOCH, _FINAL_EPOCH):
             listing = self._begin(epoch, body)
@@ -150,6 +149,13 @@ def _topics(
 
     Returns the count of topics and their bytes. A refusal may add fields to `response`.
     """
+    if len(news) == 1:
+        [(row, result)] = news.items()
+        is_plain = isinstance(result, bytes) and len(result) <= COPIED_BYTES_MAX and not row.aborted
+        if is_plain and (listing is None or listing == [(row.topic, [row])]):
+            offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
+            row.answer, topic = _shared_topic(form, row.topic, offsets, result)
+            return 1, [topic]
     #: The answers that rows keep after this response, and the records that are not copied.
     later: list[tuple[Row, bytes]] = []
     large: dict[Row, bytes] = {}
@@ -186,6 +192,15 @@ def _shared_answers(
     """A partition's answer without its records, and with them."""
     head, length = form.answer_head(*offsets), encoded_length(INT32, len(records), form.flexible)
     return head + form.no_records, b"".join((head, length, records, form.tags))
+
+
+@lru_cache(maxsize=64)
+def _shared_topic(
+    form: Form, topic: str | bytes, offsets: tuple[int, int, int, int], records: bytes
+) -> tuple[bytes, bytes]:
+    """The same, with the second as the only answer of its topic."""
+    idle, answer = _shared_answers(form, offsets, records)
+    return idle, b"".join((form.topic_head(topic, 1), answer, form.tags))
 
 
 def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[bytes]:

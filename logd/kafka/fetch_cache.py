@@ -35,6 +35,9 @@ class FetchCache:
 
     def admit(self, owner: Evictable, size: int, now_ms: int) -> bool:
         """Whether `owner` may keep `size` entries after the request that it begins."""
+        if self._sizes.get(owner) == size:
+            self._idle.pop(owner, None)
+            return True
         self.remove(owner)
         while self.entries + size > self.entries_max:
             oldest, since_ms = next(iter(self._idle.items()), (owner, now_ms))

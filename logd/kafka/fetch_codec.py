@@ -58,6 +58,7 @@ class Form:
         answers = FETCH.sides["response"].named("responses").named("partitions")
         #: Encodes any answer from its fields.
         self.answer = Codec(answers.element, version, flexible).encode
+        self._one = encoded_length(INT32, 1, flexible)
         #: Size, correlation id, no throttling, no error, and the session id.
         self._frame_head = Struct(f">ii{flexible + 6}xi")
         self._frame_head_size = self._frame_head.size - 6 * (version < FIRST_VERSION_WITH_SESSIONS)
@@ -94,9 +95,12 @@ class Form:
         self, correlation_id: int, session_id: int, topics: int, parts: list[bytes]
     ) -> list[Buffer]:
         """A response without an error or endpoints, around the encoded `parts` of its topics."""
-        count, head_size = encoded_length(INT32, topics, self.flexible), self._frame_head_size
-        size = head_size - INT32.size + len(count) + sum(map(len, parts)) + self.flexible
-        head = self._frame_head.pack(size, correlation_id, session_id)[:head_size] + count
+        count = self._one if topics == 1 else encoded_length(INT32, topics, self.flexible)
+        size = len(parts[0]) if len(parts) == 1 else sum(map(len, parts))
+        size += self._frame_head_size - INT32.size + len(count) + self.flexible
+        head = (
+            self._frame_head.pack(size, correlation_id, session_id)[: self._frame_head_size] + count
+        )
         if len(parts) == 1:
             return [b"".join((head, parts[0], self.tags))]
         last = parts[-1] + self.tags

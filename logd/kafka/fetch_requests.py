@@ -20,7 +20,8 @@ from logd.kafka.fetch_codec import (
 )
 from logd.kafka.framing import decode_request
 from logd.kafka.primitives import INT32
-from logd.runtime.records.fetch_once import Terms
+from logd.node.poller import Poller
+from logd.runtime.records.fetch_positions import Terms
 
 #: Larger requests name many partitions, and are seldom equal.
 _SHARED_BYTES_MAX: Final = 1_024
@@ -38,7 +39,6 @@ class Body(NamedTuple):
     form: Form
     terms: Terms
     topics: Sequence[Asked]
-    entries_count: int
     forgotten: Sequence[tuple[str | bytes, Sequence[int]]]
 
 
@@ -53,7 +53,7 @@ class RequestReader:
         self._body_at = self._session_at = 0
 
     def read(self, frame: Buffer) -> tuple[int, int, int, Body]:
-        """Correlation id, session id, session epoch and body. Raises MalformedError."""
+        """Correlation id, session id, session epoch and body. Raises LogdError."""
         version, correlation_id, size = _HEADER.unpack_from(frame)
         body_at, at = self._body_at, self._session_at
         if (
@@ -89,7 +89,8 @@ def _body(version: int, request: Fields) -> Body:
     for topic in request["topics"]:
         topics.append((topic[form.naming], topic["partitions"]))
         count += len(topic["partitions"])
+    Poller.check_count(count)
     if forgotten := request["forgotten_topics_data"] or ():
         forgotten = [(topic[form.naming], topic["partitions"]) for topic in forgotten]
     terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)
-    return Body(form, terms, topics, count, forgotten)
+    return Body(form, terms, topics, forgotten)

@@ -16,7 +16,7 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.kafka.fetch_codec import Asked, Form
 from logd.node.poller import Poller
-from logd.runtime.records.fetch_once import Position
+from logd.runtime.records.fetch_positions import Position
 
 
 class Row(Position):
@@ -50,6 +50,10 @@ class FetchTable:
 
     def replace(self, topics: Sequence[Asked]) -> Listing:
         """Follow a full request. A partition that it names twice is listed once."""
+        if len(topics) == 1 == len(topics[0][1]):
+            row = self._put(topics[0][0], topics[0][1][0])
+            if len(self._poller.positions) == 1:
+                return [(row.topic, [row])]
         listing: Listing = []
         named: set[Row] = set()
         entries_count = 0

@@ -17,7 +17,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import check_count
 from logd.runtime.ports import Clock
-from logd.runtime.records.fetch_once import Done, News, Position, Terms
+from logd.runtime.records.fetch_positions import Done, News, Position, Terms
 from logd.runtime.records.fetch_session import SUBSCRIPTIONS_MAX
 from logd.runtime.records.partition import Partition
 
@@ -81,7 +81,11 @@ class Poller:
         """
         if terms.max_wait_ms > limits.FETCH_WAIT_MS_MAX:
             terms = terms._replace(max_wait_ms=limits.FETCH_WAIT_MS_MAX)
-        self._start(terms, now_ms, now_ms, partial(self._end, self._follow_cluster(now_ms), done))
+        end = partial(self._end, self._follow_cluster(now_ms), done)
+        if self._fetcher.is_settled:
+            self._fetcher.fetch(self._find, terms, now_ms, end)
+        else:
+            self._start(terms, now_ms, now_ms, end)
 
     def _start(self, terms: Terms, begun_ms: int, now_ms: int, end: Done) -> None:
         allowed, refusals = self._allowed, self._refusals

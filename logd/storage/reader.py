@@ -101,6 +101,11 @@ class LogView:
         """Return about how many bytes lie at and above `offset`, and below the limit."""
         limit = self.written_end_offset if limit_offset is None else limit_offset
         size, segments = 0, self._segments
+        if (
+            segments
+            and (base := segments[-1].base_offset) <= offset < limit <= self.written_end_offset
+        ):
+            return segments[-1].size * (limit - offset) // (self.written_end_offset - base)
         first = max(bisect_right(segments, offset, key=_base_offset) - 1, 0)
         for index in range(first, len(segments)):
             base, end = segments[index].base_offset, self._segment_end(index)

@@ -15,6 +15,7 @@ from tests.sim.groups import test_group_planted as groups
 from tests.sim.queues import test_flow_planted as flows
 from tests.sim.queues import test_queue_planted as queues
 from tests.sim.quorum import test_quorum_planted as quorum
+from tests.sim.readers import test_reader_planted as readers
 from tests.sim.replicas import test_replica_planted as replicas
 from tests.support import (
     admin_mutants,
@@ -64,7 +65,15 @@ def test_the_anchor_is_there_once(table: Table, mutant: Mutant) -> None:
 
 @pytest.mark.parametrize(
     "bug",
-    [*node.BUGS, *groups.BUGS, *queues.BUGS, *flows.BUGS, *quorum.BUGS, *replicas.BUGS],
+    [
+        *node.BUGS,
+        *groups.BUGS,
+        *queues.BUGS,
+        *flows.BUGS,
+        *quorum.BUGS,
+        *readers.BUGS,
+        *replicas.BUGS,
+    ],
     ids=lambda bug: bug.name,
 )
 def test_the_anchor_of_a_simulated_bug_is_there_once(bug) -> None:

@@ -88,19 +88,23 @@ def frame_of(
 
 
 def read_to_end(
-    shared: SharedReads, subscription: Subscription, bytes_max: int
+    shared: SharedReads, partition: Partition, offset: int, committed: bool, bytes_max: int
 ) -> FetchFrame | None:
-    """All that a subscription lacks, if that is something and about `bytes_max` at most."""
-    partition, offset = subscription.partition, subscription.offset
-    view, end = partition.view, partition.readable_end(subscription.committed)
-    if offset >= end or partition.appended_bytes - subscription.seen_bytes > bytes_max:
+    """All that a reader lacks, if that is something and about `bytes_max` at most.
+
+    The frame belongs to no subscription.
+    """
+    view, high_watermark = partition.log.view, partition.high_watermark
+    end = partition.readable_end(committed)
+    if offset >= end or view.size_from(offset, end) > bytes_max:
         return None
     records, next_offset = shared.read(partition, view, offset, bytes_max, end)
     if next_offset != end:
         return None
-    has_aborted = subscription.committed and view.has_aborted
-    aborted = tuple(view.aborted(offset, end)) if has_aborted else ()
-    return frame_of(subscription, records, end, aborted)
+    aborted = tuple(view.aborted(offset, end)) if committed and view.has_aborted else ()
+    start, epoch = view.start_offset, partition.leader_epoch
+    stable_end = end if end < high_watermark else None
+    return FetchFrame(0, None, records, high_watermark, start, end, epoch, stable_end, aborted)
 
 
 def error_frame(subscription_id: int, error: LogdError, offset: int) -> FetchFrame:

@@ -5,7 +5,9 @@
 Positions stay from one fetch to the next, and listen to their partitions. A fetch looks only at
 those that were moved, were notified, or are behind, so an idle partition costs nothing.
 
-A fetch is a generator that `WaitingReaders` resumes. It gets a task only to await a reader thread.
+`WaitingReaders` resumes a fetch. One that had caught up takes the frames of the other readers at
+its places. Any other makes a survey, in the steps of a generator, and gets a task only to await a
+reader thread.
 
 Memory is shared with `fetch_session`, by the same rule: a small reserve is always there, and more
 is borrowed from the node's budget until the response is sent.
@@ -15,101 +17,39 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Generator, Iterator
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
-from logd_wire import iter_headers
 from logd_wire.errors import LogdError
-from logd_wire.isolation import Aborted
 from logd_wire.limits import MIB
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import Account, ByteBudget
+from logd.runtime.records.fetch_frames import FetchFrame, read_to_end
+from logd.runtime.records.fetch_positions import (
+    Done,
+    Find,
+    News,
+    Position,
+    Read,
+    Results,
+    Survey,
+    Terms,
+    read_all,
+    reads_of,
+)
 from logd.runtime.records.fetch_session import (
     RECENT_MS,
     RESERVE_BYTES,
 )
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.shared_reads import SharedReads
 from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
-from logd.storage import LogView, ReadResult
+from logd.storage import ReadResult
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
 STEP_POSITIONS: Final = 128
-
-
-class Position:
-    """Where a client reads one partition: `bytes_max` from `offset` on, or one larger batch."""
-
-    __slots__ = (
-        "aborted",
-        "bytes_max",
-        "high_watermark",
-        "leader_epoch",
-        "listener",
-        "log_start_offset",
-        "number",
-        "offset",
-        "partition",
-        "stable_end",
-        "tail",
-        "topic",
-    )
-
-    listener: Callable[[], None]
-
-    def __init__(self, topic: str | bytes, number: int) -> None:
-        #: A name or an id.
-        self.topic = topic
-        self.number = number
-        self.offset = self.bytes_max = 0
-        #: -1: any.
-        self.leader_epoch = -1
-        #: What the client was told last; -1: nothing, or a refusal.
-        self.high_watermark = self.stable_end = self.log_start_offset = -1
-        #: For a `read_committed` reader: the aborted transactions among the records read last.
-        self.aborted: tuple[Aborted, ...] = ()
-        #: The partition that it listens to.
-        self.partition: Partition | None = None
-        #: What lies at and above it was committed after the last look.
-        self.tail: float = math.inf
-
-
-#: The positions with records, a refusal, or new offsets alone (b"").
-News = dict[Position, bytes | LogdError]
-#: Raises LogdError.
-Find = Callable[[Position], Partition]
-#: Takes the result of a fetch, or a defect.
-Done = Callable[[News | Exception], None]
-#: A read for any thread: the position, its partition and log, and the readable end.
-_Read = tuple[Position, Partition, LogView, int]
-_Results = dict[Position, ReadResult | LogdError]
-
-
-class Terms(NamedTuple):
-    """What a fetch asks of all its positions together."""
-
-    min_bytes: int
-    max_wait_ms: int
-    bytes_max: int
-    read_committed: bool = False
-
-
-class _Survey:
-    """What one fetch has found at the positions that it looked at, in the order of their turns."""
-
-    __slots__ = ("available", "is_new", "is_refused", "read_committed", "sizes")
-
-    def __init__(self, read_committed: bool) -> None:
-        self.read_committed = read_committed
-        #: An estimate of the committed bytes, 0 only if there are none; or a refusal.
-        self.sizes: dict[Position, int | LogdError] = {}
-        self.available = 0
-        self.is_refused = False
-        #: Whether all of it was committed after the fetch before.
-        self.is_new = True
 
 
 class OnceFetcher:
@@ -129,7 +69,10 @@ class OnceFetcher:
         self._touched: dict[Position, None] = {}
         #: Refused, or below the readable end. The least recently served comes first.
         self._behind: dict[Position, None] = {}
-        #: The rest of the fetch under way: first its steps, then perhaps a task.
+        #: Whether `find` has accepted every position, and none has jumped or needs a new check.
+        self.is_settled = False
+        self._request: tuple[Find, Terms, Done] | None = None
+        #: The rest of a fetch that needs a survey: first its steps, then perhaps a task.
         self._steps: Iterator[None] | None = None
         self._task: asyncio.Task[None] | None = None
         #: Whether it waits for news, and is not queued.
@@ -150,6 +93,7 @@ class OnceFetcher:
             self._behind.pop(position, None)
         else:
             self.positions[position] = self._touched[position] = None
+            self.is_settled = False
 
     def forget(self, position: Position) -> None:
         del self.positions[position]
@@ -160,6 +104,7 @@ class OnceFetcher:
     def touch_all(self) -> None:
         """Have the next fetch look at every position."""
         self._touched.update(self.positions)
+        self.is_settled = False
 
     def pending(self) -> dict[Position, None]:
         """The positions that the next fetch looks at first."""
@@ -167,16 +112,28 @@ class OnceFetcher:
 
     def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
         """Call `done` once, now or later. The caller calls `sent` afterwards."""
-        self._touched = self._behind | self._touched
-        self._steps = steps = self._serve(find, terms, now_ms, done)
-        next(steps, None)
+        self._request, self._steps = (find, terms, done), None
+        if terms.max_wait_ms > 0:
+            self._wait_ms = terms.max_wait_ms
+            self._readers.set_deadline(self._expire, now_ms, terms.max_wait_ms)
+        if self._behind:
+            self._touched = self._behind | self._touched
+        elif self.is_settled and terms.min_bytes == 1 and self._wait_ms:
+            if not self._touched:
+                self._is_waiting = True
+                return
+            if now_ms - self._looked_ms <= RECENT_MS:
+                self._queue(next(iter(self._touched)).partition)
+                return
+        self._steps = self._serve(find, terms, now_ms, done)
+        self._resume()
 
     def cancel(self) -> None:
         """End the fetch under way without a result, and give back its memory."""
         self._stop_waiting()
         if self._task is not None:
             self._task.cancel()
-        self._steps = self._task = None
+        self._request = self._steps = self._task = None
         self.sent()
 
     def sent(self) -> None:
@@ -209,8 +166,65 @@ class OnceFetcher:
         self._readers.queue(cause, self._resume)
 
     def _resume(self) -> None:
-        if self._steps is not None:
+        if self._request is None:
+            return
+        find, terms, done = self._request
+        try:
+            if self._steps is None:
+                self._looked_ms = self._readers.now_ms
+                if frames := self._fresh_frames(find, terms):
+                    self._stop_waiting()
+                    done(self._tell(frames, terms.read_committed))
+                    return
+                self._steps = self._serve(find, terms, self._looked_ms, done)
             next(self._steps, None)
+        except Exception as error:
+            done(error)
+
+    def _fresh_frames(
+        self, find: Find, terms: Terms
+    ) -> list[tuple[Position, Partition, FetchFrame]]:
+        """The piece's frames for all touched positions, or none if one of them needs a survey."""
+        readers, frames = self._readers, []
+        if len(self._touched) > STEP_POSITIONS:
+            return []
+        left = room = min(terms.bytes_max, RESERVE_BYTES)
+        for position in self._touched:
+            partition = position.partition
+            if partition is None or position.offset < position.tail:
+                return []
+            place = partition, position.offset, terms.read_committed
+            frame = readers.frames.get(place)
+            if frame is None:
+                try:
+                    if find(position) is partition:
+                        frame = read_to_end(readers.reads, *place, left)
+                except LogdError:
+                    return []
+                if frame is None:
+                    return []
+                readers.frames[place] = frame
+            left -= (size := len(frame.records))
+            if (
+                left < 0
+                or size > position.bytes_max
+                or position.leader_epoch not in (-1, frame.leader_epoch)
+            ):
+                return []
+            frames.append((position, partition, frame))
+        readers.work += 2 * len(frames) + (room - left) // BYTES_PER_WORK
+        return frames
+
+    def _tell(self, frames: list[tuple[Position, Partition, FetchFrame]], committed: bool) -> News:
+        news: News = {}
+        for position, partition, frame in frames:
+            _, _, records, high_watermark, start, end, _, _, position.aborted = frame
+            position.tail = position.high_watermark = high_watermark
+            position.stable_end = end if committed else partition.readable_end(True)
+            position.log_start_offset, news[position] = start, records
+            partition.traffic.fetched(end - position.offset, len(records))
+        self._behind, self._touched = self._touched, {}
+        return news
 
     def _stop_waiting(self) -> None:
         self._is_waiting = False
@@ -219,47 +233,41 @@ class OnceFetcher:
             self._wait_ms = 0
 
     def _serve(self, find: Find, terms: Terms, now_ms: int, done: Done) -> Iterator[None]:
-        min_bytes, max_wait_ms, bytes_max, read_committed = terms
+        min_bytes, _, bytes_max, read_committed = terms
         bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
         min_bytes = min(min_bytes, bytes_max)
-        survey = _Survey(read_committed)
-        try:
+        survey = Survey(read_committed)
+        self.is_settled = True
+        yield from self._look(find, survey)
+        while self._wait_ms and survey.available < min_bytes and not survey.is_refused:
+            self._is_waiting = True
             if self._touched:
-                yield from self._look(find, survey)
-            if max_wait_ms > 0 and survey.available < min_bytes and not survey.is_refused:
-                self._wait_ms = max_wait_ms
-                self._readers.set_deadline(self._expire, now_ms, max_wait_ms)
-                while self._wait_ms and survey.available < min_bytes and not survey.is_refused:
-                    self._is_waiting = True
-                    if self._touched:
-                        self._queue(self)
-                    yield
-                    yield from self._look(find, survey)
-                self._stop_waiting()
-                now_ms = self._clock.monotonic_ms()
-                if min_bytes == 1:
-                    self._looked_ms = now_ms
-            is_fresh = survey.is_new and now_ms - self._looked_ms <= RECENT_MS
-            self._looked_ms, reads, results = now_ms, _reads_of(survey), None
-            if not reads or (is_fresh and survey.available <= RESERVE_BYTES):
-                results = yield from self._read_fresh(reads, bytes_max)
-            if results is None:
-                self._task = asyncio.ensure_future(self._finish(survey, bytes_max, done))
-            else:
-                done(self._news(survey, reads, results))
-        except Exception as error:
-            done(error)
+                self._queue(self)
+            yield
+            now_ms = self._readers.now_ms
+            if min_bytes == 1:
+                self._looked_ms = now_ms
+            yield from self._look(find, survey)
+        self._stop_waiting()
+        is_fresh = survey.is_new and now_ms - self._looked_ms <= RECENT_MS
+        self._looked_ms, reads, results = now_ms, reads_of(survey), None
+        if not reads or (is_fresh and survey.available <= RESERVE_BYTES):
+            results = yield from self._read_fresh(reads, bytes_max)
+        if results is None:
+            self._task = asyncio.ensure_future(self._finish(survey, bytes_max, done))
+        else:
+            done(self._news(survey, reads, results))
 
-    async def _finish(self, survey: _Survey, bytes_max: int, done: Done) -> None:
+    async def _finish(self, survey: Survey, bytes_max: int, done: Done) -> None:
         try:
-            reads = _reads_of(survey)
+            reads = reads_of(survey)
             results = await self._read(reads, bytes_max)
             self._task = None
             done(self._news(survey, reads, results))
         except Exception as error:
             done(error)
 
-    def _look(self, find: Find, survey: _Survey) -> Iterator[None]:
+    def _look(self, find: Find, survey: Survey) -> Iterator[None]:
         touched, self._touched, sizes = self._touched, {}, survey.sizes
         for count, position in enumerate(touched, 1):
             if not count % STEP_POSITIONS:
@@ -270,6 +278,7 @@ class OnceFetcher:
                 partition = find(position)
             except LogdError as error:
                 self._listen(position, None)
+                self.is_settled = False
                 sizes[position], survey.is_refused = error.with_traceback(None), True
                 continue
             if partition is not position.partition:
@@ -288,31 +297,31 @@ class OnceFetcher:
             sizes[position] = size
 
     def _read_fresh(
-        self, reads: list[_Read], bytes_max: int
-    ) -> Generator[None, None, _Results | None]:
+        self, reads: list[Read], bytes_max: int
+    ) -> Generator[None, None, Results | None]:
         """Read on the loop, within the reserve. None: the first batch is larger."""
         readers, room, size = self._readers, min(RESERVE_BYTES, bytes_max), 0
-        results: _Results = {}
+        results: Results = {}
         for at in range(0, len(reads), STEP_POSITIONS):
             if at:
                 self._queue(self)
                 yield
             step = reads[at : at + STEP_POSITIONS]
-            size = _read_all(readers.reads, step, room, results, size)
+            size = read_all(readers.reads, step, room, results, size)
             readers.work += len(step) + size // BYTES_PER_WORK
             if len(results) < at + len(step):
                 break
         return results if size <= RESERVE_BYTES else None
 
-    async def _read(self, reads: list[_Read], bytes_max: int) -> _Results:
+    async def _read(self, reads: list[Read], bytes_max: int) -> Results:
         # A quarter of what is free, so that stalled clients leave some to the others.
         free = self._shared.bytes_max - self._shared.held
         self._borrow(min(bytes_max - RESERVE_BYTES, free // 4))
         while True:
             room = RESERVE_BYTES + self._borrowed
-            results: _Results = {}
+            results: Results = {}
             size = await self._disk.read(
-                partial(_read_all, self._readers.reads, reads, min(room, bytes_max), results, 0)
+                partial(read_all, self._readers.reads, reads, min(room, bytes_max), results, 0)
             )
             if size <= room or self._borrow(size - room):
                 unused = min(max(room - size, 0), self._borrowed)
@@ -331,16 +340,12 @@ class OnceFetcher:
         self._borrowed += count
         return True
 
-    def _news(self, survey: _Survey, reads: list[_Read], results: _Results) -> News:
+    def _news(self, survey: Survey, reads: list[Read], results: Results) -> News:
         """Also notes what the client is told, and whose turn it is next."""
         if survey.read_committed:
             for position, _, view, _ in reads:
                 if isinstance(read := results.get(position), ReadResult):
-                    position.aborted = (
-                        tuple(view.aborted(position.offset, read.next_offset))
-                        if view.has_aborted
-                        else ()
-                    )
+                    position.aborted = view.aborted(position.offset, read.next_offset)
         news: News = {}
         waiting: dict[Position, None] = {}
         served: dict[Position, None] = {}
@@ -364,44 +369,3 @@ class OnceFetcher:
                 news.setdefault(position, b"")
         self._behind = waiting | served
         return news
-
-
-def _reads_of(survey: _Survey) -> list[_Read]:
-    """A leadership may have ended since the look. The next fetch then refuses that position."""
-    return [
-        (position, partition, partition.view, partition.readable_end(survey.read_committed))
-        for position, size in survey.sizes.items()
-        if size and (partition := position.partition) and partition.is_readable
-    ]
-
-
-def _read_all(
-    shared: SharedReads, reads: list[_Read], room: int, results: _Results, size: int
-) -> int:
-    """Add to `results`, which have `size` bytes, until `room` is full; returns their new size.
-
-    Only the first batch may exceed the room.
-    """
-    for position, partition, view, readable_end in reads:
-        bytes_max = max(min(position.bytes_max, room - size), 1)
-        end = max(readable_end, view.start_offset)
-        try:
-            result = shared.read(partition, view, position.offset, bytes_max, end)
-            # Compaction leaves empty batches, and kafkajs advances only by records.
-            while result.next_offset < end and not _has_records(result.records):
-                result = shared.read(partition, view, result.next_offset, bytes_max, end)
-        except LogdError as error:
-            results[position] = error
-            continue
-        count = len(result.records)
-        if size and size + count > room:
-            break
-        results[position] = result
-        size += count
-        if room - size < count:
-            break
-    return size
-
-
-def _has_records(batches: bytes) -> bool:
-    return any(header.records_count for _, header in iter_headers(batches))

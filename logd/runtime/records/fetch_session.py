@@ -208,14 +208,17 @@ class FetchSession:
         readers, frames = self._readers, []
         left = room = min(self._credit, self._frame_bytes_max, RECENT_BYTES_MAX)
         for item in self._touched.values():
-            if not item.caught_up or left <= 0:
+            if (
+                not item.caught_up
+                or item.partition.appended_bytes - item.seen_bytes > RECENT_BYTES_MAX
+            ):
                 break
             place = item.partition, item.offset, item.committed
             frame = readers.frames.get(place)
             if frame is None:
                 try:
                     self._check(item.partition)
-                    frame = read_to_end(readers.reads, item, RECENT_BYTES_MAX)
+                    frame = read_to_end(readers.reads, *place, RECENT_BYTES_MAX)
                 except LogdError:
                     break
                 if frame is None:

@@ -34,6 +34,8 @@ class WaitingReaders:
         self.reads = SharedReads()
         #: What the current piece has done. Readers add to it.
         self.work = 0
+        #: When it began.
+        self.now_ms = 0
         #: The frames of the current piece, by partition, offset and `read_committed`. A piece is
         #: one callback, so no leadership or offset changes during it.
         self.frames: dict[tuple[Partition, int, bool], FetchFrame] = {}
@@ -53,7 +55,7 @@ class WaitingReaders:
         line.append(resume)
 
     def _serve_piece(self) -> None:
-        lines, self.work = self._lines, 0
+        lines, self.work, self.now_ms = self._lines, 0, self._clock.monotonic_ms()
         try:
             while lines and self.work < PIECE_WORK:
                 cause = next(iter(lines))

@@ -41,7 +41,7 @@ BUGS = (
         "streams share a frame across isolation levels",
         SESSION,
         "item.offset, item.committed",
-        "item.offset",
+        "item.offset, False",
         "revoke",
         "early-read: grpc|wrong-aborts: grpc",
     ),
@@ -106,7 +106,7 @@ BUGS = (
     Bug(
         "a push names no aborted transaction",
         FRAMES,
-        "subscription.committed and view.has_aborted",
+        "committed and view.has_aborted",
         "False",
         "revoke",
         "wrong-aborts: grpc",
@@ -121,7 +121,7 @@ BUGS = (
     ),
     Bug(
         "a fetch reads what may be truncated",
-        ONCE,
+        "logd/runtime/records/fetch_positions.py",
         "end = max(readable_end, view.start_offset)",
         "end = view.written_end_offset if readable_end == partition.high_watermark "
         "else readable_end",
@@ -143,6 +143,30 @@ BUGS = (
         "pass",
         "revoke",
         "starved: kafka",
+    ),
+    Bug(
+        "fetches share a frame across limits",
+        ONCE,
+        "or size > position.bytes_max",
+        "",
+        "revoke",
+        "over-limit: kafka",
+    ),
+    Bug(
+        "fetches share a frame across isolation levels",
+        ONCE,
+        "position.offset, terms.read_committed",
+        "position.offset, False",
+        "revoke",
+        "early-read: kafka",
+    ),
+    Bug(
+        "a fetch takes a frame before its new check",
+        ONCE,
+        "update(self.positions)\n        self.is_settled = False",
+        "update(self.positions)",
+        "revoke",
+        "no-right: kafka|defect",
     ),
 )
 

@@ -1,0 +1,126 @@
+"""The positions of a client that asks for each response, and what is read at them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from logd_wire import iter_headers
+from logd_wire.errors import LogdError
+from logd_wire.isolation import Aborted
+
+from logd.runtime.records.partition import Partition
+from logd.runtime.records.shared_reads import SharedReads
+from logd.storage import LogView, ReadResult
+
+
+class Position:
+    """Where a client reads one partition: `bytes_max` from `offset` on, or one larger batch."""
+
+    __slots__ = (
+        "aborted",
+        "bytes_max",
+        "high_watermark",
+        "leader_epoch",
+        "listener",
+        "log_start_offset",
+        "number",
+        "offset",
+        "partition",
+        "stable_end",
+        "tail",
+        "topic",
+    )
+
+    listener: Callable[[], None]
+
+    def __init__(self, topic: str | bytes, number: int) -> None:
+        #: A name or an id.
+        self.topic = topic
+        self.number = number
+        self.offset = self.bytes_max = 0
+        #: -1: any.
+        self.leader_epoch = -1
+        #: What the client was told last; -1: nothing, or a refusal.
+        self.high_watermark = self.stable_end = self.log_start_offset = -1
+        #: For a `read_committed` reader: the aborted transactions among the records read last.
+        self.aborted: Sequence[Aborted] = ()
+        #: The partition that it listens to.
+        self.partition: Partition | None = None
+        #: What lies at and above it was committed after the last look.
+        self.tail: float = math.inf
+
+
+#: The positions with records, a refusal, or new offsets alone (b"").
+News = dict[Position, bytes | LogdError]
+#: Raises LogdError.
+Find = Callable[[Position], Partition]
+#: Takes the result of a fetch, or a defect.
+Done = Callable[[News | Exception], None]
+#: A read for any thread: the position, its partition and log, and the readable end.
+Read = tuple[Position, Partition, LogView, int]
+Results = dict[Position, ReadResult | LogdError]
+
+
+class Terms(NamedTuple):
+    """What a fetch asks of all its positions together."""
+
+    min_bytes: int
+    max_wait_ms: int
+    bytes_max: int
+    read_committed: bool = False
+
+
+class Survey:
+    """What one fetch has found at the positions that it looked at, in the order of their turns."""
+
+    __slots__ = ("available", "is_new", "is_refused", "read_committed", "sizes")
+
+    def __init__(self, read_committed: bool) -> None:
+        self.read_committed = read_committed
+        #: An estimate of the committed bytes, 0 only if there are none; or a refusal.
+        self.sizes: dict[Position, int | LogdError] = {}
+        self.available = 0
+        self.is_refused = False
+        #: Whether all of it was committed after the fetch before.
+        self.is_new = True
+
+
+def reads_of(survey: Survey) -> list[Read]:
+    """A leadership may have ended since the look. The next fetch then refuses that position."""
+    return [
+        (position, partition, partition.view, partition.readable_end(survey.read_committed))
+        for position, size in survey.sizes.items()
+        if size and (partition := position.partition) and partition.is_readable
+    ]
+
+
+def read_all(shared: SharedReads, reads: list[Read], room: int, results: Results, size: int) -> int:
+    """Add to `results`, which have `size` bytes, until `room` is full; returns their new size.
+
+    Only the first batch may exceed the room.
+    """
+    for position, partition, view, readable_end in reads:
+        bytes_max = max(min(position.bytes_max, room - size), 1)
+        end = max(readable_end, view.start_offset)
+        try:
+            result = shared.read(partition, view, position.offset, bytes_max, end)
+            # Compaction leaves empty batches, and kafkajs advances only by records.
+            while result.next_offset < end and not _has_records(result.records):
+                result = shared.read(partition, view, result.next_offset, bytes_max, end)
+        except LogdError as error:
+            results[position] = error
+            continue
+        count = len(result.records)
+        if size and size + count > room:
+            break
+        results[position] = result
+        size += count
+        if room - size < count:
+            break
+    return size
+
+
+def _has_records(batches: bytes) -> bool:
+    return any(header.records_count for _, header in iter_headers(batches))
