@@ -101,7 +101,11 @@ class Stream(asyncio.BufferedProtocol):
 
     def write(self, parts: list[Buffer]) -> None:
         """Send without waiting. Nothing happens if the connection is closed."""
-        if not self.transport.is_closing():
+        if self.transport.is_closing():
+            return
+        if len(parts) == 1:
+            self.transport.write(parts[0])
+        else:
             self.transport.writelines(parts)
             if not self.congested and self.transport.get_write_buffer_size():
                 # Before Python 3.12.9 and 3.13.2, `writelines` does not check the limits.

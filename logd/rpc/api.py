@@ -16,6 +16,10 @@ from logd_wire.joined import Outgoing
 from logd.node.caller import Caller
 from logd.node.logins.origin import CertificateNames
 
+#: Gets a request in the socket's callback, and returns whether the reading task may sleep on. If
+#: not, the task gets the same request. It neither raises nor sends.
+Take = Callable[[Any], bool]
+
 
 class ClientGone(Exception):
     """The client gave the call up, or its connection broke; nobody is left to answer."""
@@ -54,8 +58,11 @@ class ServerCall(Protocol):
         """Tell the scheduler who uses the connection: this user, and the call's client id."""
         ...
 
-    async def receive(self) -> bytes | None:
-        """The next request; None after the last. Only this lets more than a window arrive."""
+    async def receive(self, take: Take | None = None) -> bytes | None:
+        """The next request; None after the last. Only this lets more than a window arrive.
+
+        While it waits, the transport may pass requests to `take`.
+        """
         ...
 
     async def send(self, message: bytes) -> None:
@@ -82,11 +89,12 @@ class ServerStream(Protocol):
 
     caller: Caller
 
-    async def read(self) -> Message | None:
+    async def read(self, take: Take | None = None) -> Message | None:
         """The next request; None when the client ended its side in good order.
 
         Raises InvalidRequestError for bytes that are no request, and ShuttingDownError once the
         node is about to stop: the handler finishes what it has begun and lets the error out.
+        While it waits, small requests may go to `take`.
         """
         ...
 

@@ -8,21 +8,33 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import Message
 from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
 from logd_wire.joined import Outgoing
-from logd_wire.limits import LARGE_MESSAGE_BYTES_MAX
+from logd_wire.limits import KIB, LARGE_MESSAGE_BYTES_MAX
 
 from logd.node.admission import Calls, shutting_down
 from logd.node.incidents import presentable
 from logd.node.logins.service import Login
 from logd.observe import ApiMeter, RequestMeters
-from logd.rpc.api import ClientGone, Methods, Serialized, ServerCall, StreamMethod, UnaryMethod
+from logd.rpc.api import (
+    ClientGone,
+    Methods,
+    Serialized,
+    ServerCall,
+    StreamMethod,
+    Take,
+    UnaryMethod,
+)
 from logd.rpc.identity import Identity
 from logd.rpc.memory import Memory
 from logd.rpc.parsing import parse_request
+
+#: A request that `Take` declines is parsed again, so a larger one goes straight to the task.
+_TAKEN_BYTES_MAX: Final = 32 * KIB
 
 #: A unary call's response, or the error that a call ends with; None: there is nothing more to say.
 Outcome = bytes | LogdError | None
@@ -199,8 +211,17 @@ class _MessageStream:
             # After this code, clients open a new stream, whose login may succeed.
             raise ShuttingDownError("the user or the cluster's mode changed", hint="try again")
 
-    async def read(self) -> Message | None:
-        data = await self._call.receive()
+    def _pass_to(self, take: Take, data: bytes) -> bool:
+        if len(data) > _TAKEN_BYTES_MAX or self._login.provisional:
+            return False
+        try:
+            request = parse_request(self._request_type, data)
+        except InvalidRequestError:
+            return False
+        return take(request)
+
+    async def read(self, take: Take | None = None) -> Message | None:
+        data = await self._call.receive(None if take is None else partial(self._pass_to, take))
         self._check_login()
         if data is None:
             return None

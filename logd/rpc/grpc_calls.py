@@ -21,7 +21,7 @@ from logd_wire.errors import AuthError, LogdError
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import CertificateNames
 from logd.node.scheduler import Share
-from logd.rpc.api import CLIENT_ID_HEADER, Certificate, ClientGone
+from logd.rpc.api import CLIENT_ID_HEADER, Certificate, ClientGone, Take
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, status_of, trailers
 from logd.rpc.transport import Handler
@@ -92,7 +92,7 @@ class GrpcCall:
             CertificateNames(*names), tuple(host.decode(errors="replace") for host in hosts)
         )
 
-    async def receive(self) -> bytes | None:
+    async def receive(self, take: Take | None = None) -> bytes | None:
         try:
             data = await self._context.read()
         except grpc.aio.BaseError:
@@ -139,7 +139,7 @@ class GrpcStreamCall(GrpcCall):
             reading.exception()
         self._wake()
 
-    async def receive(self) -> bytes | None:
+    async def receive(self, take: Take | None = None) -> bytes | None:
         if self._reading is None:
             self._reading = self._loop.create_task(super().receive())
             self._reading.add_done_callback(self._has_read)

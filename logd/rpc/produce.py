@@ -11,7 +11,7 @@ from logd_wire.errors import LogdError
 from logd.model.transactions import Transactional
 from logd.node.checks import check_count
 from logd.node.limits import PRODUCE_BATCHES_MAX
-from logd.node.writer import Batch, Result
+from logd.node.writer import Batch, Rest, Result
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
@@ -27,7 +27,10 @@ RESULTS_PER_RESPONSE_MAX: Final = 2_000
 
 
 class ProduceStream:
-    """One stream: this object's task reads, and a second one writes what the socket holds up."""
+    """One stream: callbacks take its requests and send its results.
+
+    What has to wait goes to two tasks: that of `run` reads, and a second one writes.
+    """
 
     def __init__(self, edge: Edge, stream: ServerStream) -> None:
         self._stream = stream
@@ -41,6 +44,9 @@ class ProduceStream:
         self._answers = edge.services.records.answers
         #: Whether the pass of answers or the writing task is going to look at `_ready`.
         self._is_woken = False
+        #: What the request that `_take` has begun last leaves for the reading task.
+        self._rest: Rest | None = None
+        self._is_taking = False
         self._reading = True
         self._news = Wake(edge.clock)
         self._written = Wake(edge.clock)
@@ -55,6 +61,7 @@ class ProduceStream:
                 await self._read_requests(writer)
             except LogdError as error:
                 ending = error
+            await self._finish_taken()
             self._reading = False
             self._news.set()
             await writer
@@ -62,6 +69,8 @@ class ProduceStream:
             # It must have ended before the call does: a write may not follow the call's status.
             writer.cancel()
             self._reading = False
+            if self._rest is not None:
+                self._rest.close()
             await asyncio.gather(writer, return_exceptions=True)
         if ending is not None:
             raise ending
@@ -70,7 +79,9 @@ class ProduceStream:
         while not writer.done():
             if self._unanswered >= UNANSWERED_MAX or not self._batches.has_room:
                 await self._wait_for_room(writer)
-            request = await self._stream.read()
+            request = await self._stream.read(self._take)
+            if await self._finish_taken():
+                continue
             if request is None:
                 return
             assert isinstance(request, log_pb2.ProduceRequest)
@@ -81,6 +92,27 @@ class ProduceStream:
                 await self._parts.receive(batches[0], size)
             else:
                 await self._batches.write(batches)
+
+    def _take(self, request: log_pb2.ProduceRequest) -> bool:
+        """Implements `Take`. A full budget leaves a rest, so the stream then reads no further."""
+        given = request.batches[:]
+        if (
+            not 0 < len(given) <= PRODUCE_BATCHES_MAX
+            or self._unanswered + len(given) >= UNANSWERED_MAX
+            or given[0].size
+        ):
+            return False
+        self._is_taking = True
+        self._rest = self._batches.start(self._copied(given, request.transactional_id))
+        self._is_taking = False
+        return self._rest is None
+
+    async def _finish_taken(self) -> bool:
+        """Whether `_take` had left a rest."""
+        rest, self._rest = self._rest, None
+        if rest is not None:
+            await rest
+        return rest is not None
 
     async def _wait_for_room(self, writer: asyncio.Future[None]) -> None:
         """Read no further while too many results are owed, or while the budget is used up.
@@ -94,30 +126,32 @@ class ProduceStream:
 
     def _taken(self, request: log_pb2.ProduceRequest) -> tuple[list[Batch], int]:
         """Copy the batches out of a request; with the size of one whose parts follow, or 0."""
-        given = request.batches
-        count = len(given)
-        if count > PRODUCE_BATCHES_MAX:
-            check_count("batches", count, PRODUCE_BATCHES_MAX)
-        batches = []
         # Slicing is cheaper than iterating, which ends with an IndexError.
-        for each in given[:]:
+        given = request.batches[:]
+        check_count("batches", len(given), PRODUCE_BATCHES_MAX)
+        size = given[0].size if len(given) == 1 else 0
+        return self._copied(given, request.transactional_id), size
+
+    def _copied(self, given: list[log_pb2.ProduceBatch], transactional_id: str) -> list[Batch]:
+        batches = []
+        for each in given:
             acks = each.acks
             batches.append(
                 Batch(each.id, each.topic_id, each.partition, each.leader_epoch, acks, each.records)
             )
             self._unanswered += acks != 0
-        if request.transactional_id:
-            transactional = Transactional(request.transactional_id)
+        if transactional_id:
+            transactional = Transactional(transactional_id)
             for batch in batches:
                 batch.transactional = transactional
-        return batches, each.size if count == 1 else 0
+        return batches
 
     def _answer(self, batch: Batch, result: Result) -> None:
         if batch.acks != 0:
             self._ready.append((batch.id, result))
             if not self._is_woken:
                 self._is_woken = True
-                self._answers.add(self._send, self._unanswered == 1)
+                self._answers.add(self._send, self._unanswered == 1 and not self._is_taking)
 
     def _send(self) -> None:
         ready = self._ready

@@ -21,7 +21,7 @@ from logd_wire.joined import Outgoing
 
 from logd.node.admission import shutting_down
 from logd.node.caller import Caller
-from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, UnaryMethod
+from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, UnaryMethod
 from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.parsing import parse_request
 
@@ -235,7 +235,13 @@ class _NodeStream:
         self._name = name
         self._method = method
 
-    async def read(self) -> Message | None:
+    async def read(self, take: Take | None = None) -> Message | None:
+        while True:
+            request = await self._next_request()
+            if request is None or take is None or not take(request):
+                return request
+
+    async def _next_request(self) -> Message | None:
         data = await self.inbox.get()
         if data is None:
             return None

@@ -61,7 +61,7 @@ class _OneExchange:
     def __init__(self, caller, request):
         self.caller, self._requests, self._done = caller, [request], asyncio.Event()
 
-    async def read(self):
+    async def read(self, take=None):
         if self._requests:
             return self._requests.pop()
         await self._done.wait()

@@ -21,7 +21,7 @@ from logd_wire.limits import KIB, MIB
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import certificate_names
 from logd.node.scheduler import Share
-from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone
+from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone, Take
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto
 from logd.rpc.http2.machine import Http2Server, ServedCall
@@ -264,11 +264,13 @@ class Http2Call:
 
     __slots__ = (
         "_connection",
+        "_declined",
         "_is_cancelled",
         "_is_sending",
         "_is_stopped",
         "_reader",
         "_state",
+        "_take",
         "_writer",
         "peer",
         "task",
@@ -282,6 +284,9 @@ class Http2Call:
         self._state = state
         self._reader: asyncio.Future[None] | None = None
         self._writer: asyncio.Future[None] | None = None
+        self._take: Take | None = None
+        #: The message that `_take` has left to the task.
+        self._declined: bytes | None = None
         self._is_sending = self._is_stopped = self._is_cancelled = False
 
     def authorization(self) -> str | None:
@@ -295,11 +300,13 @@ class Http2Call:
         client_id = self._state.headers.get(CLIENT_ID_HEADER.encode(), b"")
         self._connection.share.identify(user, unquote(client_id))
 
-    async def receive(self) -> bytes | None:
+    async def receive(self, take: Take | None = None) -> bytes | None:
         state, connection = self._state, self._connection
         while not self._is_stopped:
             unacknowledged = state.unacknowledged
-            message = connection.http2.read(state)
+            message, self._declined = self._declined, None
+            if message is None:
+                message = connection.http2.read(state)
             if state.unacknowledged != unacknowledged or state.is_ended:
                 connection.flush()
             if message is not None:
@@ -311,8 +318,11 @@ class Http2Call:
                 if state.buffer:
                     raise InvalidRequestError("the call ended inside of a message")
                 return None
-            self._reader = connection.loop.create_future()
-            await self._reader
+            self._reader, self._take = connection.loop.create_future(), take
+            try:
+                await self._reader
+            finally:
+                self._take = None
         raise shutting_down()
 
     async def send(self, message: bytes) -> None:
@@ -343,7 +353,25 @@ class Http2Call:
         self._is_sending = bool(self._state.unsent)
         _wake(self._writer)
 
+    def _pass_messages(self, take: Take) -> bool:
+        """Whether `take` has left nothing for the task that waits in `receive`."""
+        state, connection = self._state, self._connection
+        if state.is_ended or self._reader is None or self._reader.done():
+            return False
+        unacknowledged = state.unacknowledged
+        while state.buffer and (message := connection.http2.read(state)) is not None:
+            if not take(message):
+                self._declined = message
+                _wake(self._reader)
+                break
+            connection.share.requests += 1
+        if state.unacknowledged != unacknowledged or state.is_ended:
+            connection.flush()
+        return not (state.is_whole or state.is_ended)
+
     def on_change(self) -> None:
+        if self._take is not None and self._pass_messages(self._take):
+            return
         if self._state.is_ended and not self._is_cancelled:
             self._is_cancelled = True
             # A task that is running learns of the end by ClientGone.
