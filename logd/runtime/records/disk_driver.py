@@ -333,7 +333,7 @@ class DiskDriver:
         self._stir()
 
     def _gather(self) -> list[Operation]:
-        return self._queue.take_round(self._rounds.waited_ms, self.handles.round_max, self._spawn)
+        return self._queue.take_round(self._rounds.took_ms, self.handles.round_max, self._spawn)
 
     def _resume(self, operations: Sequence[Operation]) -> None:
         """Work apart is done: what was queued for its log goes on, before what came later."""

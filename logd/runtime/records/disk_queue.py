@@ -19,9 +19,11 @@ from logd.runtime.records.work_apart import WorkApart
 
 #: The work of a round on a quick disk, in batches: a few milliseconds of CPU time.
 ROUND_BATCHES: Final = 256
-#: What a round takes on top for each millisecond that the last one waited for its syncs. It exceeds
-#: what the loop can accept in that time, so that a slow disk loses no throughput.
+#: What a round takes on top for each millisecond that the last one waited for the disk or the GIL.
+#: It exceeds what the loop can accept in that time, so that waiting costs no throughput.
 BATCHES_PER_WAITED_MS: Final = 128
+#: The fixed cost of an operation, in batches.
+_OPERATION_BATCHES: Final = 4
 #: Large batches of this size together are as much work as ROUND_BATCHES small ones.
 ROUND_BYTES: Final = 8 * MIB
 _BYTES_PER_BATCH: Final = ROUND_BYTES // ROUND_BATCHES
@@ -43,6 +45,8 @@ class DiskQueue:
         self.open_runs: dict[WrittenLog | None, QueuedAppend] = {}
         #: The batches in the runs of `operations`. Who adds one to an open run counts it.
         self.batches = 0
+        #: The estimated work of the last round, in batches.
+        self._work = 0
 
     def add(self, operation: Operation) -> None:
         self.operations.append(operation)
@@ -68,16 +72,27 @@ class DiskQueue:
         if self.open_runs.get(operation.target) is operation:
             del self.open_runs[operation.target]
 
-    def take_round(self, waited_ms: int, logs_max: int, spawn: Spawn) -> list[Operation]:
-        """Take what the next round does; work apart begins, and what is for its logs is held."""
+    def take_round(self, took_ms: int, logs_max: int, spawn: Spawn) -> list[Operation]:
+        """Take what the next round does. `took_ms`: how long the last one worked and waited."""
+        queued, room = self.batches, ROUND_BATCHES
+        if (waited := BATCHES_PER_WAITED_MS * took_ms - self._work) > 0:
+            room += waited
+        taken = self._take_oldest(room, logs_max, spawn)
+        self._work = queued - self.batches + _OPERATION_BATCHES * len(taken)
+        return taken
+
+    def _take_oldest(self, room: int, logs_max: int, spawn: Spawn) -> list[Operation]:
+        """Work apart begins here, and what is for its logs is held."""
         taken: list[Operation] = []
-        queue, size, room = self.operations, 0, ROUND_BATCHES + BATCHES_PER_WAITED_MS * waited_ms
+        queue, size = self.operations, 0
         #: Logs that the round touches; None stands for any.
         touched: set[WrittenLog | None] = set()
         apart = self._apart.under_way
         while queue and size < ROUND_BYTES_MAX and len(touched) < logs_max:
             if size // _BYTES_PER_BATCH >= room:
-                return taken + self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
+                short = self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
+                # The first logs of a round are answered first.
+                return taken + short if None in touched else short + taken
             operation = queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None

@@ -55,8 +55,8 @@ class Rounds:
         self.writing = writing
         self._queue = queue
         self._now_ms = now_ms
-        #: How long the last round took from the end of its writes to the news of its last sync.
-        self.waited_ms = self._written_ms = 0
+        #: How long the last round took from its hand-over to the news of its last sync.
+        self.took_ms = self._begun_ms = 0
         #: The bytes that it left above the free-space floor.
         self.room = 0
         self._on_durable = on_durable
@@ -80,6 +80,7 @@ class Rounds:
     ) -> None:
         """`due`: lines for the ledger. `may_decide`: one of the logs has a `decider`."""
         self.operations = self._unwritten = operations
+        self._begun_ms = self._now_ms()
         self._written = Written(due)
         self._deciding = deciding_logs(operations) if may_decide else {}
         self._is_announced = False
@@ -96,7 +97,7 @@ class Rounds:
         except Exception as error:
             self.failure = self.failure or error
             return None, False
-        self._written_ms, self.room = self._now_ms(), written.room
+        self.room = written.room
         points = written.points
         if written.journaled:
             sync = written.frame.run if written.frame else None
@@ -123,7 +124,7 @@ class Rounds:
                 self._tell_listeners()
                 self._write_decisions()
                 return
-            self.waited_ms = self._now_ms() - self._written_ms
+            self.took_ms = self._now_ms() - self._begun_ms
             if not self._is_announced:
                 self._announce()
             if self.failure is None:
@@ -196,7 +197,7 @@ class Rounds:
             if self.is_stopped:
                 return
             self.failure = self.failure or error
-            self.waited_ms = self._now_ms() - self._written_ms
+            self.took_ms = self._now_ms() - self._begun_ms
             try:
                 if then is not None and self.failure is None:
                     then(future.result())

@@ -218,3 +218,42 @@ async def test_a_connection_beyond_the_limit_is_closed(tmp_path, caplog):
     async with kafka_node(tmp_path, has_room=lambda: False) as kafka:
         assert await (await kafka.connect()).is_closed()
     assert "limits.connections" in caplog.text
+
+
+@pytest.mark.parametrize("version", [7, 12])
+async def test_a_produce_request_wakes_no_task(kafka, monkeypatch, version):
+    async def produce(sequence):
+        records = batch(b"a", producer_id=7, producer_epoch=0, base_sequence=sequence)
+        return produced(await client.call("Produce", version, **producing("t", records)))
+
+    client, wakes, wake = await kafka.connect(), [], Stream.wake
+    await produce(0)
+    monkeypatch.setattr(Stream, "wake", lambda stream: (wakes.append(1), wake(stream)))
+    assert [await produce(each) for each in (1, 2, 1)] == [[(0, 1)], [(0, 2)], [(0, 1)]]
+    assert not wakes
+
+
+async def test_the_callback_leaves_waits_and_errors_to_the_task(kafka):
+    client, budget = await kafka.connect(), kafka.node.broker.budgets["produce"]
+    fields = producing("t", batch(b"a"))
+    await client.call("Produce", 9, **fields)
+    budget.overdraw(budget.bytes_max)
+    client.send("Produce", 9, **fields)
+    await eventually(lambda: budget.has_waiters)
+    client.send("Produce", 9, **fields)
+    budget.release(budget.bytes_max)
+    assert [produced(await client.receive()) for _ in range(2)] == [[(0, 1)], [(0, 2)]]
+    client.writer.write(struct.pack(">ihhih", 10, 0, 9, 1, 500))
+    assert await client.is_closed()
+
+
+async def test_the_callback_starts_no_fetch_before_earlier_writes_are_answered(kafka):
+    client = await kafka.connect()
+    await client.call("Fetch", 12, **fetching("t", 0))
+    async with stalled_disk(kafka):
+        client.send("Produce", 9, **producing("t", batch(b"a")))
+        await eventually(lambda: kafka.server.under_way == 1)
+        client.send("Fetch", 12, **fetching("t", 0))
+        await eventually(lambda: kafka.server.under_way == 2)
+    assert produced(await client.receive()) == [(0, 0)]
+    assert fetched(await client.receive()) == [[b"a"]]
