@@ -18,6 +18,8 @@ REPORTS_MAX: Final = 16
 WORKER_NAME_BYTES_MAX: Final = 255
 TIMEOUT_MS_MIN: Final = 1_000
 TIMEOUT_MS_MAX: Final = 3_600_000
+#: A retry or a failure is as much work as so many settlements.
+_FAILURE_WEIGHT: Final = 10
 #: A hundred years.
 DELAY_MS_MAX: Final = 100 * 365 * 86_400_000
 
@@ -116,6 +118,21 @@ class WorkRequest(NamedTuple):
         """Whether it states a window, and has nothing to confirm."""
         answers = self.settled or self.retried or self.failed or self.progress
         return not (answers or self.pull or self.leave)
+
+    @property
+    def weight(self) -> int:
+        """The work of applying its answers, where a settlement counts 1."""
+        return len(self.settled) + _FAILURE_WEIGHT * (len(self.retried) + len(self.failed))
+
+    def split(self, weight: int) -> tuple[WorkRequest, WorkRequest]:
+        """Its progress and first answers, of at most this weight, and the frame without them."""
+        left = max(weight - len(self.settled), 0) // _FAILURE_WEIGHT
+        counts = {"settled": weight, "results": weight, "retried": left}
+        counts |= {"failed": max(left - len(self.retried), 0), "progress": len(self.progress)}
+        return (
+            self._replace(**{name: getattr(self, name)[:at] for name, at in counts.items()}),
+            self._replace(**{name: getattr(self, name)[at:] for name, at in counts.items()}),
+        )
 
 
 class WorkResponse(NamedTuple):

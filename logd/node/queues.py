@@ -76,6 +76,10 @@ class WorkerLink:
         _check_frame(frame)
         self._link.submit(frame)
 
+    async def submit_in_parts(self, frame: WorkRequest) -> None:
+        _check_frame(frame)
+        await self._link.submit_in_parts(frame)
+
     def close(self, *, broken: bool = True) -> None:
         self._access.watchers.pop(self._check_again, None)
         self._link.close(broken=broken)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 from array import array
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 from itertools import accumulate, chain, islice, pairwise
@@ -41,6 +42,8 @@ class Needed(NamedTuple):
 
 
 def _packed(numbers: Iterable[int]) -> bytes:
+    if isinstance(numbers, array) and numbers.typecode == "q" and sys.byteorder == "little":
+        return numbers.tobytes()
     column = array("q", numbers)
     if sys.byteorder == "big":
         column.byteswap()
@@ -48,7 +51,14 @@ def _packed(numbers: Iterable[int]) -> bytes:
 
 
 def dump(state: State) -> Iterator[Piece]:
-    """The state must be at the end of a turn, and not change until the last piece is taken."""
+    """Copy a state that is at the end of a turn. Any thread may take the pieces later."""
+    copies = deque(_copies(state))
+    taken = (copies.popleft() for _ in range(len(copies)))
+    return chain.from_iterable([each] if isinstance(each, tuple) else each for each in taken)
+
+
+def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
+    """The columns that cost most to pack are only copied here, and packed when they are taken."""
     waiting = state.waiting
     yield "numbers", _packed([state.turn, state.lease, state.seen_end, state.paused])
     yield from _offset_set("alive", state.alive)
@@ -73,13 +83,12 @@ def dump(state: State) -> Iterator[Piece]:
     yield from _offset_map("keys", waiting.keys)
     yield from _offset_map("expiries", state.expiries)
     yield from _offset_map("duplicates", state.duplicates)
-    yield "tries.offsets", _packed(state.tries)
-    yield "tries", _packed(chain.from_iterable(state.tries.values()))
-    yield from _texts("ids", state.id_of)
-    yield from _texts("progress", state.progress)
+    yield _tries(list(state.tries), list(state.tries.values()))
+    yield _texts("ids", state.id_of)
+    yield _texts("progress", state.progress)
     yield "starts", _packed(chain.from_iterable(state.starts))
     yield from _offset_map("sizes", waiting.sizes)
-    yield from _texts("owed", state.pending_dead_letters)
+    yield _texts("owed", state.pending_dead_letters)
     yield "mover", _packed(state.mover)
     if state.move is not None:
         yield "move", _packed([state.move.at_ms, *state.move.offsets])
@@ -146,8 +155,17 @@ def _offset_map(name: str, by_offset: OffsetMap) -> Iterator[Piece]:
     yield f"{name}.values", _packed(by_offset.values)
 
 
+def _tries(offsets: list[int], tries: list[Tries]) -> Iterator[Piece]:
+    for start in range(0, len(offsets), _TEXTS_PER_PIECE):
+        yield "tries.offsets", _packed(offsets[start : start + _TEXTS_PER_PIECE])
+        yield "tries", _rows(tries[start : start + _TEXTS_PER_PIECE])
+
+
 def _texts(name: str, texts: Mapping[int, bytes]) -> Iterator[Piece]:
-    offsets, values = iter(texts), iter(texts.values())
+    return _text_pieces(name, iter(list(texts)), iter(list(texts.values())))
+
+
+def _text_pieces(name: str, offsets: Iterator[int], values: Iterator[bytes]) -> Iterator[Piece]:
     while some := list(islice(values, _TEXTS_PER_PIECE)):
         yield f"{name}.offsets", _packed(list(islice(offsets, len(some))))
         yield f"{name}.sizes", _packed(list(map(len, some)))

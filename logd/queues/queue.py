@@ -41,8 +41,12 @@ from logd.queues.work import NO_TRIES, Reply
 
 Answer = TypeVar("Answer", JobRetry, JobFailure)
 
-#: Jobs that one `advance` wakes, expires or drops; the rest follows in the next turn.
-BULK_MAX: Final = 10_000
+#: Jobs that one `advance` wakes, leases or drops, and that it expires: about a millisecond's work.
+#: The rest follows in the next turn.
+BULK_MAX: Final = 2_000
+EXPIRED_MAX: Final = 128
+#: The same where a client would notice a rest: beyond a queue's length, or for a pull.
+_AT_ONCE_MAX: Final = 10_000
 #: How long arrivals that a new leader would find by itself wait for a turn.
 LAZY_MS: Final = 1_000
 #: With this many full turns that cannot be written, reports of progress are dropped.
@@ -58,6 +62,8 @@ class Queue(Changes):
         super().__init__(config, state)
         self._limiter = RateLimiter()
         self._has_surplus = False
+        #: The last `advance` has stopped at one of its bounds.
+        self.is_cut_short = False
         #: Wall time of the first arrival since `advance`: a ttl of 0 gets one chance.
         self._arrived_ms: int | None = None
 
@@ -178,6 +184,12 @@ class Queue(Changes):
             self._return_missed(session, self._held(session), frame.received, wall_ms)
             self._end(session, wall_ms)
 
+    def on_answers(self, session: Session, part: WorkRequest, wall_ms: int) -> None:
+        """Take some answers of a large frame; `on_frame` follows with the rest, and confirms."""
+        if session.attached:
+            session.window = min(session.window, part.window)
+            self._take_answers(session, part, wall_ms)
+
     def _take_answers(self, session: Session, frame: WorkRequest, wall_ms: int) -> None:
         held, received = self._held(session), frame.received
         # An answer cannot be meant for a lease that its worker has not received.
@@ -277,13 +289,14 @@ class Queue(Changes):
             )
         if due := self.state.timers.count_due(wall_ms, BULK_MAX):
             self._do(steps.Due(due))
+        self.is_cut_short = due == BULK_MAX
         if 0 < self.state.throttled_until_ms <= wall_ms:
             self.throttle(0, wall_ms)
         judged_ms, self._arrived_ms = self._arrived_ms or wall_ms, None
         self._dispatch(now_ms, wall_ms, max(judged_ms, wall_ms - _TTL_SLACK_MS))
         if self.state.expiries.offsets and 0 < self._next_expiry_ms() <= wall_ms:
             self._expire_head(wall_ms)
-        if excess := overflow(self.state, self.config, BULK_MAX):
+        if excess := overflow(self.state, self.config, _AT_ONCE_MAX):
             self._fail(_too_many(excess), wall_ms)
         self._drop_surplus(wall_ms)
         if self._steps and not self._urgent:
@@ -326,8 +339,11 @@ class Queue(Changes):
 
     def _expire_head(self, wall_ms: int) -> None:
         count = 1
-        while count < BULK_MAX and self._expire(self.state.waiting.first(count), wall_ms) == count:
+        while self._expire(self.state.waiting.first(count), wall_ms) == count:
             count *= 2
+            if count > EXPIRED_MAX:
+                self.is_cut_short = True
+                return
 
     def _expire(self, offsets: Sequence[int], wall_ms: int) -> int:
         """Fail the jobs before the first one that has not expired; returns how many."""
@@ -360,7 +376,9 @@ class Queue(Changes):
 
     def _room(self, now_ms: int) -> int:
         config, state = self.config, self.state
-        room = min(len(state.waiting), LEASES_MAX - state.leased, BULK_MAX)
+        room = min(len(state.waiting), LEASES_MAX - state.leased, _AT_ONCE_MAX)
+        if room > BULK_MAX and not any(session.pull for session in self._replies):
+            room = BULK_MAX
         if config.concurrency >= 0:
             room = min(room, config.concurrency - state.leased)
         if config.rate:
@@ -368,9 +386,10 @@ class Queue(Changes):
         return 0 if state.paused or state.throttled_until_ms else room
 
     def _dispatch(self, now_ms: int, wall_ms: int, judged_ms: int) -> None:
-        room = self._room(now_ms)
+        room = before = self._room(now_ms)
         for tier in self.sessions.tiers(single=self.config.single_active_consumer) if room else ():
             room = self._share(tier, room, wall_ms, judged_ms)
+        self.is_cut_short |= before - room == BULK_MAX
         for session in self._replies:
             session.pull = 0
 
@@ -400,7 +419,7 @@ class Queue(Changes):
         """None: no other session would get a job either."""
         state = self.state
         offsets = self._startable_for(session, count)
-        failed_max = state.totals.failed + BULK_MAX
+        failed_max = state.totals.failed + (_AT_ONCE_MAX if session.pull else EXPIRED_MAX)
         while state.expiries.offsets and (
             expired := [each for each in offsets or () if 0 < state.expiries.get(each) <= wall_ms]
         ):

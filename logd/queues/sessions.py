@@ -21,6 +21,9 @@ from logd.model.work import SESSIONS_MAX, WORKER, SessionOptions, WorkAttach
 GRACE_MS: Final = 5_000
 #: How long the consumers of the last leader take to attach to the next one.
 RETURN_MS: Final = 1_000
+#: A leader that misses a deadline by more than this is behind, and takes so long to catch up.
+LATE_MS: Final = 5
+EXCUSE_MS: Final = 500
 
 
 @dataclass(slots=True, eq=False)
@@ -39,6 +42,8 @@ class Session:
     is_local: bool = False
     #: Its worker does not wait for the confirmation of settlements.
     is_patient: bool = False
+    #: The deadline that `excuse` has set last.
+    excused_until_ms: int = -1
     #: What operators see of it.
     worker: str = ""
 
@@ -129,6 +134,16 @@ class Sessions:
         self.detach(session, 0, broken=False)
         del self.by_id[session.id]
         self.consumers.pop(session.id, None)
+
+    def excuse(self, now_ms: int) -> None:
+        """A leader that is late for a deadline may have heartbeats that it has not read yet.
+
+        Their sessions get time for that, once for each silence.
+        """
+        if self.deadline_ms is not None and now_ms > self.deadline_ms + LATE_MS:
+            for each in self.by_id.values():
+                if each.attached and each.excused_until_ms != each.deadline_ms <= now_ms:
+                    each.deadline_ms = each.excused_until_ms = now_ms + EXCUSE_MS
 
     def overdue(self, now_ms: int) -> list[Session]:
         """The caller removes them."""

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import AsyncIterator, Iterable
 from dataclasses import asdict, fields
+from typing import Final, TypeVar
 
 from logd_proto.v1 import common_pb2, queue_pb2
 from logd_wire.errors import ShuttingDownError
@@ -16,6 +19,10 @@ from logd.rpc.edge import Edge
 from logd.rpc.work_frames import fields_of, first_frame, later_frame
 from logd.rpc.work_lanes import WorkLanes
 from logd.runtime.signal import until_either_ends
+
+T = TypeVar("T")
+
+ROWS_AT_ONCE: Final = 64
 
 
 class QueueHandlers:
@@ -62,7 +69,7 @@ class QueueHandlers:
             children, cursor = await self._queues.children(
                 *where, request.offset, cursor=request.cursor[:], limit=request.limit
             )
-            found = [child._asdict() for child in children]
+            found = [queue_pb2.JobChild(**child._asdict()) async for child in _paced(children)]
             return queue_pb2.JobsResponse(children=found, cursor=cursor)
         if request.state:
             jobs, cursor = await self._queues.jobs(
@@ -73,7 +80,7 @@ class QueueHandlers:
                 skip=request.skip,
                 schedule=request.id,
             )
-            return queue_pb2.JobsResponse(jobs=map(_job, jobs), cursor=cursor)
+            return queue_pb2.JobsResponse(jobs=await _jobs(jobs), cursor=cursor)
         job = await self._queues.job(
             *where,
             request.id or request.offset,
@@ -106,7 +113,7 @@ class QueueHandlers:
         jobs = await self._queues.ended(
             caller, request.queue, request.partition, request.offsets[:], request.max_wait_ms
         )
-        return queue_pb2.AwaitResponse(jobs=map(_job, jobs))
+        return queue_pb2.AwaitResponse(jobs=await _jobs(jobs))
 
     async def events(
         self, request: queue_pb2.EventsRequest, caller: Caller
@@ -123,7 +130,7 @@ class QueueHandlers:
         response = queue_pb2.EventsResponse(
             cursor=page.cursor.numbers(), at_end=page.at_end, now_ms=page.now_ms
         )
-        for event, cursor, label in page.events:
+        async for event, cursor, label in _paced(page.events):
             response.events.add(
                 **event._asdict(), id=label.id, name=label.name, cursor=cursor.numbers()
             )
@@ -138,7 +145,7 @@ async def _read(stream: ServerStream) -> queue_pb2.WorkRequest | None:
 
 async def _pass_frames(stream: ServerStream, work: WorkerLink) -> None:
     while (request := await _read(stream)) is not None:
-        work.submit(later_frame(request))
+        await work.submit_in_parts(later_frame(request))
 
 
 async def _pass_responses(work: WorkerLink, stream: ServerStream) -> None:
@@ -148,6 +155,18 @@ async def _pass_responses(work: WorkerLink, stream: ServerStream) -> None:
         ended = response.ended
         await stream.write(queue_pb2.WorkResponse(**fields_of(response)))
         del response
+
+
+async def _paced(rows: Iterable[T]) -> AsyncIterator[T]:
+    """Other work of the loop runs while a long page is encoded."""
+    for count, row in enumerate(rows, 1):
+        yield row
+        if count % ROWS_AT_ONCE == 0:
+            await asyncio.sleep(0)
+
+
+async def _jobs(jobs: Iterable[JobDescription]) -> list[queue_pb2.JobDescription]:
+    return [_job(job) async for job in _paced(jobs)]
 
 
 def _job(job: JobDescription) -> queue_pb2.JobDescription:

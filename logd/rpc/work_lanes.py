@@ -23,6 +23,11 @@ from logd.runtime.signal import until_either_ends
 _MESSAGE_BYTES: Final = MIB
 #: Nothing is read while the first frames that wait for their queues are larger.
 _ATTACHING_BYTES_MAX: Final = MIB
+#: One step of the loop takes frames of this `weight`; a frame adds some to that of its answers.
+_STEP_WEIGHT: Final = 2_000
+_FRAME_WEIGHT: Final = 30
+#: One step writes the responses of so many lanes.
+_STEP_LANES: Final = 64
 
 
 @dataclass(slots=True, eq=False)
@@ -71,17 +76,18 @@ class WorkLanes:
     async def _read(self) -> None:
         while (request := await self._stream.read()) is not None:
             assert isinstance(request, queue_pb2.WorkManyRequest)
-            self._take(request)
+            await self._take(request)
             del request
             while self._attaching_bytes > _ATTACHING_BYTES_MAX:
                 self._attached.clear()
                 await self._attached.wait()
 
-    def _take(self, request: queue_pb2.WorkManyRequest) -> None:
+    async def _take(self, request: queue_pb2.WorkManyRequest) -> None:
         check_count("frames", max(len(request.frames), len(request.closed)), WORK_LANES_MAX)
         for number in request.closed:
             if lane := self._lanes.get(number):
                 self._close(lane)
+        weight = 0
         for each in request.frames:
             if each.lane > self._latest:
                 self._open(each.lane, each.frame)
@@ -91,7 +97,14 @@ class WorkLanes:
                         f"lane {each.lane} has a second frame before its first response",
                         hint="set `ping` in the first frame, and wait for `heard`",
                     )
-                lane.work.submit(later_frame(each.frame))
+                frame = later_frame(each.frame)
+                weight += _FRAME_WEIGHT + frame.weight
+                if weight < _STEP_WEIGHT:
+                    lane.work.submit(frame)
+                else:
+                    await lane.work.submit_in_parts(frame)
+                    await asyncio.sleep(0)
+                    weight = 0
             elif each.lane < 1:
                 raise InvalidRequestError(f"lane is {each.lane}", hint="lanes count from 1")
 
@@ -150,8 +163,8 @@ class WorkLanes:
 
     async def _write_some(self) -> None:
         message, size, large = queue_pb2.WorkManyResponse(), 0, None
-        add, served = message.responses.add, []
-        while self._due and size < _MESSAGE_BYTES and large is None:
+        add, served = message.responses.add, list[WorkerLink]()
+        while self._due and size < _MESSAGE_BYTES and large is None and len(served) < _STEP_LANES:
             lane = next(iter(self._due))
             del self._due[lane]
             response = self._response_of(lane)
@@ -170,6 +183,8 @@ class WorkLanes:
             await self._stream.write(large)
         for work in served:
             work.sent()
+        if len(served) == _STEP_LANES:
+            await asyncio.sleep(0)
 
     def _response_of(self, lane: _Lane) -> WorkResponse | LogdError | None:
         """Closes the lane with its last response."""

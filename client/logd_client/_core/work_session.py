@@ -361,13 +361,13 @@ class Session:
     def _is_told_now(self, now_ms: float) -> bool:
         return not (self.lingers(now_ms) or self._waits_for_starts()) and self._has_news()
 
-    def frame(self, now_ms: float) -> Frame | None:
-        """The frame to send at this moment, if there is one."""
-        if not self.connected or self._leave_sent:
-            return None
+    def frame(self, now_ms: float, *, only_ping: bool = False) -> Frame | None:
+        """The frame to send at this moment, if there is one. `only_ping`: answers stay behind."""
         first = self._sequence == 0
+        if not self.connected or self._leave_sent or (first and only_ping):
+            return None
         ping = first or now_ms >= self._ping_ms()
-        has_news = first or self._is_told_now(now_ms)
+        has_news = first or (not only_ping and self._is_told_now(now_ms))
         if not (ping or has_news):
             return None
         self._sequence += 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final, Protocol
 
 from logd_proto.v1 import queue_pb2
@@ -81,14 +82,16 @@ class WorkLink:
     def _open(self, leader: Leader) -> None:
         self._leader = leader
         self.session.connect()
-        callbacks = LaneCallbacks(self._due, self._heard, self._ended)
+        callbacks = LaneCallbacks(
+            self._due, self._heard, self._ended, partial(self._due, only_ping=True)
+        )
         self._stream = self._owner.streams.open(leader.address, callbacks)
 
-    def _due(self) -> queue_pb2.WorkRequest | None:
+    def _due(self, *, only_ping: bool = False) -> queue_pb2.WorkRequest | None:
         self.session.takes_lines = (
             isinstance(self._stream, Lane) and self._stream.stream.takes_lines
         )
-        frame = self.session.frame(self._owner.now_ms())
+        frame = self.session.frame(self._owner.now_ms(), only_ping=only_ping)
         if frame is None:
             return None
         self._owner.attend_by(self, self.session.next_ms(self._owner.now_ms()))

@@ -15,7 +15,7 @@ from logd_client._engine.conversation import Conversation
 from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import QUEUE_WORK, QUEUE_WORK_MANY
 
-#: A message ends with the frame that takes it beyond this size.
+#: Only pings follow the frame that takes a message beyond this size.
 _MESSAGE_BYTES: Final = MIB
 
 
@@ -25,6 +25,8 @@ class LaneCallbacks(NamedTuple):
     due: Callable[[], queue_pb2.WorkRequest | None]
     heard: Callable[[queue_pb2.WorkResponse], None]
     ended: Callable[[LogdError | None], None]
+    #: As `due`, for a ping without answers.
+    ping: Callable[[], queue_pb2.WorkRequest | None]
 
 
 class Lane:
@@ -110,14 +112,18 @@ class SharedStream:
         message, size = queue_pb2.WorkManyRequest(closed=self._closed), 0
         self._closed = []
         for lane in list(self._due_lanes):
+            if size > _MESSAGE_BYTES:
+                # A heartbeat does not wait for the answers of other lanes.
+                if (frame := lane.callbacks.ping()) is not None:
+                    message.frames.add(lane=lane.number, frame=frame)
+                continue
             del self._due_lanes[lane]
             if (frame := lane.callbacks.due()) is None:
                 continue
             message.frames.add(lane=lane.number, frame=frame)
             lane.is_attaching = frame.sequence == 1
             self.news(lane)
-            if (size := size + frame.ByteSize()) > _MESSAGE_BYTES:
-                break
+            size += frame.ByteSize()
         return message if size or message.closed else None
 
     def _heard(self, message: queue_pb2.WorkManyResponse) -> None:

@@ -16,6 +16,8 @@ D = TypeVar("D", bound=Leadership[Any])
 TICK_MS: Final = 100
 #: After a longer pause the machine may have been suspended, which delays the loop's timers.
 _PAUSE_MS_MAX: Final = 5 * TICK_MS
+#: Other work of the loop runs after the ticks of so many drivers.
+_TICKS_AT_ONCE: Final = 64
 
 
 class Drivers(Generic[D]):
@@ -78,10 +80,14 @@ class Drivers(Generic[D]):
             if self._all_are_stirred or now_ms > late_ms or not self._serving():
                 self._all_are_stirred = False
                 self._awake.update(dict.fromkeys(self.running))
-            self._tick(now_ms)
+            keys = list(self._awake)
+            for start in range(0, len(keys), _TICKS_AT_ONCE):
+                if start:
+                    await self._clock.sleep_ms(0)
+                self._tick(keys[start : start + _TICKS_AT_ONCE], self._clock.monotonic_ms())
 
-    def _tick(self, now_ms: int) -> None:
-        for key in list(self._awake):
+    def _tick(self, keys: list[tuple[str, int]], now_ms: int) -> None:
+        for key in keys:
             driver = self.running.get(key)
             if driver is not None:
                 driver.tick(now_ms)

@@ -45,6 +45,8 @@ _logger = logging.getLogger("logd.jobs")
 
 #: A move also ends with one frame of records, or as many bytes of results.
 FORWARDS_MAX: Final = 1_000
+#: Other work of the loop runs after the search for so many ticks.
+TICKS_AT_ONCE: Final = 16
 
 
 class _Outgoing(NamedTuple):
@@ -128,7 +130,9 @@ class Forwarder:
         due = known.due(self._wall_ms(), FORWARDS_MAX)
         records = await read_records(self._dispatcher, due) if due else {}
         now_ms, ticks = self._wall_ms(), []
-        for offset, record in records.items():
+        for count, (offset, record) in enumerate(records.items(), 1):
+            if count % TICKS_AT_ONCE == 0:
+                await self._relay.clock.sleep_ms(0)
             if (schedule := known.by_offset.get(offset)) is None:
                 continue
             try:
@@ -140,7 +144,8 @@ class Forwarder:
                 name = self._partition.name
                 _logger.error("%s: schedule %a cannot tick here: %s", name, schedule.name, error)
                 known.suspended.add(offset)
-        if ticks:
+        # A schedule may be replaced or removed between the steps.
+        if ticks := [tick for tick in ticks if tick.offset in known.by_offset]:
             self._dispatcher.queue.forward(Ticked(now_ms, tuple(ticks)))
 
     # --- records -----------------------------------------------------------------------------

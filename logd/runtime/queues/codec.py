@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Iterator
 from functools import cache
-from typing import Final, get_args
+from typing import Any, Final, get_args
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import queue_record_pb2
@@ -22,22 +23,33 @@ from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, Con
 #: A part ends with the piece that takes it beyond this size, and no piece is larger.
 PART_BYTES: Final = 256 * KIB
 
+_STEP_NAMES: Final = snake_case_names(get_args(Step))
+#: The fields of steps that hold messages.
+_NESTED: Final = frozenset({"members", "jobs", "targets", "ticks", "reports"})
+
 
 @cache
 def _steps() -> OneOf[Step]:
-    return OneOf(Schema({}, {}), snake_case_names(get_args(Step)))
+    return OneOf(Schema({}, {}), _STEP_NAMES)
 
 
 def _control(kind: ControlType, value: bytes, now_ms: int) -> bytes:
     return as_control(encode_batch([WireRecord(0, now_ms, kind.key, value)]))
 
 
+def _fields(value: Any) -> dict[str, Any]:
+    """Those that are not empty. protobuf fills a message from a dict without running Python."""
+    fields = dict(itertools.compress(zip(value._fields, value, strict=True), value))
+    if not _NESTED.isdisjoint(fields):
+        fields |= {name: list(map(_fields, fields[name])) for name in fields if name in _NESTED}
+    return fields
+
+
 def encode_turn(turn: Turn, now_ms: int) -> bytes:
+    steps = [{_STEP_NAMES[type(step)]: _fields(step)} for step in turn.steps]
     message = queue_record_pb2.QueueTurn(
-        number=turn.number, seen_end=turn.seen_end, checkpoint=turn.checkpoint
+        number=turn.number, seen_end=turn.seen_end, checkpoint=turn.checkpoint, steps=steps
     )
-    for step in turn.steps:
-        _steps().write(message.steps.add(), step)
     return _control(QUEUE_TURN, message.SerializeToString(), now_ms)
 
 

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from logd_wire import Buffer, verify_produced_batch
+from logd_wire import BatchHeader, Buffer, verify_produced_batch
 from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdError
 
 from logd.metadata import ClusterImage
 from logd.metadata.restore import is_restoring
 from logd.model.node_config import MetricsSection
-from logd.queues.arrivals import Role
+from logd.queues.arrivals import Options
 from logd.queues.lengths import check_room, refuses
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.machines.drivers import TICK_MS, Drivers
@@ -24,8 +24,15 @@ from logd.runtime.queues.driver import LoadListener, QueueDriver
 from logd.runtime.queues.event_reader import EventReader
 from logd.runtime.queues.flows import Place
 from logd.runtime.queues.inspection import Inspection
+from logd.runtime.queues.intake import Intake, Unchecked
 from logd.runtime.queues.options import options_of
-from logd.runtime.queues.roles import Admit, forwarded_roles, produced_roles
+from logd.runtime.queues.roles import (
+    Admit,
+    check_schedules,
+    forwarded_roles,
+    has_many_schedules,
+    produced_roles,
+)
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
 from logd.runtime.records.outcomes import Answer, ProduceOutcome
@@ -61,6 +68,7 @@ class QueueCoordinator:
         )
         self._stopped = self._is_behind = self._is_following = False
         self._load_listeners: list[LoadListener] = []
+        self._intake = Intake(context.clock, spawn)
         self.scheduler = TurnScheduler(context.steady)
         self.watch = QueueWatch(
             metrics,
@@ -75,7 +83,7 @@ class QueueCoordinator:
 
     def stop(self) -> None:
         """Decide nothing more: the logs are about to be closed."""
-        self._stopped = True
+        self._stopped = self._intake.is_stopped = True
 
     def led(self, partition: Partition) -> None:
         """This node has begun to lead a partition."""
@@ -164,8 +172,25 @@ class QueueCoordinator:
         header = verify_produced_batch(records)
         options = options_of(records, config, header)
         options.is_forwarded = is_forwarded
-        if options.is_marked:
-            options.roles = self._roles(partition, records, admit, is_forwarded=is_forwarded)
+        check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
+        if check or partition in self._intake.waiting:
+            terms = partition, records, header, options, leader_epoch, acks, reply
+            self._intake.add(partition, Unchecked(check, partial(self._append, *terms), reply))
+        else:
+            self._append(partition, records, header, options, leader_epoch, acks, reply)
+
+    def _append(  # noqa: PLR0917 (the arguments of `submit`, and what it has read)
+        self,
+        partition: Partition,
+        records: Buffer,
+        header: BatchHeader,
+        options: Options,
+        leader_epoch: int,
+        acks: int,
+        reply: Answer,
+    ) -> None:
+        config, is_forwarded = partition.config.queue, options.is_forwarded
+        assert config is not None
         driver = self._drivers.running.get((partition.topic, partition.id.partition))
         incoming = driver.incoming if driver else {}
         if refuses(config) and not is_forwarded:
@@ -192,15 +217,21 @@ class QueueCoordinator:
             del incoming[options]
             raise
 
-    def _roles(
-        self, partition: Partition, records: Buffer, admit: Admit | None, *, is_forwarded: bool
-    ) -> dict[int, Role]:
+    def _check_roles(
+        self, partition: Partition, records: Buffer, options: Options, admit: Admit | None
+    ) -> Iterable[None]:
+        """Give `options` their roles; returns the steps of that which are left."""
         place = Place(partition.topic, partition.id.partition, self._image())
-        if is_forwarded:
-            return forwarded_roles(records, place)
-        if admit is None:
+        if options.is_forwarded:
+            options.roles = forwarded_roles(records, place)
+        elif admit is None:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")
-        return produced_roles(records, place, admit)
+        elif has_many_schedules(records):
+            admit({})
+            return check_schedules(records, options, place, self._context.steady.wall_ms)
+        else:
+            options.roles = produced_roles(records, place, admit)
+        return ()
 
     async def _add_duplicates(
         self, partition: Partition, outcome: ProduceOutcome, size: int

@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final
 
-from logd_wire import Buffer, RecordView, decode_batch, iter_headers, iter_records, read_header
+from logd_wire import (
+    Buffer,
+    RecordView,
+    WireRecord,
+    decode_batch,
+    encode_batch,
+    iter_headers,
+    iter_records,
+    read_header,
+)
 from logd_wire.batch import CODEC_MASK, stamp
 from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import KIB, MIB
 
 from logd.runtime.ports import Disk
-from logd.runtime.queues.link import LARGE_BYTES, Frame, frame_of
+from logd.runtime.queues.link import FRAME_BYTES, LARGE_BYTES, Frame, frame_of
 from logd.runtime.records.partition import Partition
 from logd.storage import LogView
 
@@ -23,6 +33,8 @@ _READ_BYTES_PER_JOB: Final = 512
 _READ_BYTES_MAX: Final = 256 * KIB
 #: Scattered jobs need a read each: more of them are read on a thread.
 _SCATTERED_INLINE_MAX: Final = 16
+#: Fewer jobs in a row are taken from the batch that the reader keeps.
+RUN_JOBS_MIN: Final = 128
 #: Of the batches whose jobs are kept from their arrival to their delivery.
 FRESH_BYTES_MAX: Final = 32 * KIB
 
@@ -84,9 +96,17 @@ class JobReader:
             and view.size_from(lowest) <= _RECENT_BYTES
         )
         try:
-            return await self._disk.read(partial(frame_of, self.read(view, offsets)), recent=recent)
+            return await self._disk.read(partial(self._frame, view, offsets), recent=recent)
         except LogdError as error:
             raise self._partition.read_failed(error) from None
+
+    def _frame(self, view: LogView, offsets: Sequence[int]) -> Frame:
+        if len(offsets) >= RUN_JOBS_MIN:
+            # Reading them one by one tells which job is unreadable.
+            with contextlib.suppress(LogdError):
+                if len(run := _run_of(view, offsets)) >= RUN_JOBS_MIN:
+                    return encode_batch(run, base_offset=offsets[0]), len(run)
+        return frame_of(self.read(view, offsets))
 
     def read(self, view: LogView, offsets: Sequence[int]) -> Iterator[RecordView]:
         """The records in the given order; on a reader thread. Raises LogdError."""
@@ -112,6 +132,31 @@ class JobReader:
                 if offset not in kept:
                     raise DataLossError(f"{self._partition.name} has no record at offset {offset}")
             yield kept[offset]
+
+
+def _run_of(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
+    """The records of the first jobs, as far as one read has them in a row and uncompressed.
+
+    A backlog is leased in the order of the log, so its frames need no Python for each job.
+    """
+    run: list[WireRecord] = []
+    if not 0 < offsets[RUN_JOBS_MIN - 1] - offsets[0] < 4 * RUN_JOBS_MIN:
+        return run
+    data = _read(view, offsets, 0)
+    for position, header in iter_headers(data) if len(data) <= 2 * FRAME_BYTES else ():
+        first = offsets[len(run)]
+        if header.next_offset <= first:
+            continue
+        some = list(range(first, header.next_offset)[: len(offsets) - len(run)])
+        is_whole = header.records_count == header.last_offset_delta + 1
+        is_plain = is_whole and not header.attributes & CODEC_MASK and header.base_timestamp >= 0
+        skip = first - header.base_offset
+        if not is_plain or skip < 0 or some != offsets[len(run) : len(run) + len(some)]:
+            break
+        run += decode_batch(data, position, verify=False)[skip : skip + len(some)]
+        if len(run) == len(offsets):
+            break
+    return run
 
 
 def _alone(data: bytes, batch: tuple[int, int, int], pair: Sequence[int]) -> RecordView | None:

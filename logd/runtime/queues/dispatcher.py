@@ -4,9 +4,10 @@ Jobs, frames and deadlines only ask for a turn. The turn then decides on all tha
 
     wake -> take_turn: advance, flush -> append -> written -> committed -> links, callers
 
-No turn begins while the one before is not written, so turns grow with the load. A turn does not
-wait for the commit of the one before, but its replies wait for its own. What nobody waits for, such
-as a settlement, asks for its turn with a delay, in order to share it with the next jobs.
+A turn waits until the one before is written, so turns grow with the load. Only a turn that has
+reached its bound is followed at once. A turn does not wait for the commit of the one before, but
+its replies wait for its own. What nobody waits for, such as a settlement, asks for its turn with a
+delay, in order to share it with the next jobs.
 """
 
 from __future__ import annotations
@@ -40,6 +41,10 @@ _WATCHED_MS: Final = 1_000
 ARRIVED_DELAY_MS: Final = 50
 #: What a turn costs beside its steps, in the unit of `State.work`.
 _TURN_WORK: Final = 20
+#: So many turns that are cut short may share a round of the writer.
+_UNWRITTEN_MAX: Final = 32
+#: A purge waits for a commit after so many steps.
+_DROPS_PER_COMMIT: Final = 8
 
 _Callers = list[asyncio.Future[LogdError | None]]
 
@@ -187,7 +192,7 @@ class Dispatcher:
 
     def take_turn(self) -> None:
         """Take the turn that `wake` has asked for, unless it is taken or has to wait."""
-        if self.closed or self._unwritten or not self._woken:
+        if self.closed or not self._woken or (self._unwritten and not self._goes_on_at_once()):
             return
         self._woken = False
         if self._request_tick is not None:
@@ -206,11 +211,15 @@ class Dispatcher:
         except Exception as error:
             self._store.on_failure(error)
 
+    def _goes_on_at_once(self) -> bool:
+        return self.queue.is_cut_short and len(self._unwritten) < _UNWRITTEN_MAX
+
     def turn(self, *, everything: bool) -> None:
         """Decide and append. `everything`: the state is at the end of a turn afterwards."""
         queue, now_ms, wall_ms = self.queue, self.clock.monotonic_ms(), self.clock.wall_ms()
         if self._store.config is not queue.config:
             queue.configure(self._store.config, now_ms)
+        queue.sessions.excuse(now_ms)
         queue.advance(now_ms, wall_ms)
         if queue.owes(wall_ms):
             for listener in self._listeners:
@@ -227,6 +236,8 @@ class Dispatcher:
         self._due_ms, self._holds_settlements = math.inf, False
         if turns and queue.may_decide_again:
             self._woken = True
+            if queue.is_cut_short:
+                self._scheduler.add(self)
         elif (wait_ms := queue.wait_ms(now_ms, wall_ms)) is not None:
             self._wake_within(wait_ms, now_ms)
         if turns:
@@ -313,8 +324,12 @@ class Dispatcher:
     async def purge(self, which: JobState) -> int:
         """Remove as many jobs as the state has at this moment, turn by turn."""
         count = left = self.queue.count(which)
+        steps = 0
         while dropped := self.queue.drop(which, left):
-            left -= dropped
+            left, steps = left - dropped, steps + 1
+            self.wake()
+            await (asyncio.sleep(0) if left and steps % _DROPS_PER_COMMIT else self.commit())
+        if left and steps:
             await self.commit()
         self._notify_watchers()
         return count - left
@@ -385,6 +400,11 @@ class Dispatcher:
                 self._holds_settlements = True
             else:
                 self._log_settlements_later(now_ms)
+
+    def on_answers(self, session: Session, part: WorkRequest) -> None:
+        self.queue.on_answers(session, part, self.clock.wall_ms())
+        if not part.only_settles:
+            self.wake()
 
     def detach(self, session: Session, *, broken: bool) -> None:
         self._links.pop(session, None)

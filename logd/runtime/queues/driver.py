@@ -53,12 +53,12 @@ _LOG_BYTES_PER_WORK: Final = 256
 #: A queue that has changed makes a checkpoint at least this often, so that retention can go on.
 CHECKPOINT_MS_MAX: Final = 600_000
 _CHECKPOINT_MS_MIN: Final = 1_000
-#: Compressing a part takes about as long.
-_BETWEEN_PARTS_S: Final = 0.005
 
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
 _Written = tuple[Buffer, Appended, Options | None]
+#: The parts of a checkpoint, and its size before compression.
+_Encoded = tuple[list[bytes], int]
 
 
 @dataclass(slots=True)
@@ -100,6 +100,7 @@ class QueueDriver(Leadership[Dispatcher]):
         self._early: list[_Written] | None = None
         self._turn_batches: deque[bytes] = deque()
         self._since = _SinceCheckpoint(0)
+        self._encoding: asyncio.Future[_Encoded] | None = None
         #: The queue that is loaded, or has been until a moment ago.
         self._open: Dispatcher | None = None
         #: Stirs this driver when a checkpoint is due by its age, and that time.
@@ -230,6 +231,9 @@ class QueueDriver(Leadership[Dispatcher]):
 
     def _on_unloaded(self) -> None:
         self._turn_batches.clear()
+        if self._encoding is not None:
+            self._encoding.cancel()
+            self._encoding = None
         self._set_alarm(None)
         dispatcher, self._open = self._open, None
         if dispatcher is not None:
@@ -357,34 +361,26 @@ class QueueDriver(Leadership[Dispatcher]):
         return since.at_ms + min(age_ms, CHECKPOINT_MS_MAX)
 
     def _checkpoint(self, dispatcher: Dispatcher, now_ms: int) -> None:
-        """Copy the state at once, and compress it part by part while the queue goes on."""
+        """Copy the state at once, and compress it on a thread while the queue goes on."""
         dispatcher.turn(everything=True)
         state, before = dispatcher.queue.state, self._since
-        pieces = deque(checkpoint.dump(state))
-        size = sum(len(data) for _, data in pieces)
-        self._since = _SinceCheckpoint(now_ms, state.work, size_bytes=size, under_way=True)
-        taken = (pieces.popleft() for _ in range(len(pieces)))
-        self._compress(
-            dispatcher, encode_checkpoint(taken, self._context.clock.wall_ms()), [], before
-        )
+        self._since = _SinceCheckpoint(now_ms, state.work, under_way=True)
+        encode = partial(_encoded, checkpoint.dump(state), self._context.clock.wall_ms())
+        encoding = self._encoding = asyncio.ensure_future(self._context.disk.read(encode))
+        encoding.add_done_callback(partial(self._on_encoded, dispatcher, before))
 
-    def _compress(
-        self,
-        dispatcher: Dispatcher,
-        rest: Iterator[bytes],
-        parts: list[bytes],
-        before: _SinceCheckpoint,
+    def _on_encoded(
+        self, dispatcher: Dispatcher, before: _SinceCheckpoint, encoding: asyncio.Future[_Encoded]
     ) -> None:
-        if self._machine is not dispatcher:
+        if encoding.cancelled() or self._machine is not dispatcher:
             return
+        self._encoding = None
         try:
-            if self.write_error() is not None:
-                self._since = before
-            elif part := next(rest, None):
-                again = partial(self._compress, dispatcher, rest, [*parts, part], before)
-                asyncio.get_running_loop().call_later(_BETWEEN_PARTS_S, again)
-            else:
+            parts, self._since.size_bytes = encoding.result()
+            if self.write_error() is None:
                 self._append_checkpoint(dispatcher, parts)
+            else:
+                self._since = before
         except Exception as error:
             self.on_failure(error)
 
@@ -400,3 +396,15 @@ class QueueDriver(Leadership[Dispatcher]):
 
         for part in parts:
             self._append_then(dispatcher, QUEUE_CHECKPOINT, part, committed)
+
+
+def _encoded(pieces: Iterator[checkpoint.Piece], wall_ms: int) -> _Encoded:
+    size = 0
+
+    def counted(piece: checkpoint.Piece) -> checkpoint.Piece:
+        nonlocal size
+        size += len(piece[1])
+        return piece
+
+    parts = list(encode_checkpoint(map(counted, pieces), wall_ms))
+    return parts, size

@@ -28,7 +28,7 @@ PAGE_BYTES: Final = 4 * MIB
 #: How much of the log is searched for the history of a job, or for the end of one that is gone.
 SEARCH_BYTES: Final = 256 * MIB
 #: Jobs that a page passes over before other work gets a turn.
-SKIPPED_AT_ONCE: Final = 50_000
+SKIPPED_AT_ONCE: Final = 5_000
 _OUTCOMES: Final = {"done": JobState.DONE, "failed": JobState.FAILED, "moved": JobState.FAILED}
 
 

@@ -33,6 +33,8 @@ FRAME_BYTES: Final = 256 * KIB
 #: A frame up to this size counts as `FRAME_BYTES` at most.
 LARGE_BYTES: Final = 8 * FRAME_BYTES
 FRAME_JOBS_MAX: Final = 2_000
+#: The `weight` of the answers that are applied in one step of the loop.
+PART_WEIGHT: Final = 2_000
 #: Reading the record again does not help after these.
 UNREADABLE: Final = (DataLossError, CorruptBatchError, InvalidRecordError, RecordTooLargeError)
 
@@ -62,6 +64,8 @@ class Leader(Protocol):
     """The dispatcher, as a link sees it."""
 
     def on_frame(self, session: Session, frame: WorkRequest, *, at_once: bool) -> None: ...
+
+    def on_answers(self, session: Session, part: WorkRequest) -> None: ...
 
     def detach(self, session: Session, *, broken: bool) -> None: ...
 
@@ -119,6 +123,14 @@ class Link:
             if frame.ping:
                 self._heard = frame.sequence
                 self.on_news()
+
+    async def submit_in_parts(self, frame: WorkRequest) -> None:
+        """As `submit`, and other work of the loop runs between the parts of a large frame."""
+        while frame.weight > PART_WEIGHT:
+            part, frame = frame.split(PART_WEIGHT)
+            self._leader.on_answers(self._session, part)
+            await asyncio.sleep(0)
+        self.submit(frame)
 
     async def next(self) -> WorkResponse:
         """`sent` and `take`, for an edge that waits and leaves `on_news` alone."""

@@ -11,17 +11,19 @@ from logd_wire.errors import InvalidRecordError
 
 from logd.metadata.records import FLOWS_VERSION
 from logd.model.queue_config import QueueConfig
-from logd.queues.arrivals import Options, Outbound, Role
+from logd.queues.arrivals import Declaration, Options, Outbound, Role
 from logd.runtime.queues import flows
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import FLOW_HEADERS, Place
 from logd.runtime.queues.options import options_of
-from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of
+from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of, with_first_tick
 from logd.runtime.records.large_level import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
 ROLE_HEADERS: Final = FLOW_HEADERS | SCHEDULE_HEADERS | {"logd-kind"}
 _KINDS: Final = ("job", "schedule", "child", "report")
+#: The search for the tick of a cron line that rarely fires takes a millisecond.
+SCHEDULES_AT_ONCE: Final = 2
 
 
 class Demand(NamedTuple):
@@ -39,11 +41,7 @@ def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]
     """Check a producer's batch. Raises LogdError."""
     records = _fields(batch)
     for fields in records:
-        if "logd-from" in fields or fields.get("logd-kind") == b"report":
-            raise fields.refusal(
-                "is a report, or a child that a node has sent on",
-                "only nodes write logd-kind=report and logd-from; leave out the headers of flows",
-            )
+        _check_produced(fields)
     roles = dict(_roles(records, place))
     demands: dict[str, Demand] = {}
     for fields in (records[at] for at, role in roles.items() if isinstance(role, Outbound)):
@@ -54,6 +52,41 @@ def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]
     if roles:
         admit(demands)
     return roles
+
+
+def _check_produced(fields: Fields) -> None:
+    if "logd-from" in fields or fields.get("logd-kind") == b"report":
+        raise fields.refusal(
+            "is a report, or a child that a node has sent on",
+            "only nodes write logd-kind=report and logd-from; leave out the headers of flows",
+        )
+
+
+def has_many_schedules(batch: Buffer) -> bool:
+    """Whether `check_schedules` is to check the batch, which then has no flow."""
+    count = 0
+    for record in iter_records(batch):
+        headers = dict(record.headers)
+        if not FLOW_HEADERS.isdisjoint(headers):
+            return False
+        count += headers.get("logd-kind") == b"schedule"
+    return count > SCHEDULES_AT_ONCE
+
+
+def check_schedules(
+    batch: Buffer, options: Options, place: Place, wall_ms: Callable[[], int]
+) -> Iterator[None]:
+    """Give `options` the roles of a batch, and yield between the steps. Raises LogdError.
+
+    It also finds each first tick, because a batch arrives in the queue in one step.
+    """
+    roles = options.roles = dict[int, Role]()
+    for index, record in enumerate(iter_records(batch)):
+        _check_produced(fields := Fields(record, index))
+        if isinstance(role := _single(fields, place), Declaration):
+            roles[index] = with_first_tick(role, wall_ms())
+        if index % SCHEDULES_AT_ONCE == 0:
+            yield
 
 
 def forwarded_roles(batch: Buffer, place: Place) -> dict[int, Role]:

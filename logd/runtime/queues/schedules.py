@@ -135,6 +135,15 @@ def declaration_of(fields: Fields) -> Declaration:
     return Declaration(name, digest(record.key, record.value, *parts), timing.after)
 
 
+def with_first_tick(declaration: Declaration, now_ms: int) -> Declaration:
+    """The same declaration, which needs no search from this time until its first tick."""
+    search = declaration.tick_after
+    first_ms = search(now_ms)
+    return declaration._replace(
+        tick_after=lambda at_ms: first_ms if now_ms <= at_ms < first_ms else search(at_ms)
+    )
+
+
 def next_tick(offset: int, schedule: Schedule, timing: Timing, led_ms: int, now_ms: int) -> Tick:
     """Advance a schedule that is due. Ticks before `led_ms` have had no leader."""
     tick_ms = passed_ms = schedule.next_ms

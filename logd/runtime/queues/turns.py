@@ -72,8 +72,8 @@ class TurnScheduler:
         work = self._early_work = 0
         try:
             # The first of each line always gets its turn, so that neither starves the other.
-            for line in (self._quiet, self._busy):
-                for _ in range(len(line)):
+            for line, count in ((self._quiet, len(self._quiet)), (self._busy, len(self._busy))):
+                for _ in range(count):
                     taker, _none = line.popitem(last=False)
                     taker.take_turn()
                     if (work := work + taker.turn_work) >= STEP_WORK or not line:

@@ -113,3 +113,15 @@ async def test_a_worker_that_does_not_read_holds_a_bounded_amount(cluster):
     stream.cancel()
     await asyncio.sleep(1)
     assert budget.held == 0
+
+
+@in_memory
+async def test_pings_do_not_wait_for_room_in_a_message(cluster, monkeypatch):
+    app, tasks = with_tasks(cluster, 6)
+    async with cluster.worker(app):
+        await results([await task.send() for task in tasks])
+        await asyncio.sleep(1)
+        monkeypatch.setattr(work_streams, "_MESSAGE_BYTES", 0)
+        with calls_in("/rpc/work_") as calls:
+            await asyncio.sleep(5)
+    assert (calls["WorkLanes._take"], calls["later_frame"]) == (1, 6)

@@ -60,7 +60,12 @@ def test_jobs_that_are_scattered_over_batches_get_their_own_data():
 
 
 def test_jobs_that_arrive_while_a_checkpoint_is_compressed_outlive_the_leader(monkeypatch):
-    monkeypatch.setattr(driver, "_BETWEEN_PARTS_S", 1)
+    on_encoded = driver.QueueDriver._on_encoded
+
+    def much_later(*arguments):
+        asyncio.get_running_loop().call_later(2, on_encoded, *arguments)
+
+    monkeypatch.setattr(driver.QueueDriver, "_on_encoded", much_later)
 
     async def scenario(cluster):
         raw, rng = await Raw(cluster).create(retention__ms="1000"), random.Random(1)

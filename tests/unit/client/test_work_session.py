@@ -199,3 +199,12 @@ def test_an_answer_and_the_leave_wait_for_reports_that_fit_no_frame():
         frames.append((list(frame.progress), list(frame.settled), frame.leave))
         session.receive(WorkResponse(confirmed=frame.sequence), 1000)
     assert frames == [([1], [], False), ([2], [], False), ([3], [3], False), ([], [], True)]
+
+
+def test_a_ping_can_go_ahead_of_the_answers():
+    session, (run,) = holding(1)
+    session.answer(run, b"large")
+    assert session.frame(4_999, only_ping=True) is None
+    ping = session.frame(5_000, only_ping=True)
+    assert (ping.ping, ping.settled) == (True, {})
+    assert session.frame(5_000).settled == {1: b"large"}

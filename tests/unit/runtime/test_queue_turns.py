@@ -1,0 +1,54 @@
+"""The order in which the queues of a node take their turns."""
+
+import asyncio
+from dataclasses import dataclass
+
+from logd.runtime.queues.turns import STEP_WORK, TurnScheduler
+from logd.testing.loop import VirtualLoop
+
+
+@dataclass(eq=False)
+class Taker:
+    name: str
+    turn_work: int
+    taken: list
+
+    def take_turn(self):
+        self.taken.append(self.name)
+
+
+def turns_of(works, early=""):
+    """The names of those that take their turns at once, and in each iteration of the loop."""
+
+    async def scenario():
+        scheduler, taken, loop = TurnScheduler(None), [], asyncio.get_running_loop()
+        takers = {name: Taker(name, work, taken) for name, work in works.items()}
+        for taker in takers.values():
+            scheduler.add(taker)
+        for name in early:
+            scheduler.take_early(takers[name])
+        ended = loop.create_future()
+
+        def mark(left):
+            taken.append("|")
+            loop.call_soon(mark if left else ended.set_result, left - 1)
+
+        mark(len(works))
+        await ended
+        return "".join(taken).rstrip("|")
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        return runner.run(scenario())
+
+
+def test_quiet_queues_go_first_and_together_and_busy_ones_each_in_a_step():
+    assert turns_of({"A": STEP_WORK, "B": STEP_WORK, "a": 50, "b": 50}) == "|abA|B"
+
+
+def test_a_crowd_of_quiet_queues_is_cut_and_starves_no_busy_one():
+    works = dict.fromkeys("abcdefghij", STEP_WORK // 8)
+    assert turns_of({**works, "A": STEP_WORK}) == "|abcdefghA|ij"
+
+
+def test_only_the_first_busy_queue_decides_before_a_sync():
+    assert turns_of({"A": STEP_WORK, "B": STEP_WORK, "a": 50}, early="ABa") == "Aa|B"
