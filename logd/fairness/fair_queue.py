@@ -7,7 +7,6 @@ time moves to that tag.
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict
 from collections.abc import Iterator
 from heapq import heapify, heappop, heappush
@@ -19,23 +18,35 @@ TURN_NS: Final = 1_000_000
 CREDIT_NS: Final = 1_000_000
 #: After so many turns, a connection is served whatever it owes.
 OVERDUE_TURNS: Final = 100
-#: The distance between the tags of one client's connections that have credit. Without it, a client
-#: that keeps opening connections would stop virtual time, and all others would run out of credit.
-_SPACING_NS: Final = 100_000
+#: What a new connection's first work is taken to cost. If it were free, clients that keep opening
+#: connections would stop virtual time, and all others would run out of credit.
+_OPENING_NS: Final = 200_000
+#: Connections with credit are served so many times faster than their client's share allows.
+_CREDIT_PACE: Final = 4
+#: Work of at most one request and this cost is light, and counts only by the following fraction.
+#: Among hundreds of busy connections, an equal share is less than even a quiet client asks for.
+#: The quiet one differs from them in that its requests do not pile up.
+_LIGHT_NS: Final = 200_000
+_LIGHT_DIVISOR: Final = 8
+#: The balance of a waiting connection. These are indexes, because an enum is slow to look up.
+_DEBT, _SOME_CREDIT, _FULL_CREDIT, _NEW = range(4)
 
 
 class Account:
     """What one connection has used of the loop."""
 
-    __slots__ = ("client", "even_at", "owed_ns", "times_slowed")
+    __slots__ = ("client", "credit_ns", "earned_until", "is_new", "owed_ns", "times_slowed")
 
     def __init__(self, client: str) -> None:
         #: Connections with the same value have one share together.
         self.client = client
+        #: Whether it has never been charged.
+        self.is_new = True
         #: The cost since the connection last joined the queue, or was served without waiting.
         self.owed_ns = 0
-        #: The virtual time at which it has neither debt nor credit.
-        self.even_at: float = -math.inf
+        #: Its credit, as of the virtual time `earned_until`.
+        self.credit_ns: float = CREDIT_NS
+        self.earned_until: float = 0
         #: How often it has joined the queue in debt, beside other connections.
         self.times_slowed = 0
 
@@ -43,16 +54,17 @@ class Account:
 class _Client:
     """The counts of one client's waiting connections."""
 
-    __slots__ = ("name", "waiting", "with_credit")
+    __slots__ = ("by_balance", "name", "waiting")
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.waiting = self.with_credit = 0
+        self.waiting = 0
+        self.by_balance = [0, 0, 0, 0]
 
 
 A = TypeVar("A", bound=Account)
-#: Tag, order of arrival, the connection, its client, whether it has credit, turn of arrival.
-_Entry = tuple[float, int, A, _Client, bool, int]
+#: Tag, order of arrival, the connection, its client, its balance, turn of arrival.
+_Entry = tuple[float, int, A, _Client, int, int]
 
 
 class FairQueue(Generic[A]):
@@ -85,8 +97,10 @@ class FairQueue(Generic[A]):
         self.add(account)
         return False
 
-    def charge(self, account: A, cost_ns: int) -> None:
-        account.owed_ns += cost_ns
+    def charge(self, account: A, cost_ns: int, requests: int) -> None:
+        is_light = requests <= 1 and cost_ns <= _LIGHT_NS
+        account.owed_ns += cost_ns // _LIGHT_DIVISOR if is_light else cost_ns
+        account.is_new = False
         self._left_ns -= cost_ns
 
     def add(self, account: A) -> None:
@@ -96,17 +110,27 @@ class FairQueue(Generic[A]):
         client = self._clients.get(account.client)
         if client is None:
             client = self._clients[account.client] = _Client(account.client)
-        # Each of a client's N waiting connections pays N times, so they have one share together.
+        # Each of a client's N waiting connections earns an Nth, so they have one share together.
         weight = client.waiting = client.waiting + 1
-        tag = max(account.even_at + account.owed_ns * weight, self._now - CREDIT_NS * weight)
-        account.even_at, account.owed_ns = tag, 0
-        if has_credit := tag <= self._now:
-            tag = self._now + _SPACING_NS * client.with_credit
-            client.with_credit += 1
-        elif self.waiting:
-            account.times_slowed += 1
+        now, owed_ns = self._now, account.owed_ns
+        credit_ns = account.credit_ns - owed_ns + (now - account.earned_until) / weight
+        account.owed_ns = 0
+        if credit_ns < 0:
+            # It waits until it has earned what it owes.
+            balance, tag = _DEBT, now - credit_ns * weight
+            account.credit_ns, account.earned_until = 0, tag
+            account.times_slowed += bool(self.waiting)
+        else:
+            balance = _FULL_CREDIT if credit_ns >= CREDIT_NS else _SOME_CREDIT
+            gap_ns = owed_ns // _CREDIT_PACE
+            if account.is_new:
+                balance, gap_ns = _NEW, _OPENING_NS
+            # The first goes to the front. The others leave room between them for other clients.
+            tag = now + gap_ns * client.by_balance[balance]
+            account.credit_ns, account.earned_until = min(credit_ns, CREDIT_NS), now
+        client.by_balance[balance] += 1
         self._arrivals += 1
-        entry = (tag, self._arrivals, account, client, has_credit, self._turn)
+        entry = (tag, self._arrivals, account, client, balance, self._turn)
         self.waiting[account] = entry
         heappush(self._by_tag, entry)
 
@@ -120,7 +144,8 @@ class FairQueue(Generic[A]):
         while self.waiting and self._left_ns > 0:
             entry = heappop(self._by_tag)
             if self.waiting.get(entry[2]) is entry:
-                self._now = entry[0]
+                opening_ns = _OPENING_NS / len(self._clients) if entry[2].is_new else 0
+                self._now = max(self._now + opening_ns, entry[0])
                 yield self._remove(entry)
 
     def _take_overdue(self) -> A | None:
@@ -132,13 +157,13 @@ class FairQueue(Generic[A]):
             return None
         account = self._remove(oldest)
         # The debt may be another's doing, such as a garbage collection, so one wait settles it.
-        account.even_at = min(account.even_at, self._now)
+        account.earned_until = min(account.earned_until, self._now)
         return account
 
     def _remove(self, entry: _Entry[A]) -> A:
-        _, _, account, client, has_credit, _ = entry
+        _, _, account, client, balance, _ = entry
         del self.waiting[account]
-        client.with_credit -= has_credit
+        client.by_balance[balance] -= 1
         client.waiting -= 1
         if not client.waiting:
             del self._clients[client.name]

@@ -108,10 +108,10 @@ class Share(Account):
         return self.parked[-1]
 
     def charge(self, cpu_ns: int) -> None:
-        cost_ns = cpu_ns + (self.requests - self._charged_requests) * _REQUEST_NS
-        self._charged_requests = self.requests
+        requests, self._charged_requests = self.requests - self._charged_requests, self.requests
+        cost_ns = cpu_ns + requests * _REQUEST_NS
         self.cost_ns += cost_ns
-        self._queue.charge(self, cost_ns)
+        self._queue.charge(self, cost_ns, requests)
 
     def serve(self) -> None:
         """One read or one step. They alternate, so that busy tasks hide no heartbeat or ping."""

@@ -21,6 +21,7 @@ from tests.support import (
     admin_mutants,
     codec_mutants,
     controller_mutants,
+    fairness_mutants,
     group_driver_mutants,
     group_mutants,
     journal_mutants,
@@ -32,6 +33,7 @@ from tests.support.planting import ROOT, Mutant, Table
 #: Each bug has one test. `make test` plants the first bug of each table.
 QUICK = (
     controller_mutants.TABLE,
+    fairness_mutants.TABLE,
     group_mutants.TABLE,
     group_driver_mutants.TABLE,
     replication_mutants.TABLE,

@@ -1,0 +1,171 @@
+"""The scheduler and its transport on real sockets, with both event loops."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import socket
+from contextlib import ExitStack
+
+import pytest
+import uvloop
+
+from logd.fairness import READ_REQUESTS, TURN_NS
+from logd.node.shares import Shares
+from logd.node.socket_transport import SocketTransport
+from tests.support.loops import settle, until
+
+REQUEST = bytes(100)
+
+
+class Edge(asyncio.Protocol):
+    """The node's end of a connection, which counts each 100 bytes as a request."""
+
+    def __init__(self, rig, client_id):
+        self.reads, self.events, self.received = rig.reads, [], bytearray()
+        self.client, ours = socket.socketpair()
+        for end in (self.client, ours):
+            end.setblocking(False)
+        self.share = rig.shares.share(f"ipv4:127.0.0.1:{ours.fileno()}", "kafka")
+        self.share.identify("ann", client_id)
+        self.transport = SocketTransport(ours, self, self.share)
+        rig.callback(self.client.close)
+        rig.callback(self.transport.abort)
+
+    def data_received(self, data):
+        self.received += data
+        self.share.requests = len(self.received) // len(REQUEST)
+        self.reads.append((self.share.client_id, len(data)))
+
+    def eof_received(self):
+        self.events.append("eof")
+
+    def pause_writing(self):
+        self.events.append("pause")
+
+    def resume_writing(self):
+        self.events.append("resume")
+
+    def connection_lost(self, exc):
+        self.events.append("lost")
+
+
+class Rig(ExitStack):
+    def __init__(self):
+        super().__init__()
+        self.shares, self.reads = Shares(), []
+
+    def connect(self, client_id="app"):
+        return Edge(self, client_id)
+
+
+def on_both_loops(scenario):
+    async def main():
+        with Rig() as rig:
+            async with asyncio.timeout(30):
+                await scenario(rig)
+
+    @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+    def test(run):
+        run(main())
+
+    return test
+
+
+@on_both_loops
+async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
+    crowd, quiet = [rig.connect("crowd") for _ in range(50)], rig.connect("quiet")
+    backlog = random.Random(0).randbytes(100_000)
+    for each in crowd:
+        each.client.sendall(backlog)
+    while len(rig.reads) < 100:
+        await asyncio.sleep(0)
+    rig.reads.clear()
+    quiet.client.send(REQUEST)
+    await until(lambda: all(each.received == backlog for each in crowd))
+    assert rig.reads.index(("quiet", len(REQUEST))) <= 5
+    slowed = {each.client_id for each in rig.shares.usage() if each.is_slowed}
+    assert slowed == {"crowd"}
+
+
+@on_both_loops
+async def test_a_backlog_of_small_requests_is_read_in_pieces(rig):
+    edge = rig.connect()
+    edge.client.sendall(REQUEST * 1_000)
+    await until(lambda: edge.share.requests == 1_000)
+    assert max(size for _, size in rig.reads[1:]) < (READ_REQUESTS + 2) * len(REQUEST)
+
+
+@on_both_loops
+async def test_an_end_that_comes_with_the_last_bytes_is_seen(rig):
+    edge = rig.connect()
+    edge.client.send(REQUEST)
+    edge.client.shutdown(socket.SHUT_WR)
+    await until(lambda: "lost" in edge.events, 5)
+    assert (edge.received, edge.events, rig.shares.usage()) == (REQUEST, ["eof", "lost"], [])
+
+
+@on_both_loops
+async def test_bytes_that_arrive_during_a_pause_are_read_after_it(rig):
+    edge = rig.connect()
+    edge.transport.pause_reading()
+    edge.client.send(REQUEST)
+    await settle()
+    assert not edge.received
+    edge.transport.resume_reading()
+    await until(lambda: edge.received == REQUEST, 5)
+
+
+@on_both_loops
+async def test_a_close_sends_all_output_in_order(rig):
+    edge, rng = rig.connect(), random.Random(0)
+    pieces = [rng.randbytes(rng.choice([0, 3, 2_000])) for _ in range(3_000)]
+    edge.transport.writelines(pieces[:2_000])
+    for piece in pieces[2_000:]:
+        edge.transport.write(piece)
+    edge.transport.close()
+    edge.transport.write(b"too late")
+    assert edge.events == ["pause"]
+    received = b""
+    while data := await asyncio.get_running_loop().sock_recv(edge.client, 1 << 16):
+        received += data
+    await until(lambda: "lost" in edge.events)
+    assert (received, edge.share.bytes_out) == (b"".join(pieces), len(received))
+
+
+@on_both_loops
+async def test_a_defect_ends_only_its_own_connection(rig):
+    broken, other = rig.connect(), rig.connect()
+    broken.received = None
+    for each in (broken, other):
+        each.client.send(REQUEST)
+    await until(lambda: broken.events == ["lost"] and other.received == REQUEST)
+
+
+@on_both_loops
+async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
+    share, done = rig.connect().share, []
+
+    async def step(name):
+        share.charge(TURN_NS)
+        done.append(name)
+
+    tasks = [asyncio.create_task(share.run(step, number)) for number in range(10)]
+    await asyncio.create_task(share.run(step, "heartbeat", urgent=True))
+    assert len(done) < 5
+    tasks[7].cancel()
+    share.detach()
+    await asyncio.wait(tasks)
+    assert done == [0, "heartbeat", 1, 2, 3, 4, 5, 6, 8, 9]
+    assert tasks[7].cancelled()
+
+
+@on_both_loops
+async def test_the_last_connection_takes_the_epoll_with_it(rig):
+    before = len(os.listdir("/proc/self/fd"))
+    for _ in range(2):
+        edge = rig.connect()
+        edge.client.close()
+        await until(lambda edge=edge: "lost" in edge.events)
+        assert len(os.listdir("/proc/self/fd")) == before

@@ -1,0 +1,29 @@
+"""No connection starves, quiet ones are served at once, and busy clients get equal shares."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.fairness.world import US, Connection, World
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_a_seed(seed):
+    World(seed).run()
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("first", range(20, 1_020, 100))
+def test_further_seeds(first):
+    for seed in range(first, first + 100):
+        print("seed", seed)
+        World(seed).run()
+
+
+def test_light_work_is_served_at_once_beyond_an_equal_share():
+    world = World(0)
+    world.kinds, world.busy = set(), [f"busy {n}" for n in range(200)]
+    world.connections = [Connection(name, 100 * US) for name in world.busy]
+    world.connections.append(Connection("quiet", 50 * US, rest=2))
+    world.run()
+    assert world.used_ns["quiet"] > 2 * world.used_ns["busy 0"]

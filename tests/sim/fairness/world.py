@@ -1,0 +1,114 @@
+"""The fair queue among modelled connections, on a virtual clock that only their work moves."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+
+from logd.fairness import OVERDUE_TURNS, TURN_NS, Account, FairQueue
+
+US = 1_000
+TURNS = 1_500
+#: Busy connections use up their credit before this turn. Shares and quiet waits count from it on.
+SETTLED_TURN = 500
+STEP_NS_MAX = 900 * US
+#: A quiet request has a read and two steps, and each comes in the turn after the last.
+QUIET_STEPS = 3
+QUIET_TURNS_MAX = 2
+KINDS = ("flood", "crowd", "visitors", "strangers", "pauses")
+
+
+class Connection(Account):
+    """It has `steps` pieces of work at a time, and then rests for `rest` turns; None: it leaves."""
+
+    def __init__(self, client, cost_ns, *, steps=1, rest=0):
+        super().__init__(client)
+        self.cost_ns, self.steps, self.rest = cost_ns, steps, rest
+        self.done = self.ready_at = 0
+
+
+class World:
+    """Quiet clients beside some kinds of neighbours.
+
+    flood      clients with one connection that always has work
+    crowd      a client with up to hundreds of those, and a quiet one for its heartbeats
+    visitors   a client that opens a new connection for each request
+    strangers  the same under a new client id each time, which is the worst that a client can do
+    pauses     a busy connection is charged for a long garbage collection
+    """
+
+    def __init__(self, seed):
+        self.rng = rng = random.Random(seed)
+        self.kinds = {KINDS[seed % len(KINDS)], *rng.sample(KINDS, rng.randint(0, 2))}
+        self.queue = FairQueue()
+        self.turn = 0
+        self.used_ns = Counter()
+        floods = rng.randint(3, 10) if "flood" in self.kinds else 2
+        #: Each has more work than its share, so the shares must be equal.
+        self.busy = [f"flood {n}" for n in range(floods + 3)]
+        self.connections = [Connection(name, rng.randint(400, 800) * US) for name in self.busy]
+        if "crowd" in self.kinds:
+            self._add("crowd", rng.choice([20, 100, 300]), rng.randint(20, 60) * US)
+            self._add("crowd", 1, 50 * US, rest=rng.randint(200, 400))
+        for kind in sorted(self.kinds & {"visitors", "strangers"}):
+            self._add(kind, rng.randint(10, 50), rng.randint(100, 300) * US, rest=None)
+        for n in range(rng.randint(1, 3)):
+            self._add(f"quiet {n}", 1, 50 * US, steps=QUIET_STEPS, rest=rng.randint(20, 200))
+
+    def _add(self, client, count, cost_ns, **habits):
+        self.connections += [Connection(client, cost_ns, **habits) for _ in range(count)]
+
+    def run(self):
+        """Raises AssertionError."""
+        for turn in range(TURNS):
+            self.turn = turn
+            self._take_turn()
+            self._check_waits()
+        if not self.kinds & {"strangers", "pauses"}:
+            self._check_shares()
+
+    def _take_turn(self):
+        queue, spent_ns = self.queue, 0
+        queue.begin_turn()
+        ready = [each for each in self.connections if each.ready_at == self.turn]
+        self.rng.shuffle(ready)
+        for each in ready:
+            if queue.admit(each):
+                spent_ns += self._serve(each)
+        spent_ns += sum(self._serve(each) for each in queue.due())
+        assert spent_ns <= TURN_NS + 2 * STEP_NS_MAX, f"a turn took {spent_ns} ns"
+        if "pauses" not in self.kinds:
+            assert spent_ns >= TURN_NS or not queue.waiting, "the loop idles while work waits"
+
+    def _serve(self, connection):
+        assert connection.ready_at <= self.turn, "a connection is served without work"
+        cost_ns = int(connection.cost_ns * self.rng.uniform(0.9, 1.1))
+        self.queue.charge(connection, cost_ns, 5 if connection.rest == 0 else 1)
+        if "pauses" in self.kinds and connection.rest == 0 and self.rng.random() < 0.002:
+            self.queue.charge(connection, 500_000 * US, 0)
+        if self.turn >= SETTLED_TURN:
+            self.used_ns[connection.client] += cost_ns
+        if connection.rest is None:
+            self.connections.remove(connection)
+            name = "visitors" if connection.client == "visitors" else str(self.rng.random())
+            self.connections.append(connection := Connection(name, connection.cost_ns, rest=None))
+        connection.done += 1
+        rest = 0 if connection.done % connection.steps else connection.rest or 0
+        connection.ready_at = self.turn + 1 + rest
+        return cost_ns
+
+    def _check_waits(self):
+        for each in self.connections:
+            waited = self.turn + 1 - each.ready_at
+            assert waited <= OVERDUE_TURNS + len(self.connections), f"{each.client} starves"
+            if each.rest and self.turn >= SETTLED_TURN:
+                # Strangers have as much credit as a quiet client, so it waits for each once.
+                allowed = QUIET_TURNS_MAX + (17 if "strangers" in self.kinds else 0)
+                assert waited <= allowed, f"{each.client} has waited {waited} turns"
+
+    def _check_shares(self):
+        used = [self.used_ns[name] for name in self.busy]
+        assert max(used) <= 1.1 * min(used), f"the shares differ: {used}"
+        if "crowd" in self.kinds:
+            ratio = self.used_ns["crowd"] / max(used)
+            assert 0.7 <= ratio <= 1.5, f"the crowd has {ratio:.1f} shares"

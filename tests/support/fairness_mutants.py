@@ -1,0 +1,26 @@
+"""Bugs planted into the fair queue, which its simulation must find.
+
+python -m tests.support.fairness_mutants [NAME ...]
+"""
+
+from __future__ import annotations
+
+import sys
+
+from tests.support.planting import Mutant, Table
+
+_BUGS = {
+    "a-debtor-starves": ("self._turn - oldest[5] < OVERDUE_TURNS", "True"),
+    "first-come-first-served": ("entry = (tag, ", "entry = (self._now, "),
+    "a-share-for-each-connection": ("weight = client.waiting = ", "weight, client.waiting = 1, "),
+    "new-connections-stop-time": ("self._now + opening_ns", "self._now"),
+    "new-work-passes-the-queue": (" and not self.waiting:", ":"),
+    "a-turn-has-no-end": ("while self.waiting and self._left_ns > 0:", "while self.waiting:"),
+    "light-work-counts-in-full": ("_LIGHT_DIVISOR: Final = 8", "_LIGHT_DIVISOR: Final = 1"),
+    "credit-is-never-used-up": ("min(credit_ns, CREDIT_NS)", "CREDIT_NS"),
+}
+MUTANTS = tuple(Mutant(name, "fair_queue", *change) for name, change in _BUGS.items())
+TABLE = Table("logd/fairness", MUTANTS, "tests/sim/fairness")
+
+if __name__ == "__main__":
+    sys.exit(TABLE.main())
