@@ -9,10 +9,11 @@ import pytest
 
 from logd.kafka.fetch_cache import STALE_MS, FetchCache
 from logd.kafka.fetch_codec import codec_of, form_of
-from logd.kafka.framing import decode_request
+from logd.kafka.fetch_requests import RequestReader
+from logd.kafka.framing import Header, decode_request, encode_response
 from logd.kafka.primitives import INT32, MalformedError, encoded_length
 from logd.kafka.schema import SCHEMAS
-from tests.support.kafka import frame
+from tests.support.kafka import fetching, frame
 
 VERSIONS = SCHEMAS["Fetch"].versions
 READ = ("partition", "current_leader_epoch", "fetch_offset", "partition_max_bytes")
@@ -90,6 +91,42 @@ def test_answers_have_the_same_bytes(version, reads_committed):
         7, 2**40, 2**39, 2**33, [SimpleNamespace(**one) for one in aborted[::-1]]
     )
     assert head + form.no_records == form.answer(fields | {"aborted_transactions": aborted})
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_a_connection_reads_a_later_request_as_it_would_a_first(version):
+    rng, reader = random.Random(version), RequestReader()
+    for _ in range(100):
+        own = {name: rng.randrange(-1, 2**31) for name in ("session_id", "session_epoch")}
+        asked = fetching("t", rng.randrange(2), isolation_level=rng.randrange(2), **own)
+        data = frame("Fetch", rng.choice([version] * 9 + [12]), rng.randrange(99), **asked)
+        at = rng.randrange(8, 2 * len(data))
+        data = (
+            data[:at] + bytes([rng.choice([0, 1, 0x7F, 0xFF])]) * (at < len(data)) + data[at + 1 :]
+        )
+        first = RequestReader()
+        assert outcome_of(reader.read, data) == (expected := outcome_of(first.read, data))
+        assert expected == "refused" or reader.client_id == first.client_id
+
+
+def test_sessions_share_a_decoded_body():
+    readers = [RequestReader(), RequestReader()] * 2
+    bodies = [
+        reader.read(frame("Fetch", 12, number, **fetching("t", 5, session_id=number)))[3]
+        for number, reader in enumerate(readers)
+    ]
+    assert bodies[2] is bodies[3]
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize(("count", "parts"), [(0, [b""]), (1, [b"a"]), (200, [b"a", b"bc", b""])])
+def test_frames_have_the_same_bytes(version, count, parts):
+    header, fields = (
+        Header(SCHEMAS["Fetch"], version, 7, ""),
+        {"session_id": 9, "responses": (count, parts)},
+    )
+    packed = form_of(version, False).frame(7, 9, count, parts)
+    assert b"".join(packed) == b"".join(encode_response(header, fields, codec_of))
 
 
 class Owner:

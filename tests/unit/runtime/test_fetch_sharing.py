@@ -1,0 +1,134 @@
+"""Readers at one place share a read, need no task or timer, and are served in pieces."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+import pytest
+from logd_wire.errors import LogdError
+
+from logd.runtime.records.fetch_once import STEP_POSITIONS, OnceFetcher
+from logd.runtime.records.fetch_positions import Position, Terms
+from logd.runtime.records.shared_reads import KEPT_BYTES_MAX
+from logd.runtime.records.waiting_readers import PIECE_WORK, READER_WORK
+from tests.unit.runtime.test_fetch_session import TOPIC, Node, put, read
+
+
+async def turn():
+    passed = asyncio.Event()
+    asyncio.get_running_loop().call_soon(passed.set)
+    await passed.wait()
+
+
+def waiting(node, partitions, done, *, epoch=-1, found=None):
+    """A fetcher that has been told the ends of `partitions`, and waits there."""
+    fetcher = OnceFetcher(
+        readers=node.readers, disk=node.disk, clock=node.clock, budget=node.budget
+    )
+
+    def find(position):
+        if found is not None:
+            found.append(position)
+        partitions[position.number].check_epoch(position.leader_epoch)
+        return partitions[position.number]
+
+    for number in range(len(partitions)):
+        fetcher.move(Position("t", number), 0, epoch, 2**20)
+    fetcher.fetch(
+        find, Terms(1, 0, 2**20), 0, lambda _: fetcher.fetch(find, Terms(1, 60_000, 2**20), 0, done)
+    )
+    return fetcher
+
+
+async def test_a_crowd_on_both_paths_gets_one_read_and_delays_no_other_partition():
+    node, got = Node(), asyncio.Queue()
+    crowded, quiet = node.partition(0), node.partition(1)
+    session = node.session()
+    session.push_to(lambda frames: got.put_nowait(frames[0][1].records) or True)
+    session.add(1, TOPIC, 0, 0, -1)
+    session.grant(2**20)
+    await read(session)
+    idle = asyncio.ensure_future(session.next_frames())
+    await turn()
+    for _ in range(999):
+        waiting(node, [crowded], lambda news: got.put_nowait(*news.values()))
+    before_quiet = []
+    waiting(node, [quiet], lambda _: before_quiet.append(got.qsize()))
+    assert len(node.readers._timers) == 1
+    put(crowded, size=5_000)
+    put(quiet)
+    await turn()
+    assert 0 < before_quiet[0] <= PIECE_WORK // READER_WORK
+    assert got.qsize() <= 2 * PIECE_WORK // READER_WORK
+    records = [await got.get() for _ in range(1_000)]
+    assert len(set(map(id, records))) == 1 and len(records[0]) > 5_000
+    assert (node.disk.recent, idle.done(), node.traffic.fetched_records) == ([], False, 1_001)
+    session.close()
+    assert await idle == []
+
+
+async def test_a_fetch_of_many_partitions_takes_several_turns():
+    node, got, found = Node(), asyncio.Queue(), []
+    partitions = [node.partition(number) for number in range(3 * STEP_POSITIONS)]
+    waiting(node, partitions, got.put_nowait, found=found)
+    assert len(found) <= STEP_POSITIONS
+    while len(found) < len(partitions):
+        await turn()
+    for partition in partitions:
+        put(partition)
+    early = []
+    asyncio.get_running_loop().call_soon(lambda: early.append(got.qsize()))
+    assert list(map(bool, (await got.get()).values())) == [True] * len(partitions)
+    assert early == [0]
+
+
+async def test_a_shared_frame_is_not_for_a_reader_of_an_older_leadership():
+    node, got = Node(), asyncio.Queue()
+    partition = node.partition(0)
+    for epoch in (-1, 0):
+        waiting(node, [partition], lambda news: got.put_nowait(*news.values()), epoch=epoch)
+    put(partition)
+    partition.leader_epoch = 1
+    assert isinstance(await got.get(), bytes) and isinstance(await got.get(), LogdError)
+
+
+async def test_each_reader_of_a_large_batch_pays_for_it_until_it_is_sent_or_cancelled():
+    node, got = Node(budget_bytes=10_000_000), asyncio.Queue()
+    node.disk.read = lambda work: asyncio.ensure_future(_run(work))
+    partition = node.partition(0)
+    one, other = (
+        waiting(node, [partition], lambda news: got.put_nowait(*news.values())) for _ in "ab"
+    )
+    put(partition, size=500_000)
+    assert await got.get() is await got.get()
+    held = node.budget.held
+    one.sent()
+    assert 2 * node.budget.held == held > 500_000
+    other.cancel()
+    assert node.budget.held == 0
+
+
+async def _run(work):
+    return work()
+
+
+@pytest.mark.parametrize("readers", [1, 2])
+async def test_reads_are_kept_within_a_bound_and_not_for_a_lone_reader(readers):
+    node = Node()
+    partition, shared = node.partition(0), node.readers.reads
+    for _ in range(readers):
+        shared.join(partition, partial(int))
+    for offset in range(6):
+        put(partition, size=1_000_000)
+        shared.read(partition, partition.view, offset, 1, offset + 1)
+        kept = sum(len(result.records) for result, _ in shared._kept.values())
+        assert kept <= KEPT_BYTES_MAX and bool(kept) == (readers > 1)
+
+
+async def test_lengths_of_wait_that_nobody_uses_keep_few_timers():
+    readers = Node().readers
+    for wait_ms in range(1_000, 2_000):
+        readers.set_deadline(int, 0, wait_ms)
+        readers.cancel_deadline(int, wait_ms)
+    assert len(readers._timers) <= 16
