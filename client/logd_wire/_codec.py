@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "stamp_run"
+_NEWEST_NAME: Final = "produced_header"
 
 
 def _chosen(wanted: str) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from logd_wire.errors import LogdError
 from logd_wire.records import Buffer
 
-from logd.node.answers import AnswerPass
+from logd.node.answer_pass import AnswerPass
 from logd.node.incidents import presentable
 from logd.runtime.ports import Clock
 

@@ -23,7 +23,7 @@ from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
-from logd.node.answers import AnswerPass
+from logd.node.answer_pass import AnswerPass
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -39,7 +39,8 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles, reach_flows
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import Poller
-from logd.node.writer import Answer, Writer
+from logd.node.write_pass import WritePass
+from logd.node.writer import Answer, Batch, Writer
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock
 from logd.runtime.records.budget import ByteBudget
@@ -139,6 +140,10 @@ class RecordService:
         """Large batches between their first part and the produce budget."""
         return ByteBudget(self._broker.config.limits.produce_bytes)
 
+    @cached_property
+    def _writes(self) -> WritePass[list[Batch]]:
+        return WritePass(self._broker.check_writable, self._clock.monotonic_ns)
+
     def writer(self, caller: Caller, answer: Answer, *, meter: ApiMeter, where: str) -> Writer:
         """The write path of a new stream. `where` names the request in incidents."""
         return Writer(
@@ -147,6 +152,7 @@ class RecordService:
             broker=self._broker,
             access=self._access,
             clock=self._clock,
+            writes=self._writes,
             meter=meter,
             where=where,
         )

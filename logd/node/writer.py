@@ -1,6 +1,6 @@
 """The write path of one stream or connection.
 
-    request -> checks -> budget -> broker.append -> ... -> result -> response
+    request -> checks -> budget -> the pass of writes -> broker.append -> ... -> result -> response
 
 A request's bytes are on the connection's account from before the next one is read until the
 broker has let go of them, whatever becomes of the stream: a client that leaves gives back nothing
@@ -21,12 +21,14 @@ from logd_wire.limits import (
     BASE_RECORD_BYTES_MAX,
     BATCH_BYTES_MAX,
     BATCH_HEADER_BYTES,
+    KIB,
     PARTITIONS_PER_TOPIC_MAX,
 )
 from logd_wire.records import Buffer
 
 from logd.model.access import Operation
-from logd.model.ids import TopicPartitionId
+from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.queue_config import is_queue
 from logd.model.transactions import Transactional
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -43,12 +45,15 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles, reach_flows
 from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
+from logd.node.write_pass import WritePass
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock
 from logd.runtime.records.outcomes import ProduceOutcome
 
 #: Topics whose authorization a writer remembers.
 TOPICS_REMEMBERED_MAX: Final = 10_000
+#: A larger write joins no pass, so that its checksums count towards the share of its connection.
+_PASS_BYTES_MAX: Final = 32 * KIB
 
 
 @dataclass(slots=True, eq=False)
@@ -88,6 +93,7 @@ class Writer:
         broker: Broker,
         access: Access,
         clock: Clock,
+        writes: WritePass[list[Batch]],
         meter: ApiMeter,
         where: str,
     ) -> None:
@@ -97,6 +103,9 @@ class Writer:
         self._access = access
         self._admit = partial(admit_roles, broker, access, caller)
         self._now_ns = clock.monotonic_ns
+        self._writes = writes
+        #: A job may have to wait for metadata, which its edge must learn before it reads on.
+        self._may_send_jobs = False
         self._meter = meter
         self._where = where
         self._budget = broker.produce_budget(access.budget_holder(caller))
@@ -122,11 +131,14 @@ class Writer:
 
     async def write(self, batches: Iterable[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
-        if rest := self.start(batches):
+        if rest := self.start(batches, at_once=True):
             await rest
 
-    def start(self, batches: Iterable[Batch]) -> Rest | None:
-        """As `write`, for a callback: it does what needs no wait, which is usually all."""
+    def start(self, batches: Iterable[Batch], *, at_once: bool = False) -> Rest | None:
+        """As `write`, for a callback: it does what needs no wait, which is usually all.
+
+        Unless `at_once`, the batches may reach the broker at the end of this turn of the loop.
+        """
         self._follow_rights()
         accepted, total = [], 0
         for batch in batches:
@@ -135,6 +147,9 @@ class Writer:
                 total += len(batch.records)
         if total > BASE_RECORD_BYTES_MAX or not self._budget.try_acquire(total):
             return self._write_in_budget(accepted)
+        if total <= _PASS_BYTES_MAX and not (at_once or self._may_send_jobs):
+            self._writes.add(self._hand_over, accepted)
+            return None
         deferred = self._produce(accepted, may_defer=True)
         return self._write_deferred(deferred) if deferred else None
 
@@ -248,6 +263,9 @@ class Writer:
             self._transactional = named
         if self._authorized.get(topic_id):
             return
+        topic = self._broker.image.topics.get(TopicId(topic_id))
+        if topic is None or is_queue(topic.config):
+            self._may_send_jobs = True
         known = topic_id in self._authorized
         if self._access.check_topic_id(self._caller, Operation.WRITE, topic_id, known=known):
             if len(self._authorized) >= TOPICS_REMEMBERED_MAX:
@@ -257,17 +275,27 @@ class Writer:
     def _produce(
         self, batches: list[Batch], *, may_defer: bool = False, refusal: LogdError | None = None
     ) -> list[Batch]:
-        """Hand batches over to the broker; their bytes are on the account.
+        """As `_hand_over`, at once and behind the writes that wait for their pass."""
+        closed = self._writes.flush()
+        return self._hand_over(batches, self._now_ns(), closed, may_defer, refusal)
+
+    def _hand_over(
+        self,
+        batches: list[Batch],
+        begun_ns: int,
+        closed: LogdError | None,
+        may_defer: bool = False,
+        refusal: LogdError | None = None,
+    ) -> list[Batch]:
+        """Hand batches over to the broker, unless it is `closed`; their bytes are on the account.
 
         Returns those that are deferred, which are off it. `refusal`: why `reach_flows` has failed.
         """
-        begun_ns, broker = self._now_ns(), self._broker
-        try:
-            broker.check_writable()
-        except LogdError as error:
+        broker = self._broker
+        if closed is not None:
             for batch in batches:
                 size, batch.records = len(batch.records), b""
-                self._failed(batch, size, begun_ns, error)
+                self._failed(batch, size, begun_ns, closed)
             return []
         for batch in batches:
             # The batch must not keep its bytes: the broker decides how long they stay.

@@ -19,7 +19,7 @@ from logd.kafka.outbox import Outbox
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
 from logd.model.node_config import load_node_config
-from logd.node.answers import AnswerPass
+from logd.node.answer_pass import AnswerPass
 from logd.node.node import Node
 
 

@@ -61,6 +61,9 @@ class _OneExchange:
     def __init__(self, caller, request):
         self.caller, self._requests, self._done = caller, [request], asyncio.Event()
 
+    def offer(self, _message):
+        return False
+
     async def read(self, take=None):
         if self._requests:
             return self._requests.pop()

@@ -13,7 +13,10 @@ from logd.kafka.apis import APIS
 from logd.kafka.connection import OWED_MAX
 from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.stream import Stream
-from logd.node.answers import AnswerPass
+from logd.node.answer_pass import AnswerPass
+from logd.node.caller import Caller
+from logd.node.writer import Batch
+from logd.observe import ApiMeter
 from logd.runtime.adapters import SystemClock
 from tests.integration.kafka.test_records import fetched, produced
 from tests.support.kafka import batch, fetching, frame, kafka_node, producing
@@ -257,3 +260,17 @@ async def test_the_callback_starts_no_fetch_before_earlier_writes_are_answered(k
         await eventually(lambda: kafka.server.under_way == 2)
     assert produced(await client.receive()) == [(0, 0)]
     assert fetched(await client.receive()) == [[b"a"]]
+
+
+async def test_a_large_write_stays_behind_those_that_wait_for_their_pass(kafka):
+    offsets = {}
+    writer = kafka.node.services.records.writer(
+        Caller("test"),
+        lambda sent, result: offsets.update({sent.id: result.base_offset}),
+        meter=ApiMeter(),
+        where="a test",
+    )
+    for number, value in enumerate([b"a", b"b", LARGE, b"c"]):
+        assert not writer.start([Batch(number, writer.topic_id("t"), 0, -1, -1, batch(value))])
+    await eventually(lambda: len(offsets) == 4)
+    assert offsets == {number: number for number in range(4)}
