@@ -100,11 +100,16 @@ class Rig:
         self._versions["Kafka"] = install.KAFKA_VERSION
         if not self._of(run).server.warm_ups:
             self._warm_up(run, say)
-        end = time.monotonic() + self._load.warm_up_limit / 8
+        end, speeds = time.monotonic() + self._load.warm_up_limit / 5, []
         while True:
-            compiling = self.measure(run)["compiler"]
-            say(f"warming Kafka for {run.name}: {compiling:.2f} cores compiling")
-            if compiling <= COMPILING_CORES or time.monotonic() > end:
+            figures = self.measure(run)
+            say(f"warming Kafka for {run.name}: {figures['compiler']:.2f} cores compiling")
+            is_warm = figures["compiler"] <= COMPILING_CORES
+            if run.row == "readers":
+                # Lone requests have not warmed this path, and a busy JVM compiles slowly.
+                speeds.append([1 / figures["p50"]])
+                is_warm = is_warm and not still_rising(speeds)
+            if is_warm or time.monotonic() > end:
                 return
 
     def _warm_up(self, run: Run, say: Say) -> None:
