@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import stat
+from contextlib import suppress
 
 import pytest
-from logd_client import Producer
+from logd_client import Admin, Producer, UnknownTopicError
 
 from logd.cli.backups.folder import Folder
 from logd.testing import serve
@@ -114,14 +116,24 @@ def test_both_commands_continue_after_kill_9(tmp_path):
     path, shell = tmp_path / "backup", Shell(clean_environ(tmp_path))
 
     def kill_when(command, node, has_begun):
+        def look():
+            # The command stands still meanwhile, or a quick one would finish during the look.
+            process.send_signal(signal.SIGSTOP)
+            if not (found := has_begun()):
+                process.send_signal(signal.SIGCONT)
+            return found
+
         with shell.start("backup", command, str(path), "-b", node.grpc) as process:
-            wait_for(f"{command} has begun", has_begun)
-            process.kill()
+            try:
+                wait_for(f"{command} has begun", look)
+            finally:
+                process.kill()
         assert process.returncode == -9
 
     def end_of(node):
-        done = shell.run("topic", "offsets", "t", "-F", "json", "-b", node.grpc)
-        return 0 if done.returncode else json.loads(done.stdout)[0]["end_offset"] or 0
+        with Admin(node.grpc) as admin, suppress(UnknownTopicError):
+            return admin.describe_topic("t").partitions[0].end_offset
+        return 0
 
     with serve() as old, serve() as new:
         with Producer(old.grpc) as producer:
