@@ -19,14 +19,13 @@ from logd_wire.records import Buffer
 __all__ = ["Run", "RunCounts", "SegmentEnd", "Sequenced", "copied_run", "pwrite_each", "stamp_run"]
 
 #: Next offset, largest offset allowed; size, largest size allowed; position of the last index
-#: entry, bytes between two entries; largest timestamp; leader epoch; append time.
-SegmentEnd = tuple[int, int, int, int, int, int, int, int, int]
+#: entry, bytes between two entries; largest timestamp; leader epoch; append time; CRC of all heads.
+SegmentEnd = tuple[int, int, int, int, int, int, int, int, int, int]
 #: A batch with a sequence: producer id, producer epoch, and its entry for the producer's window.
 Sequenced = tuple[int, int, bytes]
-#: What a segment counts: the batches' heads up to their CRC, joined; index entries of offset,
-#: position and the largest timestamp before; next offset; largest timestamp; position and CRC of
-#: the last batch.
-RunCounts = tuple[bytes, list[tuple[int, int, int]], int, int, int, int]
+#: What a segment counts: batches; index entries of offset, position and the largest timestamp
+#: before; next offset; largest timestamp; CRC of all heads; position and CRC of the last batch.
+RunCounts = tuple[int, list[tuple[int, int, int]], int, int, int, int, int]
 #: The bytes to write; where each stamped batch lies; those with a sequence; append time; counts.
 Run = tuple[bytes, Sequence[Any], list[Sequenced], int, RunCounts]
 

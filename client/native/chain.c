@@ -17,11 +17,11 @@ static const uint32_t CASTAGNOLI = 0x82F63B78;
 
 /* remainders[n][b]: the CRC of the byte b, followed by n zero bytes. */
 static uint32_t remainders[8][256];
-static uint32_t (*checksum)(const uint8_t *, int64_t);
+static uint32_t (*checksum)(uint32_t, const uint8_t *, int64_t);
 
-static uint32_t checksum_by_table(const uint8_t *from, int64_t size)
+static uint32_t checksum_by_table(uint32_t seed, const uint8_t *from, int64_t size)
 {
-    uint32_t crc = UINT32_MAX;
+    uint32_t crc = (uint32_t)~seed;
     for (; size >= 8; from += 8, size -= 8) {
         uint64_t before = crc;
         crc = 0;
@@ -35,9 +35,10 @@ static uint32_t checksum_by_table(const uint8_t *from, int64_t size)
 
 #if defined(__x86_64__) && defined(__GNUC__)
 #define HAS_CRC_INSTRUCTION
-__attribute__((target("sse4.2"))) static uint32_t checksum_by_cpu(const uint8_t *from, int64_t size)
+__attribute__((target("sse4.2")))
+static uint32_t checksum_by_cpu(uint32_t seed, const uint8_t *from, int64_t size)
 {
-    uint64_t crc = UINT32_MAX, word;
+    uint64_t crc = (uint32_t)~seed, word;
     for (; size >= 8; from += 8, size -= 8) {
         memcpy(&word, from, 8);
         crc = __builtin_ia32_crc32di(crc, word);
@@ -66,6 +67,13 @@ static void choose_checksum(void)
 #endif
 }
 
+uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size)
+{
+    if (checksum == NULL)
+        choose_checksum();
+    return checksum(seed, from, size);
+}
+
 PyObject *speed_verify_chain(PyObject *module, PyObject *args)
 {
     (void)module;
@@ -84,7 +92,7 @@ PyObject *speed_verify_chain(PyObject *module, PyObject *args)
         if (size < FIXED_BYTES || size > data.len - at || delta < 0 || delta >= limit - offset
             || (int64_t)get_be(head, 8) != offset || (int32_t)get_be(head + EPOCH_AT, 4) != epoch
             || head[MAGIC_AT] != MAGIC
-            || checksum(head + CRC_POSITION, size - CRC_POSITION)
+            || checksum(0, head + CRC_POSITION, size - CRC_POSITION)
                    != get_be(head + CRC_FIELD_POSITION, 4))
             break;
         at += size;

@@ -10,12 +10,13 @@ enum { TRANSACTIONAL = 0x10, SEQUENCE_MASK = 0x7FFFFFFF, WINDOW_ENTRY_BYTES = 24
 enum { JOINED_BYTES_MAX = 16 * 1024 };
 /* The write behind each run lets the event loop have the GIL. */
 enum { COPIED_BATCHES_MAX = 512 };
+enum { SHORT_CRC_BYTES_MAX = 4096 };
 
-/* A run that grows. The numbers up to `append_ms` begin as those of `runs.SegmentEnd`. */
+/* A run that grows. The numbers up to `heads_crc` begin as those of `runs.SegmentEnd`. */
 typedef struct {
     int64_t offset, offset_max, position, position_max, indexed, interval, max_timestamp;
-    int64_t leader_epoch, append_ms;
-    int64_t last_position;
+    int64_t leader_epoch, append_ms, heads_crc;
+    int64_t last_position, last_crc;
     Py_ssize_t count;
     PyObject *index, *sequenced;
 } run;
@@ -24,10 +25,11 @@ static int begin_run(run *it, PyObject *end)
 {
     int64_t *const numbers[] = {&it->offset,        &it->offset_max,   &it->position,
                                 &it->position_max,  &it->indexed,      &it->interval,
-                                &it->max_timestamp, &it->leader_epoch, &it->append_ms};
+                                &it->max_timestamp, &it->leader_epoch, &it->append_ms,
+                                &it->heads_crc};
     const Py_ssize_t count = sizeof numbers / sizeof numbers[0];
     if (PyTuple_GET_SIZE(end) != count) {
-        PyErr_SetString(PyExc_TypeError, "the end of a segment is nine numbers");
+        PyErr_SetString(PyExc_TypeError, "the end of a segment is ten numbers");
         return -1;
     }
     for (Py_ssize_t i = 0; i < count; i++)
@@ -46,10 +48,23 @@ static int push(PyObject *list, PyObject *item)
     return result;
 }
 
-static int64_t size_at(const uint8_t *batch)
+/* Takes the references to `items`, as `push` does. Py_BuildValue is slower. */
+static PyObject *tuple_of(PyTypeObject *type, Py_ssize_t count, PyObject *const *items)
 {
-    return (int64_t)(int32_t)get_be(batch + 8, 4) + LENGTH_PREFIX_BYTES;
+    PyObject *made = NULL;
+    if (!PyErr_Occurred())
+        made = type == &PyTuple_Type ? PyTuple_New(count) : type->tp_alloc(type, count);
+    for (Py_ssize_t i = 0; i < count; i++) {
+        if (made != NULL)
+            PyTuple_SET_ITEM(made, i, items[i]);
+        else
+            Py_XDECREF(items[i]);
+    }
+    return made;
 }
+
+#define TUPLE(count, ...) tuple_of(&PyTuple_Type, count, (PyObject *[count]){__VA_ARGS__})
+#define INT PyLong_FromLongLong
 
 /* Reads the batch at the start of `available` bytes. Returns its size, or 0 if it ends the run. */
 static int64_t look(const speed_state *state, const run *it, const uint8_t *batch,
@@ -69,7 +84,8 @@ static int64_t look(const speed_state *state, const run *it, const uint8_t *batc
         .base_sequence = (int32_t)get_be(batch + 53, 4),
         .records_count = (int32_t)get_be(batch + 57, 4),
     };
-    const int64_t size = size_at(batch), delta = f.last_offset_delta;
+    const int64_t size = (int64_t)(int32_t)get_be(batch + 8, 4) + LENGTH_PREFIX_BYTES;
+    const int64_t delta = f.last_offset_delta;
     const int is_valid = batch[16] == MAGIC && size >= FIXED_BYTES && size <= available
                          && size <= state->batch_bytes_max && delta >= 0
                          && delta < state->records_max && f.records_count >= 0
@@ -90,8 +106,7 @@ static int has_sequence(const batch_fields *fields)
 static int count_batch(run *it, const batch_fields *fields, int64_t size)
 {
     if ((wide)it->position - it->indexed >= it->interval) {
-        if (push(it->index, Py_BuildValue("LLL", (long long)it->offset, (long long)it->position,
-                                          (long long)it->max_timestamp)) < 0)
+        if (push(it->index, TUPLE(3, INT(it->offset), INT(it->position), INT(it->max_timestamp))) < 0)
             return -1;
         it->indexed = it->position;
     }
@@ -103,9 +118,9 @@ static int count_batch(run *it, const batch_fields *fields, int64_t size)
         put_be(entry + 4, (first + (uint64_t)fields->last_offset_delta) & SEQUENCE_MASK, 4);
         put_be(entry + 8, (uint64_t)it->offset, 8);
         put_be(entry + 16, (uint64_t)(knows_time ? fields->max_timestamp : it->append_ms), 8);
-        if (push(it->sequenced, Py_BuildValue("Liy#", (long long)fields->producer_id,
-                                              (int)fields->producer_epoch, entry,
-                                              (Py_ssize_t)sizeof entry)) < 0)
+        PyObject *item = TUPLE(3, INT(fields->producer_id), INT(fields->producer_epoch),
+                               PyBytes_FromStringAndSize((char *)entry, sizeof entry));
+        if (push(it->sequenced, item) < 0)
             return -1;
     }
     if (fields->max_timestamp > it->max_timestamp)
@@ -117,20 +132,21 @@ static int count_batch(run *it, const batch_fields *fields, int64_t size)
     return 0;
 }
 
-/* The `runs.Run` of the counted batches, which lie at `bytes` in `data`. */
-static PyObject *end_run(const run *it, PyObject *data, const uint8_t *bytes, PyObject *places)
+/* Follows `count_batch`, once the batch is stamped. */
+static void count_head(run *it, const uint8_t *batch)
 {
-    PyObject *heads = PyBytes_FromStringAndSize(NULL, it->count * CRC_POSITION);
-    if (heads == NULL)
-        return NULL;
-    uint64_t last_crc = 0;
-    for (Py_ssize_t i = 0; i < it->count; i++, bytes += size_at(bytes)) {
-        memcpy(PyBytes_AS_STRING(heads) + i * CRC_POSITION, bytes, CRC_POSITION);
-        last_crc = get_be(bytes + CRC_FIELD_POSITION, 4);
-    }
-    return Py_BuildValue("OOOL(NOLLLL)", data, places, it->sequenced, (long long)it->append_ms,
-                         heads, it->index, (long long)it->offset, (long long)it->max_timestamp,
-                         (long long)it->last_position, (long long)last_crc);
+    it->heads_crc = speed_short_crc((uint32_t)it->heads_crc, batch, CRC_POSITION);
+    it->last_crc = (int64_t)get_be(batch + CRC_FIELD_POSITION, 4);
+}
+
+/* The `runs.Run` of the counted batches. */
+static PyObject *end_run(const run *it, PyObject *data, PyObject *places)
+{
+    PyObject *counts =
+        TUPLE(7, INT(it->count), Py_NewRef(it->index), INT(it->offset), INT(it->max_timestamp),
+              INT(it->heads_crc), INT(it->last_position), INT(it->last_crc));
+    return TUPLE(5, Py_NewRef(data), Py_NewRef(places), Py_NewRef(it->sequenced),
+                 INT(it->append_ms), counts);
 }
 
 static int continues(const batch_fields *fields, PyObject *epoch, PyObject *window)
@@ -202,20 +218,6 @@ static Py_ssize_t copy_behind(byte_area *area, PyObject *batch)
     return size;
 }
 
-static PyObject *new_place(PyTypeObject *type, int64_t base, int64_t next, PyObject *append_ms)
-{
-    PyObject *place = type->tp_alloc(type, 4);
-    if (place == NULL)
-        return NULL;
-    PyTuple_SET_ITEM(place, 0, PyLong_FromLongLong(base));
-    PyTuple_SET_ITEM(place, 1, PyLong_FromLongLong(next));
-    PyTuple_SET_ITEM(place, 2, Py_NewRef(append_ms));
-    PyTuple_SET_ITEM(place, 3, Py_NewRef(Py_False));
-    if (!PyTuple_GET_ITEM(place, 0) || !PyTuple_GET_ITEM(place, 1))
-        Py_CLEAR(place);
-    return place;
-}
-
 PyObject *speed_stamp_run(PyObject *module, PyObject *args)
 {
     const speed_state *state = PyModule_GetState(module);
@@ -245,8 +247,9 @@ PyObject *speed_stamp_run(PyObject *module, PyObject *args)
         put_be(batch, (uint64_t)base, 8);
         put_be(batch + 12, (uint64_t)it.leader_epoch, 4);
         area.size += (size_t)size;
-        PyObject *append_ms = PyTuple_GET_ITEM(end, 8);
-        if (push(places, new_place((PyTypeObject *)type, base, it.offset, append_ms)) < 0)
+        count_head(&it, batch);
+        PyObject *place[] = {INT(base), INT(it.offset), INT(it.append_ms), Py_NewRef(Py_False)};
+        if (push(places, tuple_of((PyTypeObject *)type, 4, place)) < 0)
             break;
     }
     if (PyErr_Occurred())
@@ -254,7 +257,7 @@ PyObject *speed_stamp_run(PyObject *module, PyObject *args)
     if (!it.count)
         result = Py_NewRef(Py_None);
     else if ((data = PyBytes_FromStringAndSize((char *)area.bytes, (Py_ssize_t)area.size)))
-        result = end_run(&it, data, area.bytes, places);
+        result = end_run(&it, data, places);
 done:
     speed_release(&area);
     Py_XDECREF(data);
@@ -263,6 +266,17 @@ done:
     Py_XDECREF(it.index);
     Py_XDECREF(it.sequenced);
     return result;
+}
+
+/* Whether a batch has the right CRC; 0 may come with an exception. */
+static int is_intact(speed_state *state, const uint8_t *batch, int64_t size)
+{
+    uint32_t crc;
+    if (size <= SHORT_CRC_BYTES_MAX)
+        crc = speed_short_crc(0, batch + CRC_POSITION, size - CRC_POSITION);
+    else if (speed_crc(state, batch + CRC_POSITION, (size_t)size - CRC_POSITION, &crc) < 0)
+        return 0;
+    return crc == get_be(batch + CRC_FIELD_POSITION, 4);
 }
 
 PyObject *speed_copied_run(PyObject *module, PyObject *args)
@@ -281,13 +295,11 @@ PyObject *speed_copied_run(PyObject *module, PyObject *args)
     Py_ssize_t at = start;
     while (it.count < COPIED_BATCHES_MAX) {
         batch_fields fields = {0};
-        uint32_t crc;
         const int64_t size = look(state, &it, bytes + at, PyBytes_GET_SIZE(batches) - at, &fields);
         if (!size || fields.base_offset != it.offset || fields.leader_epoch != it.leader_epoch
-            || speed_crc(state, bytes + at + CRC_POSITION, (size_t)size - CRC_POSITION, &crc) < 0
-            || crc != get_be(bytes + at + CRC_FIELD_POSITION, 4)
-            || count_batch(&it, &fields, size) < 0)
+            || !is_intact(state, bytes + at, size) || count_batch(&it, &fields, size) < 0)
             break;
+        count_head(&it, bytes + at);
         at += size;
     }
     if (PyErr_Occurred())
@@ -295,7 +307,7 @@ PyObject *speed_copied_run(PyObject *module, PyObject *args)
     if (!it.count)
         result = Py_NewRef(Py_None);
     else if ((data = PySequence_GetSlice(batches, start, at)))
-        result = end_run(&it, data, bytes + start, state->empty_tuple);
+        result = end_run(&it, data, state->empty_tuple);
 done:
     Py_XDECREF(data);
     Py_XDECREF(it.index);

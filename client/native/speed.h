@@ -234,6 +234,8 @@ PyObject *speed_call_back(PyObject *module, PyObject *const *args, Py_ssize_t na
 PyObject *speed_locate(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* chain.c */
+/* Continues the CRC-32C `seed`, with the GIL. Beyond a few KiB, speed_crc is faster. */
+uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size);
 PyObject *speed_verify_chain(PyObject *module, PyObject *args);
 
 /* encode.c */

@@ -35,6 +35,7 @@ class HandleCache:
     def __init__(self, files: Files, open_max: int = 8, budget: HandleBudget | None = None) -> None:
         self._budget = budget
         self._pinned: set[int] = set() if budget is None else budget.pinned
+        self._idle_pins_max = 0 if budget is None else budget.idle_pins_max
         self._files = files
         self._open_max = open_max
         self._lock = threading.Lock()
@@ -73,6 +74,10 @@ class HandleCache:
                 self._pinned.discard(id(handle))
                 if handle.dropped:
                     handle.file.close()
+
+    def may_keep_pin(self) -> bool:
+        """Whether so few files are pinned that a clean one may stay so, for its next write."""
+        return len(self._pinned) <= self._idle_pins_max
 
     def drop(self, segment: Segment) -> None:
         """Close a segment's file as soon as nobody reads it: it was deleted or replaced."""
@@ -125,13 +130,15 @@ class HandleBudget:
     """Keeps the segment files of many caches within `open_max`. Any thread may call.
 
     Idle files are closed here, the oldest first. Pinned ones are the writer's to bound: unsynced
-    logs may hold half of the budget, and one round a quarter.
+    logs may hold half of the budget, and one round a quarter. Within the first eighth, logs keep
+    their pins between rounds.
     """
 
     def __init__(self, open_max: int) -> None:
         self._open_max = open_max
         #: Logs that may be written to before they are synced.
         self.round_max = max(open_max // 4, 1)
+        self.idle_pins_max = open_max // 8
         #: The ids of the handles that are pinned; the caches keep it.
         self.pinned: set[int] = set()
         self._lock = threading.Lock()

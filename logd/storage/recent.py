@@ -25,6 +25,8 @@ def with_run(
     """Return what is kept once `batches` from `start` on are stored as `data`, at `places`."""
     newest: Recent = ()
     end, at = len(data), len(places)
+    if at == 1 and end <= RECENT_BYTES_MAX:
+        return (*recent[1 - RECENT_BATCHES :], (places[0][0], places[0][1], data))
     while at:
         at -= 1
         size = len(batches[start + at])

@@ -124,16 +124,18 @@ class RunLog(ABC):
             or roll_is_due(segment, config, now_ms)
         ):
             return None
+        last_offset, last_ms = segment.base_offset + RELATIVE_OFFSET_MAX, segment.last_append_ms
         return (
             self.written_end,
-            min(segment.base_offset + RELATIVE_OFFSET_MAX, offset_max),
+            last_offset if last_offset < offset_max else offset_max,
             segment.size,
             config.segment_bytes,
             segment.indexed_position,
             config.index_interval_bytes,
             segment.max_timestamp,
             self.leader_epoch,
-            max(now_ms, segment.last_append_ms),
+            now_ms if now_ms > last_ms else last_ms,
+            segment.header_crc,
         )
 
     def _planned(self, run: Run | None) -> PlannedRun | None:

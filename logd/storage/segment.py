@@ -214,17 +214,17 @@ class Segment:
 
     def add_run(self, counts: RunCounts, size: int, append_ms: int) -> None:
         """As `add` for each batch of a run, which follows a batch of the same leader epoch."""
-        heads, entries, next_offset, self.max_timestamp, self.last_position, self.last_crc = counts
+        count, entries, end, self.max_timestamp, crc, self.last_position, self.last_crc = counts
         for offset, position, max_timestamp in entries:
             assert self.index is not None, "a run is planned with the index in memory"
             before_ms = self.last_append_ms if position == self.size else append_ms
             self.index.add(offset - self.base_offset, position, max_timestamp, before_ms)
             self.indexed_position = position
         self.last_append_ms = append_ms
-        self.batches += len(heads) // HEAD_BYTES
-        self.header_crc = crc32c(heads, self.header_crc)
+        self.batches += count
+        self.header_crc = crc
         self.size += size
-        self.next_offset = next_offset
+        self.next_offset = end
         self.sidecars_stale = True
 
     def add_found(self, found: Found, append_ms: int, index_interval: int) -> None:

@@ -144,8 +144,10 @@ class BatchWriter:
         return error
 
     def release(self, handle: Handle) -> None:
-        """Give back the pin of a file that has become clean."""
+        """Give back the pin of a file that has become clean, unless the next write may use it."""
         if handle is self._handle:
+            if self._context.handles.may_keep_pin():
+                return
             self._handle = None
         self._context.handles.release(handle)
 

@@ -20,6 +20,7 @@ from tests.support.planting import Mutant, Table, first_failed, plant_in, report
 TESTS = (
     "tests/unit/wire/test_outlet.py",
     "tests/unit/wire/test_span.py",
+    "tests/unit/storage/test_runs.py",
     "tests/unit/wire/test_shortcut.py",
     "tests/unit/wire/test_closed_builder.py",
     "tests/unit/wire/test_compiled.py",
@@ -32,6 +33,12 @@ TESTS = (
 
 
 MUTANTS = (
+    Mutant("run-takes-any-sequence", "runs", "expected == (uint64_t)", "expected <= (uint64_t)"),
+    Mutant("run-joins-a-transaction", "runs", "PyDict_GetItem(all->open, id) != NULL", "0"),
+    Mutant("run-ignores-producer-epochs", "runs", "!= fields->producer_epoch", "< -1"),
+    Mutant("run-not-verified", "runs", "!is_intact(state, bytes + at, size)", "0"),
+    Mutant("run-reads-a-cut-batch", "runs", " && size <= available", ""),
+    Mutant("run-outgrows-its-segment", "runs", "it->position + size <=", "it->position <="),
     # what is read beyond the end
     Mutant(
         "length-of-a-record-not-checked",

@@ -354,8 +354,9 @@ def _tell_run_listeners(run: QueuedAppend) -> None:
             listener(run.stored, results[0][0], results[-1][1], results[-1][2])
         return
     for entry, result in zip(run.entries, results, strict=True):
-        if not result.duplicate:
-            is_small = run.size <= LISTENED_BYTES_MAX
-            stored = result.as_stored(entry[0], run.leader_epoch) if is_small else b""
-            for listener in listeners:
-                listener(stored, *result[:3])
+        if result.duplicate:
+            continue
+        is_small = run.size <= LISTENED_BYTES_MAX
+        stored = result.as_stored(entry[0], run.leader_epoch) if is_small else b""
+        for listener in listeners:
+            listener(stored, *result[:3])

@@ -344,13 +344,21 @@ class Replica(ABC):
     # --- changes of the log ------------------------------------------------------------------
 
     def written(self) -> None:
+        if not self._listeners:
+            return
         for listener, to_writes in tuple(self._listeners.items()):
             if to_writes:
                 listener()
 
     def published(self) -> None:
         if self._leader is not None:
-            self._tell_leader(OwnEnd(self.own_end, self._context.monotonic_ms()))
+            if self.has_followers or not self._leader.commit_alone(self.own_end):
+                self._tell_leader(OwnEnd(self.own_end, self._context.monotonic_ms()))
+            else:
+                self.high_watermark = self._leader.high_watermark
+                self._waiting.release(self.high_watermark)
+                if self._listeners:
+                    self._notify()
             if not self.sync_before_ack:
                 self.written()
         elif self._listeners:

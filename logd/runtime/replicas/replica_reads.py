@@ -47,7 +47,7 @@ class FeedReads:
 
     def begin(self, room: int, *, is_prompt: bool) -> None:
         """Read as much as `room` holds. `is_prompt`: the stream has not stood still."""
-        self._reads = reads = []
+        reads = self._reads
         for feed in list(self.waiting):
             if len(reads) == FRAME_READS_MAX:
                 break

@@ -17,6 +17,7 @@ from logd_wire.runs import pure_pwrite_each, pwrite_each
 
 from logd.storage import MemoryFiles, RealFiles, append_copied, create_log, write_runs
 from logd.storage.files import read_all
+from logd.storage.handles import HandleBudget, HandleCache
 from tests.unit.storage.kit import (
     CONFIG,
     DIRECTORY,
@@ -77,7 +78,10 @@ def test_runs_store_and_answer_what_single_appends_do(seed):
     rng = random.Random(seed)
     ids_max = (100, 2, 100, 0)[seed % 4]
     config = replace(
-        CONFIG, segment_bytes=4000, producer_ids_max=ids_max, uses_append_time=seed % 7 == 6
+        CONFIG,
+        segment_bytes=40_000 if seed % 3 else 4000,
+        producer_ids_max=ids_max,
+        uses_append_time=seed % 7 == 6,
     )
     single, by_run, single_copy, copy_by_run = (create(config=config) for _ in range(4))
     now_ms = NOW_MS
@@ -115,6 +119,7 @@ def test_a_copied_run_ends_before_a_batch_that_does_not_verify():
     bad += [changed(third, **{name: -2}) for name in negative]
     high = {"base_offset": 3, "attributes": 5, "records_count": 2, "last_offset_delta": 2**31 - 1}
     bad += [changed(third, **{name: value}) for name, value in high.items()]
+    bad.append(stamp(make_batch(size=5000), 2, 0)[:-1] + b"x")
     for batch in bad:
         log = create()
         with pytest.raises(CorruptBatchError):
@@ -175,3 +180,17 @@ def test_each_write_has_its_own_result(write, tmp_path):
     assert write([]) == []
     os.close(fd)
     assert (tmp_path / "file").read_bytes() == b"d\0abc"
+
+
+def test_clean_logs_keep_few_pins_and_give_them_back():
+    files, budget = MemoryFiles(), HandleBudget(16)
+    logs = [
+        create_log(files, name, CONFIG, handles=HandleCache(files, 8, budget)) for name in "abc"
+    ]
+    for log in logs * 2:
+        append(log, make_batch())
+        sync(log)
+    assert len(budget.pinned) == budget.idle_pins_max == 2
+    logs[0].roll()
+    logs[1].close(clean=True)
+    assert not budget.pinned

@@ -1,0 +1,49 @@
+"""The runs of a round are written together, ahead of the rest of its work."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from logd_wire import CODEC
+from logd_wire.errors import StorageFullError
+
+from tests.sim.journal.rig import A, B, Rig, on_virtual_time
+
+pytestmark = pytest.mark.skipif(CODEC == "pure", reason="the pure codec makes no runs")
+
+
+async def watched():
+    """A rig, and how many writes each `pwrite_each` has had."""
+    rig, counts = await Rig(journal_bytes=1 << 20).start(), []
+    rig.targets[A].checks_records = rig.targets[B].checks_records = False
+    await rig.append(A, B)
+    write = rig.files.pwrite_each
+    rig.files.pwrite_each = lambda writes: counts.append(len(writes)) or write(writes)
+    return rig, counts
+
+
+@on_virtual_time
+async def test_the_first_run_of_each_log_shares_one_call():
+    rig, counts = await watched()
+    await rig.append(A, B)
+    await asyncio.gather(rig.copy(A), rig.copy(B), rig.copy(B))
+    assert counts == [2, 2]
+    await rig.survive_power_loss()
+    assert (len(rig.read(A)), len(rig.read(B))) == (3, 4)
+
+
+@on_virtual_time
+async def test_no_run_passes_other_work_on_its_log():
+    rig, counts = await watched()
+    await asyncio.gather(rig.send(A), rig.driver.call(rig.log(B).roll), rig.send(B))
+    await rig.survive_power_loss()
+    assert (counts, len(rig.read(B))) == ([], 2)
+
+
+@on_virtual_time
+async def test_a_run_that_lacks_room_is_not_written():
+    rig, counts = await watched()
+    rig.files.capacity += 100 - rig.files.free_bytes()
+    answers = await asyncio.gather(rig.send(A), rig.send(B), return_exceptions=True)
+    assert (counts, [type(each) for each in answers]) == ([], [type(None), StorageFullError])
