@@ -89,7 +89,7 @@ clusters that a Prometheus scrapes.
 | `LogdDiskFillsUp` | warning | the last hour's growth fills the disk within six hours | 30m |
 | `LogdDataAreDamaged` | critical | a replica has known damage | |
 | `LogdSyncsAreSlow` | warning | the 99th percentile of syncs is above 100 ms | 5m |
-| `LogdLoopIsSaturated` | warning | A node's event loop is over 90 % busy. | 5m |
+| `LogdLoopIsSaturated` | warning | a node's event loop is over 90 % busy | 5m |
 | `LogdCertificateExpires` | warning | a node's certificate expires within two weeks | |
 | `LogdCertificateIsRefused` | warning | a node cannot use its renewed TLS files | |
 | `LogdGroupFallsBehind` | warning | a group's lag is above five minutes | 5m |

@@ -13,6 +13,7 @@ topology, topology_rights          the same for exchanges, bindings and declared
 security                           the same for users, access rules and the mode
 backups                            the same for backups and restores
 logins                             who a caller is: passwords, certificates, SASL
+encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 writer                             the write path of one stream, with its byte budget
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges

@@ -14,7 +14,7 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.cluster import ClusterView
-from logd.runtime.pacing import Pacer
+from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, slices
 from logd.runtime.ports import Clock
 
 _LISTINGS_MAX: Final = 16
@@ -61,12 +61,22 @@ class TopicFinder:
         pacer = Pacer(self._clock)
         refusals: dict[str | bytes, LogdError] = {}
         answers: dict[str | bytes, TopicImage | LogdError] = {}
-        async for each in pacer.each(dict.fromkeys(asked)):
-            try:
-                answers[each] = await self._authorized(caller, each, auto_create)
-            except LogdError as error:
-                # Its trace would tie this frame, and the request, into a reference cycle.
-                refusals[each] = error.with_traceback(None)
+        for some in slices(dict.fromkeys(asked), ITEMS_AT_ONCE):
+            # By whether they may be created.
+            allowed: dict[bool, list[str]] = {}
+            for each in some:
+                try:
+                    if isinstance(each, bytes):
+                        answers[each] = self._access.topic(caller, Operation.DESCRIBE, each)
+                    else:
+                        allowed.setdefault(self._check(caller, each, auto_create), []).append(each)
+                except LogdError as error:
+                    # Its trace would tie this frame, and the request, into a reference cycle.
+                    refusals[each] = error.with_traceback(None)
+            for create, names in allowed.items():
+                found = await self._broker.topics.metadata_for(names, create)
+                answers.update(zip(names, found, strict=True))
+            await pacer.count(len(some))
         # A creation may have taken long: all are looked at again, in one image.
         view, image = ClusterView.of(self._broker), self._broker.image
         return view, [
@@ -74,19 +84,14 @@ class TopicFinder:
             async for each in pacer.each(asked)
         ]
 
-    async def _authorized(
-        self, caller: Caller, asked: str | bytes, auto_create: bool
-    ) -> TopicImage | LogdError:
-        """Raises a refusal. Returns the error of a name that may yet get a topic."""
-        if isinstance(asked, bytes):
-            return self._access.topic(caller, Operation.DESCRIBE, asked)
+    def _check(self, caller: Caller, asked: str, auto_create: bool) -> bool:
+        """Raises a refusal. Returns whether the topic is missing, and the caller wants it made."""
         image = self._broker.image
         is_wanted = auto_create and image.stored_name(asked) not in image.topic_ids
         self._access.check_topic(caller, Operation.DESCRIBE, asked)
         if is_wanted and self._broker.config.topics.auto_create:
             self._access.check_topic(caller, Operation.CREATE, asked)
-        [answer] = await self._broker.topics.metadata_for([asked], is_wanted)
-        return answer
+        return is_wanted
 
 
 def _as_of(

@@ -169,15 +169,15 @@ MUTANTS = (
     ),
     Mutant(
         "ready-while-it-stops",
-        "http/watch",
-        "Phase.STOPPING if gauges.stopping else Phase.SERVING",
+        "node/gauges",
+        "Phase.STOPPING if broker.stopping else Phase.SERVING",
         "Phase.SERVING",
         _NODE,
     ),
     Mutant(
         "up-whatever-is-wrong",
         "http/watch",
-        "ready=not find_reasons(self._facts(gauges, free_bytes))",
+        "ready=not find_reasons(self._facts(free_bytes))",
         "ready=self._node is not None",
         _NODE,
     ),

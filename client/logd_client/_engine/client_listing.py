@@ -30,7 +30,9 @@ async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> Cli
     found: list[ConnectionInfo] = []
     for asked, answer in zip(node_ids, answers, strict=True):
         if isinstance(answer, LogdError):
-            nodes.append(NodeLoad(asked, problem=answer.message))
+            is_named = answer.message.startswith(f"node {asked} ")
+            problem = answer.message if is_named else f"node {asked}: {answer.message}"
+            nodes.append(NodeLoad(asked, problem=problem))
         else:
             nodes.append(NodeLoad(asked, answer.total, answer.busy_share))
             found += _connections(asked, answer)

@@ -33,7 +33,7 @@ def emit_clients(invocation: Invocation, found: ClientListing) -> None:
     )
     for node in found.nodes:
         if node.connections is None:
-            invocation.say(f"node {node.node_id} is left out: {printable(node.problem)}")
+            invocation.say(printable(node.problem))
         else:
             invocation.say(
                 f"node {node.node_id}: {counted(node.connections, 'connection')}, "
