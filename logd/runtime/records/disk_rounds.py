@@ -70,7 +70,7 @@ class Rounds:
         self._written = _NOTHING
         self._deciding: Mapping[WrittenLog, Decide] = {}
         self._is_announced = False
-        #: Copies are answered after the syncs of all logs, so that their positions share a frame.
+        #: Copies outside the journal wait for all syncs, so that their positions share a frame.
         self._copies: list[Operation] = []
         #: Work under way on any thread; the part of it that copies wait for.
         self._under_way = self._for_logs = 0
@@ -159,6 +159,7 @@ class Rounds:
         for target in logs:
             # Before the sync: followers write and sync theirs at the same time.
             target.written()
+        direct = dict(written.points)
         for operation in self.operations:
             log = operation.target
             if log is None or not operation.waits_for_sync:
@@ -167,7 +168,7 @@ class Rounds:
             if log not in logs:
                 late.append(log)
                 logs[log] = []
-            (self._copies if operation.is_copy else logs[log]).append(operation)
+            (self._copies if operation.is_copy and log in direct else logs[log]).append(operation)
         if written.points:
             self._sync_groups(written.points, 0 if written.journaled else 1)
         if late:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 import pytest
 from logd_wire import CODEC
 from logd_wire.errors import StorageFullError
 
+from logd.runtime.records.disk_operations import RUN_BATCHES_MAX
 from tests.sim.journal.rig import A, B, Rig, on_virtual_time
 
 pytestmark = pytest.mark.skipif(CODEC == "pure", reason="the pure codec makes no runs")
@@ -26,11 +28,11 @@ async def watched():
 @on_virtual_time
 async def test_the_first_run_of_each_log_shares_one_call():
     rig, counts = await watched()
-    await rig.append(A, B)
+    await rig.append(B, *[A] * (RUN_BATCHES_MAX + 1))
     await asyncio.gather(rig.copy(A), rig.copy(B), rig.copy(B))
     assert counts == [2, 2]
     await rig.survive_power_loss()
-    assert (len(rig.read(A)), len(rig.read(B))) == (3, 4)
+    assert (len(rig.read(A)), len(rig.read(B))) == (RUN_BATCHES_MAX + 3, 4)
 
 
 @on_virtual_time
@@ -47,3 +49,21 @@ async def test_a_run_that_lacks_room_is_not_written():
     rig.files.capacity += 100 - rig.files.free_bytes()
     answers = await asyncio.gather(rig.send(A), rig.send(B), return_exceptions=True)
     assert (counts, [type(each) for each in answers]) == ([], [type(None), StorageFullError])
+
+
+@on_virtual_time
+async def test_a_journaled_copy_does_not_wait_for_the_sync_of_another_log():
+    rig, _ = await watched()
+    await rig.driver.call(rig.log(B).roll)
+    sync, quiet = rig._disk.sync, asyncio.ensure_future(rig.copy(A))
+
+    async def slow_sync(work):
+        await asyncio.wait([quiet], timeout=1)
+        assert quiet.done()
+        return await sync(work)
+
+    # The sync of a frame is a method, and that of logs a partial.
+    rig._disk.sync = lambda work: slow_sync(work) if isinstance(work, partial) else sync(work)
+    await asyncio.gather(quiet, rig.copy(B))
+    rig._disk.sync = sync
+    await rig.survive_power_loss()
