@@ -40,12 +40,13 @@ async def most_calls_in_a_turn(work):
 async def large_requests(kafka, partitions, items):
     """By name, a function that makes each request. Responses are not decoded."""
     node, client, clock = kafka.node, await kafka.connect(), kafka.node.ports.clock
-    await node.broker.topics.create_topic("wide", partitions=partitions)
     await client.call("FindCoordinator", 3, key="g")
+    await node.broker.topics.create_topic("wide", partitions=partitions)
     each = [{"partition_index": n} for n in range(partitions)]
-    await client.call(
+    committed = await client.call(
         "OffsetCommit", 8, group_id="g", topics=[{"name": "wide", "partitions": each}]
     )
+    assert {each["error_code"] for each in committed["topics"][0]["partitions"]} == {0}
     methods = build_methods(Edge(node.services, clock, None)).unary
 
     async def exchange(request):
