@@ -28,6 +28,8 @@ _CREDIT_PACE: Final = 4
 #: The quiet one differs from them in that its requests do not pile up.
 _LIGHT_NS: Final = 200_000
 _LIGHT_DIVISOR: Final = 8
+#: The first reads and steps set a connection up and log it in. They are light at any cost.
+_OPENING_CHARGES: Final = 16
 #: The balance of a waiting connection. These are indexes, because an enum is slow to look up.
 _DEBT, _SOME_CREDIT, _FULL_CREDIT, _NEW = range(4)
 
@@ -35,13 +37,12 @@ _DEBT, _SOME_CREDIT, _FULL_CREDIT, _NEW = range(4)
 class Account:
     """What one connection has used of the loop."""
 
-    __slots__ = ("client", "credit_ns", "earned_until", "is_new", "owed_ns", "times_slowed")
+    __slots__ = ("charges", "client", "credit_ns", "earned_until", "owed_ns", "times_slowed")
 
     def __init__(self, client: str) -> None:
         #: Connections with the same value have one share together.
         self.client = client
-        #: Whether it has never been charged.
-        self.is_new = True
+        self.charges = 0
         #: The cost since the connection last joined the queue, or was served without waiting.
         self.owed_ns = 0
         #: Its credit, as of the virtual time `earned_until`.
@@ -54,11 +55,13 @@ class Account:
 class _Client:
     """The counts of one client's waiting connections."""
 
-    __slots__ = ("by_balance", "name", "waiting")
+    __slots__ = ("by_balance", "name", "waited", "waiting")
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.waiting = 0
+        #: How many waited when it was last served. Those come back one by one in the next turn.
+        self.waited = 0
         self.by_balance = [0, 0, 0, 0]
 
 
@@ -83,6 +86,8 @@ class FairQueue(Generic[A]):
         #: It may also hold entries that have left `waiting` because they were overdue.
         self._by_tag: list[_Entry[A]] = []
         self._clients: dict[str, _Client] = {}
+        #: Those that the last `due` has served.
+        self._served: dict[str, _Client] = {}
 
     def begin_turn(self) -> None:
         self._turn += 1
@@ -98,9 +103,9 @@ class FairQueue(Generic[A]):
         return False
 
     def charge(self, account: A, cost_ns: int, requests: int) -> None:
-        is_light = requests <= 1 and cost_ns <= _LIGHT_NS
+        is_light = requests <= 1 and (cost_ns <= _LIGHT_NS or account.charges < _OPENING_CHARGES)
         account.owed_ns += cost_ns // _LIGHT_DIVISOR if is_light else cost_ns
-        account.is_new = False
+        account.charges += 1
         self._left_ns -= cost_ns
 
     def add(self, account: A) -> None:
@@ -111,7 +116,8 @@ class FairQueue(Generic[A]):
         if client is None:
             client = self._clients[account.client] = _Client(account.client)
         # Each of a client's N waiting connections earns an Nth, so they have one share together.
-        weight = client.waiting = client.waiting + 1
+        client.waiting += 1
+        weight = max(client.waiting, client.waited)
         now, owed_ns = self._now, account.owed_ns
         credit_ns = account.credit_ns - owed_ns + (now - account.earned_until) / weight
         account.owed_ns = 0
@@ -123,7 +129,7 @@ class FairQueue(Generic[A]):
         else:
             balance = _FULL_CREDIT if credit_ns >= CREDIT_NS else _SOME_CREDIT
             gap_ns = owed_ns // _CREDIT_PACE
-            if account.is_new:
+            if not account.charges:
                 balance, gap_ns = _NEW, _OPENING_NS
             # The first goes to the front. The others leave room between them for other clients.
             tag = now + gap_ns * client.by_balance[balance]
@@ -136,6 +142,10 @@ class FairQueue(Generic[A]):
 
     def due(self) -> Iterator[A]:
         """The connections to serve in the rest of this turn. Each leaves the queue."""
+        for name, client in self._served.items():
+            if not client.waiting:
+                del self._clients[name]
+        self._served.clear()
         if (overdue := self._take_overdue()) is not None:
             # This comes on top of the turn, so that it never displaces a quiet connection.
             left_ns = self._left_ns
@@ -144,7 +154,7 @@ class FairQueue(Generic[A]):
         while self.waiting and self._left_ns > 0:
             entry = heappop(self._by_tag)
             if self.waiting.get(entry[2]) is entry:
-                opening_ns = _OPENING_NS / len(self._clients) if entry[2].is_new else 0
+                opening_ns = 0 if entry[2].charges else _OPENING_NS / len(self._clients)
                 self._now = max(self._now + opening_ns, entry[0])
                 yield self._remove(entry)
 
@@ -164,7 +174,7 @@ class FairQueue(Generic[A]):
         _, _, account, client, balance, _ = entry
         del self.waiting[account]
         client.by_balance[balance] -= 1
+        if client.name not in self._served:
+            self._served[client.name], client.waited = client, client.waiting
         client.waiting -= 1
-        if not client.waiting:
-            del self._clients[client.name]
         return account

@@ -12,7 +12,7 @@ from tests.support.planting import Mutant, Table
 _BUGS = {
     "a-debtor-starves": ("self._turn - oldest[5] < OVERDUE_TURNS", "True"),
     "first-come-first-served": ("entry = (tag, ", "entry = (self._now, "),
-    "a-share-for-each-connection": ("weight = client.waiting = ", "weight, client.waiting = 1, "),
+    "a-share-for-each-connection": ("max(client.waiting, client.waited)", "1"),
     "new-connections-stop-time": ("self._now + opening_ns", "self._now"),
     "new-work-passes-the-queue": (" and not self.waiting:", ":"),
     "a-turn-has-no-end": ("while self.waiting and self._left_ns > 0:", "while self.waiting:"),

@@ -9,7 +9,7 @@ from logd.fairness import OVERDUE_TURNS, TURN_NS, Account, FairQueue
 
 US = 1_000
 TURNS = 1_500
-#: Busy connections use up their credit before this turn. Shares and quiet waits count from it on.
+#: All connections open at once. Shares and quiet waits count from this turn on.
 SETTLED_TURN = 500
 STEP_NS_MAX = 900 * US
 #: A quiet request has a read and two steps, and each comes in the turn after the last.
@@ -62,6 +62,8 @@ class World:
         """Raises AssertionError."""
         for turn in range(TURNS):
             self.turn = turn
+            if turn == SETTLED_TURN:
+                self._count_credit(-1)
             self._take_turn()
             self._check_waits()
         if not self.kinds & {"strangers", "pauses"}:
@@ -106,7 +108,13 @@ class World:
                 allowed = QUIET_TURNS_MAX + (17 if "strangers" in self.kinds else 0)
                 assert waited <= allowed, f"{each.client} has waited {waited} turns"
 
+    def _count_credit(self, sign):
+        """Credit comes on top of a share, and a large crowd takes long to use it up."""
+        for each in self.connections:
+            self.used_ns[each.client] += sign * each.credit_ns
+
     def _check_shares(self):
+        self._count_credit(1)
         used = [self.used_ns[name] for name in self.busy]
         assert max(used) <= 1.1 * min(used), f"the shares differ: {used}"
         if "crowd" in self.kinds:
