@@ -106,7 +106,8 @@ static int has_sequence(const batch_fields *fields)
 static int count_batch(run *it, const batch_fields *fields, int64_t size)
 {
     if ((wide)it->position - it->indexed >= it->interval) {
-        if (push(it->index, TUPLE(3, INT(it->offset), INT(it->position), INT(it->max_timestamp))) < 0)
+        PyObject *entry = TUPLE(3, INT(it->offset), INT(it->position), INT(it->max_timestamp));
+        if (push(it->index, entry) < 0)
             return -1;
         it->indexed = it->position;
     }
