@@ -51,9 +51,9 @@ class FetchTable:
     def replace(self, topics: Sequence[Asked]) -> Listing:
         """Follow a full request. A partition that it names twice is listed once."""
         if len(topics) == 1 == len(topics[0][1]):
-            row = self._put(topics[0][0], topics[0][1][0])
+            only = self._put(topics[0][0], topics[0][1][0])
             if len(self._poller.positions) == 1:
-                return [(row.topic, [row])]
+                return [(only.topic, [only])]
         listing: Listing = []
         named: set[Row] = set()
         entries_count = 0

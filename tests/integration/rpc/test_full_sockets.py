@@ -4,6 +4,7 @@ import asyncio
 import socket
 from types import SimpleNamespace
 
+import pytest
 from logd_client._transport.call import Call
 from logd_client._transport.connection import Connection, Patience
 from logd_client._transport.frames import header_block
@@ -20,7 +21,17 @@ async def echo_at_the_end(call):
         await call.send(message)
 
 
-async def test_every_message_arrives_in_order():
+async def offer_at_the_end(call):
+    declined = 0
+    for message in [await call.receive() for _ in MESSAGES]:
+        if not call.offer(message):
+            declined += 1
+            await call.send(message)
+    return None if 0 < declined < len(MESSAGES) else b"a full socket, and only that, declines"
+
+
+@pytest.mark.parametrize("echo", [echo_at_the_end, offer_at_the_end])
+async def test_every_message_arrives_in_order(echo):
     near, far = socket.socketpair()
     for end in (near, far):
         end.setblocking(False)
@@ -29,7 +40,7 @@ async def test_every_message_arrives_in_order():
         far,
         Scheduler().share("peer", "grpc"),
         None,
-        methods={"/echo": SimpleNamespace(serve=echo_at_the_end)},
+        methods={"/echo": SimpleNamespace(serve=echo)},
         streams_max=1,
         timeouts=Timeouts(handshake_s=60),
         ended=lambda _: None,
