@@ -3,9 +3,7 @@
 node                               starts and stops one node; `gauges` measures it
 services                           the services, as an edge receives them
 tcp_listener                       the connections of a listener for Kafka or AMQP
-records, topics, groups, cluster   operations: each takes the write_pass, answer_pass            what the writes of all connections share in a turn of the loop
-caller, checks, authorizes and acts
-classic_groups                     the same for the members of Kafka's classic groups
+records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
 transactions                       the same for transactional ids
 queues                             the same for workers and jobs
 messages                           the same for publishing and consuming messages

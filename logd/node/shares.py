@@ -17,6 +17,8 @@ _USAGES_PER_STEP: Final = 300
 _SPAN_NS_MIN: Final = 1_000_000_000
 #: The estimated cost of a write. Most are made in callbacks that serve many connections.
 _WRITE_NS: Final = 5_000
+#: Any connection waits now and then. One that does so this often is shown as slowed.
+_SLOWED_PER_SECOND: Final = 2
 
 
 class Usage(NamedTuple):
@@ -33,7 +35,7 @@ class Usage(NamedTuple):
     bytes_out_per_second: float
     #: From 0 to 1.
     loop_share: float
-    #: Whether it has waited for others because it was over its share.
+    #: Whether it keeps waiting for others because it is over its share.
     is_slowed: bool
 
 
@@ -137,5 +139,5 @@ def _usage(share: Share, history: _History, now_ns: int) -> Usage:
         (now.bytes_in - then.bytes_in) * 1e9 / span_ns,
         (now.bytes_out - then.bytes_out) * 1e9 / span_ns,
         (now.cost_ns - then.cost_ns) / span_ns,
-        now.times_slowed > then.times_slowed,
+        (now.times_slowed - then.times_slowed) * 1e9 / span_ns >= _SLOWED_PER_SECOND,
     )

@@ -43,6 +43,7 @@ PACKAGES = [
     "logd/queues",
     "logd/runtime/queues",
     "logd/runtime/messages",
+    "logd/fairness",
     "logd/observe",
     "logd/tls",
     "logd/model",

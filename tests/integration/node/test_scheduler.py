@@ -14,6 +14,7 @@ import uvloop
 from logd.fairness import READ_REQUESTS, TURN_NS
 from logd.node.shares import Shares
 from logd.node.socket_transport import SocketTransport
+from logd.runtime.pacing import unpaced
 from tests.support.loops import settle, until
 
 REQUEST = bytes(100)
@@ -85,8 +86,7 @@ async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
     quiet.client.send(REQUEST)
     await until(lambda: all(each.received == backlog for each in crowd))
     assert rig.reads.index(("quiet", len(REQUEST))) <= 5
-    slowed = {each.client_id for each in rig.shares.usage() if each.is_slowed}
-    assert slowed == {"crowd"}
+    assert all(each.share.times_slowed for each in crowd) and not quiet.share.times_slowed
 
 
 @on_both_loops
@@ -103,7 +103,11 @@ async def test_an_end_that_comes_with_the_last_bytes_is_seen(rig):
     edge.client.send(REQUEST)
     edge.client.shutdown(socket.SHUT_WR)
     await until(lambda: "lost" in edge.events, 5)
-    assert (edge.received, edge.events, rig.shares.usage()) == (REQUEST, ["eof", "lost"], [])
+    assert (edge.received, edge.events, unpaced(rig.shares.usage())) == (
+        REQUEST,
+        ["eof", "lost"],
+        [],
+    )
 
 
 @on_both_loops
