@@ -50,6 +50,9 @@ from logd.storage import ReadResult
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
 STEP_POSITIONS: Final = 128
+#: An answer also counts for the request that follows it. A piece thus brings no more requests than
+#: a turn reads, and a crowd waits here, where its answers grow, and not in front of producers.
+_NEXT_REQUEST_WORK: Final = 26
 
 
 class OnceFetcher:
@@ -169,6 +172,7 @@ class OnceFetcher:
         if self._request is None:
             return
         find, terms, done = self._request
+        self._readers.work += _NEXT_REQUEST_WORK
         try:
             if self._steps is None:
                 self._looked_ms = self._readers.now_ms

@@ -11,7 +11,6 @@ from logd_wire.errors import LogdError
 from logd.runtime.records.fetch_once import STEP_POSITIONS, OnceFetcher
 from logd.runtime.records.fetch_positions import Position, Terms
 from logd.runtime.records.shared_reads import KEPT_BYTES_MAX
-from logd.runtime.records.waiting_readers import PIECE_WORK, READER_WORK
 from tests.unit.runtime.test_fetch_session import TOPIC, Node, put, read
 
 
@@ -59,8 +58,8 @@ async def test_a_crowd_on_both_paths_gets_one_read_and_delays_no_other_partition
     put(crowded, size=5_000)
     put(quiet)
     await turn()
-    assert 0 < before_quiet[0] <= PIECE_WORK // READER_WORK
-    assert got.qsize() <= 2 * PIECE_WORK // READER_WORK
+    assert 0 < before_quiet[0] <= 10, "a turn reads about so many of the next requests"
+    assert got.qsize() <= 20
     records = [await got.get() for _ in range(1_000)]
     assert len(set(map(id, records))) == 1 and len(records[0]) > 5_000
     assert (node.disk.recent, idle.done(), node.traffic.fetched_records) == ([], False, 1_001)
