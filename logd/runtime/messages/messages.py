@@ -145,6 +145,8 @@ class Messages:
             on_end=partial(self._forget, queue.queue_id),
             after_stop=partial(self._delete_if_unused, queue) if may_delete else None,
             worker=worker,
+            # A crash of a durable queue would redeliver the messages whose acks wait for a turn.
+            patient=not queue.durable,
         )
         if not made.ended:
             self._subscriptions.setdefault(queue.queue_id, {})[made] = None

@@ -91,9 +91,12 @@ class Subscription:
         on_end: Callable[[Subscription], None],
         after_stop: Callable[[], Awaitable[None]] | None,
         worker: str = "",
+        patient: bool = False,
     ) -> None:
         """`after_stop` runs once, when the consumer is cancelled or closed."""
-        self._attach = WorkAttach(queue_id, 0, session, 0, TIMEOUT_MS, worker=worker, patient=True)
+        self._attach = WorkAttach(
+            queue_id, 0, session, 0, TIMEOUT_MS, worker=worker, patient=patient
+        )
         self._options = options
         self._relay = relay
         self._decode = decode
@@ -104,7 +107,7 @@ class Subscription:
         #: The channel and the number of the latest attach; None while the next one is due.
         self._call: tuple[RelayChannel, int] | None = None
         self._attached = self._flush_is_due = self._lacks_memory = self._leaving = False
-        #: The next frame asks for a commit at once. Otherwise acks may wait for the next message.
+        #: The next frame asks for a commit at once. A patient session gets none otherwise.
         self._is_awaited = False
         self._failures = self._sequence = self._confirmed = self._received = 0
         self._window = self._last_sent_ms = 0
