@@ -23,26 +23,30 @@ OVERDUE_TURNS: Final = 100
 _OPENING_NS: Final = 200_000
 #: Connections with credit are served so many times faster than their client's share allows.
 _CREDIT_PACE: Final = 4
-#: Work of at most one request and this cost is light, and counts only by the following fraction.
+#: A lone request of at most this cost is light work, which counts only by the following fraction.
 #: Among hundreds of busy connections, an equal share is less than even a quiet client asks for.
 #: The quiet one differs from them in that its requests do not pile up.
 _LIGHT_NS: Final = 200_000
 _LIGHT_DIVISOR: Final = 8
-#: The first reads and steps set a connection up and log it in. They are light at any cost.
-_OPENING_CHARGES: Final = 16
-#: The balance of a waiting connection. These are indexes, because an enum is slow to look up.
-_DEBT, _SOME_CREDIT, _FULL_CREDIT, _NEW = range(4)
+#: The first reads and steps set a connection up and log it in. They are light too.
+_OPENING_CHARGES: Final = 8
+#: Light work covers so many charges: the steps that follow it, or what piled up in one long turn.
+_LIGHT_CHARGES: Final = 4
+#: The standing of a waiting connection: all but the first have credit. An enum is slower.
+_DEBT, _CREDIT, _LIGHT, _NEW = range(4)
 
 
 class Account:
     """What one connection has used of the loop."""
 
-    __slots__ = ("charges", "client", "credit_ns", "earned_until", "owed_ns", "times_slowed")
+    __slots__ = ("charges", "client", "credit_ns", "earned_until", "light_until", "owed_ns", "times_slowed")
 
     def __init__(self, client: str) -> None:
         #: Connections with the same value have one share together.
         self.client = client
         self.charges = 0
+        #: Its work counts as light until it has had so many charges.
+        self.light_until = _OPENING_CHARGES
         #: The cost since the connection last joined the queue, or was served without waiting.
         self.owed_ns = 0
         #: Its credit, as of the virtual time `earned_until`.
@@ -55,18 +59,18 @@ class Account:
 class _Client:
     """The counts of one client's waiting connections."""
 
-    __slots__ = ("by_balance", "name", "waited", "waiting")
+    __slots__ = ("by_standing", "name", "waited", "waiting")
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.waiting = 0
         #: How many waited when it was last served. Those come back one by one in the next turn.
         self.waited = 0
-        self.by_balance = [0, 0, 0, 0]
+        self.by_standing = [0, 0, 0, 0]
 
 
 A = TypeVar("A", bound=Account)
-#: Tag, order of arrival, the connection, its client, its balance, turn of arrival.
+#: Tag, order of arrival, the connection, its client, its standing, turn of arrival.
 _Entry = tuple[float, int, A, _Client, int, int]
 
 
@@ -103,7 +107,9 @@ class FairQueue(Generic[A]):
         return False
 
     def charge(self, account: A, cost_ns: int, requests: int) -> None:
-        is_light = requests <= 1 and (cost_ns <= _LIGHT_NS or account.charges < _OPENING_CHARGES)
+        if requests == 1 and cost_ns <= _LIGHT_NS:
+            account.light_until = max(account.light_until, account.charges + _LIGHT_CHARGES)
+        is_light = account.charges < account.light_until
         account.owed_ns += cost_ns // _LIGHT_DIVISOR if is_light else cost_ns
         account.charges += 1
         self._left_ns -= cost_ns
@@ -123,20 +129,20 @@ class FairQueue(Generic[A]):
         account.owed_ns = 0
         if credit_ns < 0:
             # It waits until it has earned what it owes.
-            balance, tag = _DEBT, now - credit_ns * weight
+            standing, tag = _DEBT, now - credit_ns * weight
             account.credit_ns, account.earned_until = 0, tag
             account.times_slowed += bool(self.waiting)
         else:
-            balance = _FULL_CREDIT if credit_ns >= CREDIT_NS else _SOME_CREDIT
+            standing = _LIGHT if account.charges < account.light_until else _CREDIT
             gap_ns = owed_ns // _CREDIT_PACE
             if not account.charges:
-                balance, gap_ns = _NEW, _OPENING_NS
+                standing, gap_ns = _NEW, _OPENING_NS
             # The first goes to the front. The others leave room between them for other clients.
-            tag = now + gap_ns * client.by_balance[balance]
+            tag = now + gap_ns * client.by_standing[standing]
             account.credit_ns, account.earned_until = min(credit_ns, CREDIT_NS), now
-        client.by_balance[balance] += 1
+        client.by_standing[standing] += 1
         self._arrivals += 1
-        entry = (tag, self._arrivals, account, client, balance, self._turn)
+        entry = (tag, self._arrivals, account, client, standing, self._turn)
         self.waiting[account] = entry
         heappush(self._by_tag, entry)
 
@@ -171,9 +177,9 @@ class FairQueue(Generic[A]):
         return account
 
     def _remove(self, entry: _Entry[A]) -> A:
-        _, _, account, client, balance, _ = entry
+        _, _, account, client, standing, _ = entry
         del self.waiting[account]
-        client.by_balance[balance] -= 1
+        client.by_standing[standing] -= 1
         if client.name not in self._served:
             self._served[client.name], client.waited = client, client.waiting
         client.waiting -= 1

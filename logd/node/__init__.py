@@ -4,6 +4,7 @@ node                               starts and stops one node; `gauges` measures 
 services                           the services, as an edge receives them
 tcp_listener                       the connections of a listener for Kafka or AMQP
 records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
+classic_groups                     the same for the members of Kafka's classic groups
 transactions                       the same for transactional ids
 queues                             the same for workers and jobs
 messages                           the same for publishing and consuming messages
@@ -13,6 +14,7 @@ backups                            the same for backups and restores
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 writer                             the write path of one stream, with its byte budget
+write_pass, answer_pass            what the writes of all connections share in a turn of the loop
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
