@@ -32,4 +32,7 @@ from logd_wire.produced import write_kafka_produced as write_kafka_produced
 from logd_wire.runs import copied_run as copied_run
 from logd_wire.runs import pwrite_each as pwrite_each
 from logd_wire.runs import stamp_run as stamp_run
+from logd_wire.sockets import receive as receive
+from logd_wire.sockets import receive_into as receive_into
+from logd_wire.sockets import send as send
 from logd_wire.uptime import uptime_ms as uptime_ms

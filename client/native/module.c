@@ -58,6 +58,12 @@ static PyMethodDef speed_methods[] = {
     {"verify_chain", speed_verify_chain, METH_VARARGS,
      "verify_chain($module, data, offset, limit, epoch, /)\n--\n\n"
      "Return the size of the valid batches at the start of `data`, and the offset behind them."},
+    {"receive", speed_receive, METH_VARARGS,
+     "receive($module, fd, size, /)\n--\n\nRead from a socket, without waiting."},
+    {"receive_into", speed_receive_into, METH_VARARGS,
+     "receive_into($module, fd, buffer, size, /)\n--\n\nRead from a socket into `buffer`."},
+    {"send", speed_send, METH_VARARGS,
+     "send($module, fd, data, /)\n--\n\nWrite to a socket, without waiting."},
     {"murmur2", speed_murmur2, METH_O,
      "murmur2($module, data, /)\n--\n\nReturn the 32-bit hash of `data` as a signed number."},
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,

@@ -238,6 +238,11 @@ PyObject *speed_locate(PyObject *module, PyObject *const *args, Py_ssize_t nargs
 uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size);
 PyObject *speed_verify_chain(PyObject *module, PyObject *args);
 
+/* sockets.c */
+PyObject *speed_receive(PyObject *module, PyObject *args);
+PyObject *speed_receive_into(PyObject *module, PyObject *args);
+PyObject *speed_send(PyObject *module, PyObject *args);
+
 /* encode.c */
 extern PyType_Spec speed_builder_spec;
 PyObject *speed_encode_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,

@@ -31,7 +31,7 @@ Ready = Callable[[ListenersSection], object]
 _YOUNG_OBJECTS_MAX = 10_000
 #: How long a thread may keep the GIL from another. The loop gives it up at each system call, so
 #: with Python's 5 ms a thread that computes would add that much to each use of a socket.
-_SWITCH_INTERVAL_S = 0.0005
+_SWITCH_INTERVAL_S = 0.0002
 
 
 async def serve(

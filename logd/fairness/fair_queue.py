@@ -39,7 +39,15 @@ _DEBT, _CREDIT, _LIGHT, _NEW = range(4)
 class Account:
     """What one connection has used of the loop."""
 
-    __slots__ = ("charges", "client", "credit_ns", "earned_until", "light_until", "owed_ns", "times_slowed")
+    __slots__ = (
+        "charges",
+        "client",
+        "credit_ns",
+        "earned_until",
+        "light_until",
+        "owed_ns",
+        "times_slowed",
+    )
 
     def __init__(self, client: str) -> None:
         #: Connections with the same value have one share together.

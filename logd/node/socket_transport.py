@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 from logd_wire.limits import KIB
+from logd_wire.sockets import receive, receive_into, send
 
 from logd.node.scheduler import Share
 
@@ -17,7 +18,9 @@ _Bytes = bytes | bytearray | memoryview
 
 _HIGH_WATER_BYTES: Final = 64 * KIB
 #: One read for a protocol that has no buffer of its own.
-_RECEIVE_BYTES: Final = 256 * KIB
+_RECEIVE_BYTES: Final = 128 * KIB
+#: Pieces of no more bytes together are joined, which costs less than passing a list.
+_JOINED_BYTES_MAX: Final = 32 * KIB
 #: What one system call takes.
 _PIECES_MAX: Final = 1024
 _NO_SIGNAL: Final = int(socket.MSG_NOSIGNAL)
@@ -26,7 +29,7 @@ _NO_SIGNAL: Final = int(socket.MSG_NOSIGNAL)
 class SocketTransport(asyncio.Transport):
     """The transport of an accepted, non-blocking socket, which it owns.
 
-    Output is not copied, so readers can share it. The caller must not change what it has written.
+    Large output is not copied, so readers can share it. The caller must not change it later.
     """
 
     def __init__(
@@ -37,6 +40,7 @@ class SocketTransport(asyncio.Transport):
     ) -> None:
         super().__init__({"socket": accepted})
         self._socket = accepted
+        self._fileno = accepted.fileno()
         self._protocol = protocol
         self._share = share
         self._loop = asyncio.get_running_loop()
@@ -65,12 +69,13 @@ class SocketTransport(asyncio.Transport):
         try:
             if isinstance(protocol, asyncio.BufferedProtocol):
                 buffer: memoryview = protocol.get_buffer(wanted)  # type: ignore[assignment]
-                wanted = min(wanted, len(buffer))
-                if size := self._socket.recv_into(buffer, wanted):
+                if len(buffer) < wanted:  # noqa: PLR1730 - `min` takes three times as long
+                    wanted = len(buffer)
+                if size := receive_into(self._fileno, buffer, wanted):
                     protocol.buffer_updated(size)
             else:
                 wanted = min(wanted, _RECEIVE_BYTES)
-                if size := len(data := self._socket.recv(wanted)):
+                if size := len(data := receive(self._fileno, wanted)):
                     protocol.data_received(data)
             if not size:
                 self._share.detach()
@@ -93,7 +98,7 @@ class SocketTransport(asyncio.Transport):
         sent = 0
         if self._unsent is None and not self._output_ended:
             try:
-                sent = self._socket.send(data, _NO_SIGNAL)
+                sent = send(self._fileno, data)
             except BlockingIOError:
                 pass
             except OSError as error:
@@ -108,6 +113,8 @@ class SocketTransport(asyncio.Transport):
         pieces = list(list_of_data)
         if len(pieces) == 1:
             self.write(pieces[0])
+        elif sum(map(len, pieces)) <= _JOINED_BYTES_MAX:
+            self.write(b"".join(pieces))
         elif self._unsent is not None or self._output_ended:
             self._queue(pieces)
         else:

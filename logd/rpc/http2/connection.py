@@ -17,6 +17,7 @@ from logd_client._transport.frames import Piece, ProtocolError, after
 from logd_client._transport.tls import TlsSession
 from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import KIB, MIB
+from logd_wire.sockets import receive, send
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import certificate_names
@@ -117,7 +118,7 @@ class ServerConnection:
         try:
             if self._tls is not None:
                 frame = b"".join(self._tls.encrypt([frame]))
-            sent = self._socket.send(frame, socket.MSG_NOSIGNAL)
+            sent = send(self._socket.fileno(), frame)
         except BlockingIOError:
             sent = 0
         except OSError:
@@ -174,7 +175,7 @@ class ServerConnection:
     def _receive(self, allowed: int) -> bool:
         wanted = min(allowed, _RECEIVE_BYTES) + min(self.http2.missing_bytes, MIB)
         try:
-            received = self._socket.recv(wanted)
+            received = receive(self._socket.fileno(), wanted)
         except BlockingIOError:
             return False
         except OSError:
