@@ -18,7 +18,7 @@ from logd.runtime.records.disk_operations import Operation, QueuedAppend, Queued
 from logd.runtime.records.work_apart import WorkApart
 
 #: The work of a round on a quick disk, in batches: a few milliseconds of CPU time.
-ROUND_BATCHES: Final = 256
+ROUND_BATCHES: Final = 512
 #: What a round takes on top for each millisecond that the last one waited for the disk or the GIL.
 #: It exceeds what the loop can accept in that time, so that waiting costs no throughput.
 BATCHES_PER_WAITED_MS: Final = 128
