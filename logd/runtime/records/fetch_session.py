@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from itertools import islice
 
@@ -75,6 +76,15 @@ Offer = Callable[[list[tuple[int, FetchFrame]]], bool]
 class FetchSession:
     """One stream's reading state. All methods are called on the event loop."""
 
+    # With so many attributes, each instance would have a dictionary, which a push finds cold.
+    __slots__ = (
+        "_batch_bytes_max", "_behind", "_borrowed", "_budget", "_check", "_chunk_bytes", "_clock",
+        "_closed", "_committed", "_credit", "_declined", "_defect", "_disk", "_failed", "_find",
+        "_frame_bytes_max", "_is_idle", "_is_queued", "_looked_ms", "_max_wait_ms", "_meter",
+        "_min_bytes", "_offer", "_proven_bytes", "_pushed", "_read_from_ns", "_readers",
+        "_reads_max", "_subscriptions", "_touched", "_wake",
+    )  # fmt: skip
+
     def __init__(
         self,
         *,
@@ -116,7 +126,7 @@ class FetchSession:
         #: Whether `next_frames` waits with nothing to do, and whether `_push` is queued.
         self._is_idle = self._is_queued = False
         #: What the edge could not send at once, or a defect of `_push`: both for `next_frames`.
-        self._declined: list[FetchFrame] = []
+        self._declined: list[FetchFrame] | None = None
         self._defect: Exception | None = None
         self._closed = False
         self.configure(min_bytes=0, max_wait_ms=0, partition_max_bytes=0)
@@ -188,7 +198,7 @@ class FetchSession:
 
     def _push(self) -> None:
         self._is_queued = False
-        if self._offer is None or not self._is_idle or self._wake.is_set():
+        if self._offer is None or not self._is_idle:
             return
         begun_ns = self._clock.monotonic_ns()
         try:
@@ -201,6 +211,7 @@ class FetchSession:
         except Exception as error:
             self._defect = error
         if self._touched or self._declined or self._defect:
+            self._is_idle = False
             self._wake.set()
 
     def _fresh_frames(self) -> list[tuple[int, FetchFrame]]:
@@ -214,27 +225,27 @@ class FetchSession:
             ):
                 break
             place = item.partition, item.offset, item.committed
-            frame = readers.frames.get(place)
-            if frame is None:
-                try:
-                    self._check(item.partition)
-                    frame = read_to_end(readers.reads, *place, RECENT_BYTES_MAX)
-                except LogdError:
-                    break
-                if frame is None:
-                    break
-                readers.frames[place] = frame
-            if len(frame.records) > left:
+            frame = readers.frames.get(place) or self._share(place)
+            if frame is None or len(frame.records) > left:
                 break
             left -= len(frame.records)
             frames.append((item.id, item.tell(frame)))
             if len(frames) == PUSHED_FRAMES_MAX:
                 break
-        for own, _ in frames:
-            del self._touched[own]
+        if len(frames) == len(self._touched):
+            self._touched.clear()
+        else:
+            self._touched = dict(islice(self._touched.items(), len(frames), None))
         self._credit -= room - left
         readers.work += len(frames) + (room - left) // BYTES_PER_WORK
         return frames
+
+    def _share(self, place: tuple[Partition, int, bool]) -> FetchFrame | None:
+        with suppress(LogdError):
+            self._check(place[0])
+            if frame := read_to_end(self._readers.reads, *place, RECENT_BYTES_MAX):
+                return self._readers.frames.setdefault(place, frame)
+        return None
 
     def remove(self, subscription_id: int) -> None:
         """Stop reading; unknown ids are ignored (the subscription may have just failed)."""
@@ -301,7 +312,7 @@ class FetchSession:
             if self._defect is not None:
                 raise self._defect
             if self._declined and not self._closed:
-                frames, self._declined = self._declined, []
+                frames, self._declined = self._declined, None
                 return frames
         # Closed while a read was under way: what it borrowed goes back too.
         self._give_back()

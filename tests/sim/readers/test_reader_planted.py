@@ -98,8 +98,8 @@ BUGS = (
     Bug(
         "a push ignores the stream's limit",
         SESSION,
-        "if len(frame.records) > left:",
-        "if False:",
+        " or len(frame.records) > left",
+        "",
         "revoke",
         "over-limit: grpc",
     ),
