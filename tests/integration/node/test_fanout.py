@@ -127,3 +127,15 @@ def test_an_ack_waits_for_the_next_turn_unless_its_commit_is_awaited(node, monke
         assert not machine.has_decided
 
     run(scenario, nodes=3)
+
+
+def test_a_parcel_has_one_route_and_each_of_its_messages_its_own_result():
+    async def scenario(cluster):
+        client = Publisher(cluster)
+        await bound(client, "short", "xy", {"max_length": 3, "overflow": "reject-publish"})
+        slow = await bound(client, "slow", "x", in_memory=False)
+        errors = await asyncio.gather(*[publish(client, key, key.encode()) for key in "yxxx"])
+        assert list(map(bool, errors)) == [False, False, False, True]
+        assert await client.drain(slow) == [b"x"] * 3
+
+    run(scenario)
