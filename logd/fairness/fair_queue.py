@@ -23,15 +23,15 @@ OVERDUE_TURNS: Final = 100
 _OPENING_NS: Final = 200_000
 #: Connections with credit are served so many times faster than their client's share allows.
 _CREDIT_PACE: Final = 4
-#: A lone request of at most this cost is light work, which counts only by the following fraction.
-#: Among hundreds of busy connections, an equal share is less than even a quiet client asks for.
-#: The quiet one differs from them in that its requests do not pile up.
-_LIGHT_NS: Final = 200_000
+#: The work of a light connection counts only by this fraction. Among hundreds of busy connections,
+#: an equal share is less than a quiet client asks for. It differs in that its requests come alone.
 _LIGHT_DIVISOR: Final = 8
-#: The first reads and steps set a connection up and log it in. They are light too.
+#: The bound of `Account.lightness`, either way. A connection that has long been light stays so when
+#: a few requests pile up in one long turn.
+_LIGHTNESS_MAX: Final = 8
+#: Work above this cost is not light, except in the first charges, which set a connection up.
+_LIGHT_NS: Final = 300_000
 _OPENING_CHARGES: Final = 8
-#: Light work covers so many charges: the steps that follow it, or what piled up in one long turn.
-_LIGHT_CHARGES: Final = 4
 #: The standing of a waiting connection: all but the first have credit. An enum is slower.
 _DEBT, _CREDIT, _LIGHT, _NEW = range(4)
 
@@ -44,7 +44,7 @@ class Account:
         "client",
         "credit_ns",
         "earned_until",
-        "light_until",
+        "lightness",
         "owed_ns",
         "times_slowed",
     )
@@ -53,8 +53,8 @@ class Account:
         #: Connections with the same value have one share together.
         self.client = client
         self.charges = 0
-        #: Its work counts as light until it has had so many charges.
-        self.light_until = _OPENING_CHARGES
+        #: It rises with each lone request, and falls with piles and long steps. Above 0: light.
+        self.lightness = 2
         #: The cost since the connection last joined the queue, or was served without waiting.
         self.owed_ns = 0
         #: Its credit, as of the virtual time `earned_until`.
@@ -115,10 +115,11 @@ class FairQueue(Generic[A]):
         return False
 
     def charge(self, account: A, cost_ns: int, requests: int) -> None:
-        if requests == 1 and cost_ns <= _LIGHT_NS:
-            account.light_until = max(account.light_until, account.charges + _LIGHT_CHARGES)
-        is_light = account.charges < account.light_until
-        account.owed_ns += cost_ns // _LIGHT_DIVISOR if is_light else cost_ns
+        if requests > 1 or (cost_ns > _LIGHT_NS and account.charges >= _OPENING_CHARGES):
+            account.lightness = max(account.lightness - (requests or 2), -_LIGHTNESS_MAX)
+        elif requests and account.lightness < _LIGHTNESS_MAX:
+            account.lightness += 1
+        account.owed_ns += cost_ns // _LIGHT_DIVISOR if account.lightness > 0 else cost_ns
         account.charges += 1
         self._left_ns -= cost_ns
 
@@ -141,7 +142,7 @@ class FairQueue(Generic[A]):
             account.credit_ns, account.earned_until = 0, tag
             account.times_slowed += bool(self.waiting)
         else:
-            standing = _LIGHT if account.charges < account.light_until else _CREDIT
+            standing = _LIGHT if account.lightness > 0 else _CREDIT
             gap_ns = owed_ns // _CREDIT_PACE
             if not account.charges:
                 standing, gap_ns = _NEW, _OPENING_NS
