@@ -12,6 +12,7 @@ from logd.amqp.connection import Connection
 from logd.amqp.edge import AmqpEdge
 from logd.model.node_config import LimitsSection
 from logd.node.logins.origin import Origin
+from logd.node.scheduler import Scheduler
 from logd.node.services import Services
 from logd.node.tcp_listener import TcpListener
 from logd.runtime.ports import Clock
@@ -34,6 +35,7 @@ class AmqpServer:
         limits: LimitsSection,
         *,
         has_room: Callable[[], bool],
+        scheduler: Scheduler | None = None,
         name: str = "amqp",
         tls: Callable[[], SSLContext] | None = None,
         closed: bool = False,
@@ -43,7 +45,7 @@ class AmqpServer:
         self._listener: TcpListener[Connection] = TcpListener(
             name=name,
             noun="an AMQP connection",
-            scheduler=services.shares,
+            scheduler=scheduler or Scheduler(),
             new_connection=lambda _, share: Connection(self._edge, share),
             serve=self._serve,
             sweep=self.sweep,

@@ -62,7 +62,7 @@ async def client_listeners(
     """Serve clients of a node that has started, inside the block."""
     at, servers = node.config.listeners, _ClientServers(node, tls)
     kafka_outside = dict(at.kafka_outside_advertised)
-    sampling = asyncio.create_task(node.services.shares.keep_sampling())
+    sampling = asyncio.create_task(node.shares.keep_sampling())
     try:
         await servers.add_grpc("grpc", {}, {})
         if at.outside:
@@ -116,7 +116,7 @@ class _ClientServers:
             limits=limits,
             requests=requests,
             identity=identity,
-            scheduler=node.services.shares,
+            scheduler=node.shares,
             name=setting,
         )
         self.grpc.append(server)
@@ -142,6 +142,7 @@ class _ClientServers:
             edge,
             self._limits,
             has_room=lambda: self._has_room() and server.connections < sockets_max,
+            scheduler=node.shares,
             name=setting,
             closed=self._always_needs_login(setting),
             insecure=node.config.security.insecure,
@@ -157,6 +158,7 @@ class _ClientServers:
             node.ports.clock,
             self._limits,
             has_room=lambda: self._has_room() and server.connections < sockets_max,
+            scheduler=node.shares,
             closed=self._always_needs_login("amqp"),
             insecure=node.config.security.insecure,
             tls=self._tls.contexts("amqp"),

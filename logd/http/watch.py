@@ -137,7 +137,7 @@ class NodeWatch:
             facts.free_bytes,
             facts.free_bytes_min,
             round(tls.current.expires_s * 1000) if tls else None,
-            self._node.services.shares.busy_share,
+            self._node.shares.busy_share,
         )
 
     async def snapshot(self) -> Snapshot:
@@ -165,7 +165,7 @@ class NodeWatch:
             cluster_id=format_id(self._node.broker.identity.cluster_id),
             connections=sum(port.connections for port in self._calls),
             calls=sum(port.under_way for port in self._calls),
-            loop_busy_ns=self._node.services.shares.busy_ns,
+            loop_busy_ns=self._node.shares.busy_ns,
             kafka_clients=self._software.count(port.clients() for port in self._kafka),
             amqp_connections=sum(port.connections for port in self._amqp),
             amqp_channels=sum(port.channels for port in self._amqp),

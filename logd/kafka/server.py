@@ -17,7 +17,7 @@ from logd.kafka.edge import KafkaEdge, Session
 from logd.kafka.stream import RUN_BYTES
 from logd.model.node_config import LimitsSection
 from logd.node.logins.origin import Origin
-from logd.node.scheduler import Share
+from logd.node.scheduler import Scheduler, Share
 from logd.node.tcp_listener import (
     CONTENDED_TIMEOUT_MS,
     LOGIN_TIMEOUT_MS,
@@ -43,6 +43,7 @@ class KafkaServer:
         limits: LimitsSection,
         *,
         has_room: Callable[[], bool],
+        scheduler: Scheduler | None = None,
         name: str = "kafka",
         tls: Callable[[], SSLContext] | None = None,
         closed: bool = False,
@@ -52,7 +53,7 @@ class KafkaServer:
         self._listener: TcpListener[Connection] = TcpListener(
             name=name,
             noun="a Kafka connection",
-            scheduler=edge.services.shares,
+            scheduler=scheduler or Scheduler(),
             new_connection=self._new_connection,
             serve=self._serve,
             sweep=self.sweep,

@@ -27,6 +27,7 @@ from logd.node.broker import Broker, NodeIdentity
 from logd.node.gauges import Gauges, measure
 from logd.node.logins.founding import Founding
 from logd.node.services import Services
+from logd.node.shares import Shares
 from logd.observe import Meters, NodeFacts, Phase
 from logd.runtime.cluster.formation import Formation
 from logd.runtime.cluster.membership import Membership
@@ -298,7 +299,8 @@ class Node:
             spawn=self._spawn,
             meters=self.meters,
         )
-        self.services = Services(self.broker, ports.clock, ports.hashing)
+        self.shares = Shares()
+        self.services = Services(self.broker, ports.clock, ports.hashing, self.shares)
         self.peers.serve(
             relay=self.broker.messages.serve,
             denials=self.services.security.own_denials,

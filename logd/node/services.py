@@ -28,10 +28,15 @@ class Services:
     exception through `incidents.presentable` before it answers.
     """
 
-    def __init__(self, broker: Broker, clock: Clock, hashing: Disk | None = None) -> None:
+    def __init__(
+        self,
+        broker: Broker,
+        clock: Clock,
+        hashing: Disk | None = None,
+        shares: Shares | None = None,
+    ) -> None:
         audit = Audit(clock)
         access = Access(broker, audit)
-        self.shares = Shares()
         self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
@@ -43,4 +48,4 @@ class Services:
         self.topology = TopologyService(broker, access, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
         self.backups = BackupService(broker, access, audit)
-        self.cluster = ClusterService(broker, access, clock, self.shares)
+        self.cluster = ClusterService(broker, access, clock, shares or Shares())

@@ -10,7 +10,6 @@ from logd_wire.errors import ConfigError, InvalidRequestError, LogdError, Networ
 from logd.node.shares import Usage
 from logd.rpc.errors import no_such_method
 from logd.testing import run
-from tests.support.rights import services_of
 
 SHARES = {1: (0.1, 0.0, 0.5), 2: (0.2, 0.6), 3: (0.3,)}
 
@@ -22,7 +21,7 @@ def usage(shares):
 
 def admin_of(cluster):
     for node, shares in SHARES.items():
-        services_of(cluster, node).shares.usage = partial(usage, shares)
+        cluster.processes[node].node.shares.usage = partial(usage, shares)
     return cluster.admin()
 
 
@@ -54,7 +53,7 @@ def test_a_node_that_is_down_or_older_is_left_out_with_its_reason():
 
     async def scenario(cluster):
         admin = admin_of(cluster)
-        services_of(cluster, 2).shares.usage = unknown
+        cluster.processes[2].node.shares.usage = unknown
         await cluster.crash(3)
         well, older, down = (await admin.list_clients()).nodes
         assert (well.connections, older.connections, down.connections) == (3, None, None)
