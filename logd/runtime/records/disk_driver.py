@@ -20,7 +20,7 @@ after it, nothing is tried again, the node stops (`on_fatal`).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextvars import copy_context
 from typing import Protocol, TypeVar
 
@@ -44,6 +44,7 @@ from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_rounds import Rounds
 from logd.runtime.records.disk_writing import Writing
 from logd.runtime.records.journal_checkpoints import JournalCheckpoints
+from logd.runtime.records.round_window import WINDOW_WAIT_MS, RoundWindow
 from logd.runtime.records.work_apart import WorkApart
 from logd.storage import (
     AppendTimes,
@@ -112,6 +113,8 @@ class DiskDriver:
         #: When the oldest of those ends is to be in the ledger; a timer that rings by then.
         self._ledger_ms = 0
         self._ledger_timer: asyncio.TimerHandle | None = None
+        self._window = RoundWindow()
+        self._window_timer: asyncio.TimerHandle | None = None
         self._closing = False
         #: No round is under way, and no call of `_next` is due.
         self._rests = False
@@ -176,6 +179,8 @@ class DiskDriver:
             run.size = size
             run.count += 1
             queue.batches += 1
+            if self._rests:
+                self._stir()
         else:
             self.submit(QueuedAppend(target, leader_epoch, entry, control))
 
@@ -305,6 +310,9 @@ class DiskDriver:
             if self._rounds.failure is None:
                 if follows_round and self._checkpoints is not None:
                     self._checkpoints.begin_if_due(self._spawn)
+                if self._window.size and self._awaits_window(follows_round):
+                    self._rests = True
+                    return
                 if self._queue.operations and (operations := self._gather()):
                     self._begin(operations)
                     return
@@ -314,6 +322,27 @@ class DiskDriver:
             # Whatever broke the writer: nothing may be acknowledged after it.
             self._rounds.failure = error
         self._ended.set_result(None)
+
+    def _awaits_window(self, follows_round: bool) -> bool:
+        """Whether the queued batches wait for more; see `round_window`."""
+        queue, window = self._queue, self._window
+        if not queue.operations:
+            return False
+        if (follows_round and window.is_full) or not _plain_batches(queue.operations):
+            window.give_up()
+        if queue.batches < window.size:
+            self._window_timer = self._window_timer or self._loop.call_later(
+                WINDOW_WAIT_MS / 1000, self._window_is_late
+            )
+        elif self._window_timer is not None:
+            self._window_timer.cancel()
+            self._window_timer = None
+        return self._window_timer is not None
+
+    def _window_is_late(self) -> None:
+        self._window_timer = None
+        self._window.give_up()
+        self._stir()
 
     def _rest(self) -> bool:
         """Rest, unless the ledger is due. False: the driver is closed, and has nothing to do."""
@@ -353,6 +382,12 @@ class DiskDriver:
                 takes_ledger = True
             elif each.target is not None and each.target.decider is not None:
                 may_decide = True
+        if batches := _plain_batches(operations):
+            self._window.count(batches, now_ms)
+        elif operations:
+            self._window.give_up()
+        # The sync of the ledger may outlast the answers, and the next requests arrive meanwhile.
+        self._window.is_full = batches >= self._window.size and not takes_ledger
         due = None
         if takes_ledger:
             due, self._ledger_due = self._ledger_due, {}
@@ -379,3 +414,14 @@ class DiskDriver:
             f"the node has stopped writing after a storage error: {self._rounds.failure}",
             hint="see the node's log; check the disk, then start the node again",
         )
+
+
+def _plain_batches(operations: Iterable[Operation]) -> int:
+    """Count the batches, if nothing but this node's sync delays the answer of any; else 0."""
+    batches = 0
+    for each in operations:
+        log = each.target
+        if not (log and each.count and log.sync_before_ack) or log.has_followers or log.decider:
+            return 0
+        batches += each.count
+    return batches
