@@ -51,6 +51,8 @@ class Task:
     read_records: int = 500
     #: Records of `logd.cli.benchmark.events`, a delivery callback, and a group that commits.
     everyday: bool = False
+    #: Of confluent-kafka under a steady load; it is not idempotent as it comes.
+    idempotent: bool = False
     #: Another consumer reads the topic after this one.
     keep_topic: bool = False
     #: Settings of a topic that the worker creates.

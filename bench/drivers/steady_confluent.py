@@ -18,7 +18,10 @@ from bench.task import Task
 
 
 def produce(task: Task, measure: Measure) -> None:
-    settings = measure.configured({"linger.ms": task.linger_ms} if task.tuned else {})
+    chosen = {"linger.ms": task.linger_ms} if task.tuned else {}
+    settings = measure.configured(
+        chosen | {"enable.idempotence": True} if task.idempotent else chosen
+    )
     producer = Producer({"bootstrap.servers": task.address, **settings})
     producer.list_topics(task.topic)
 

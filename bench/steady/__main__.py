@@ -56,6 +56,7 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     add("--restart-rounds", type=count, default=1, help="default: 1")
     add("--warm-up-limit", type=amount, default=90.0, help="seconds for a JVM; default: 90")
     add("--config", nargs="+", type=_setting, default=[], help="NAME=VALUE for logd's topics")
+    add("--idempotent", action="store_true", help="set enable.idempotence in confluent-kafka")
     add("--pids", action="store_true", help="print the process ids of the servers")
     add("--profile", default="", metavar="COMMAND", help="runs in each round for each node's {pid}")
     arguments = parser.parse_args(words)

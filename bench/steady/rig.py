@@ -44,6 +44,7 @@ class Load:
     config: dict[str, str] = field(default_factory=dict)
     #: A command that runs beside each timed part, once for each node of logd.
     profile: str = ""
+    idempotent: bool = False
 
 
 class Rig:
@@ -109,6 +110,7 @@ class Rig:
                 warm_seconds=_WARM_SECONDS,
                 rate=load.job_rate if cell.has_queues else load.rate,
                 tuned=False,
+                idempotent=load.idempotent,
             )
             if lane.server == "kafka":
                 config = {"flush.messages": "1"} if lane.synced else {}

@@ -133,6 +133,7 @@ def _table(
 def results(document: Document) -> str:
     runs, load = medians(document), document["load"]
     settings = "".join(f", `{name}={value}`" for name, value in load["config"].items())
+    settings += ", with an idempotent confluent-kafka" if load.get("idempotent") else ""
     about = (
         f"{spaced(load['rate'])} records or {spaced(load['job_rate'])} jobs a second of "
         f"{spaced(load['size'])} B{settings}, in rounds of {load['seconds']:g} s. "
