@@ -132,7 +132,7 @@ class FairQueue(Generic[A]):
             client = self._clients[account.client] = _Client(account.client)
         # Each of a client's N waiting connections earns an Nth, so they have one share together.
         client.waiting += 1
-        weight = max(client.waiting, client.waited)
+        weight = client.waiting if client.waiting > client.waited else client.waited
         now, owed_ns = self._now, account.owed_ns
         credit_ns = account.credit_ns - owed_ns + (now - account.earned_until) / weight
         account.owed_ns = 0
@@ -148,7 +148,8 @@ class FairQueue(Generic[A]):
                 standing, gap_ns = _NEW, _OPENING_NS
             # The first goes to the front. The others leave room between them for other clients.
             tag = now + gap_ns * client.by_standing[standing]
-            account.credit_ns, account.earned_until = min(credit_ns, CREDIT_NS), now
+            account.credit_ns = credit_ns if credit_ns < CREDIT_NS else CREDIT_NS
+            account.earned_until = now
         client.by_standing[standing] += 1
         self._arrivals += 1
         entry = (tag, self._arrivals, account, client, standing, self._turn)
@@ -169,8 +170,9 @@ class FairQueue(Generic[A]):
         while self.waiting and self._left_ns > 0:
             entry = heappop(self._by_tag)
             if self.waiting.get(entry[2]) is entry:
-                opening_ns = 0 if entry[2].charges else _OPENING_NS / len(self._clients)
-                self._now = max(self._now + opening_ns, entry[0])
+                if entry[4] == _NEW:
+                    self._now += _OPENING_NS / len(self._clients)
+                self._now = entry[0] if entry[0] > self._now else self._now
                 yield self._remove(entry)
 
     def _take_overdue(self) -> A | None:

@@ -42,10 +42,10 @@ class _Response(Owed):
 
     __slots__ = ("_edge", "_request", "failure", "results")
 
-    def __init__(self, edge: KafkaEdge, request: Request, size: int) -> None:
+    def __init__(self, edge: KafkaEdge, request: Request, size: int, now_ms: int) -> None:
         count, timeout_ms = len(request.batches), request.timeout_ms
         wait_ms = timeout_ms if timeout_ms > _TIMEOUT_MS_MIN else _TIMEOUT_MS_MIN
-        Owed.__init__(self, size, count, edge.clock.monotonic_ms() + wait_ms)
+        Owed.__init__(self, size, count, now_ms + wait_ms)
         self._edge = edge
         self._request = request
         #: A `Result` for each batch; None while it is missing.
@@ -111,6 +111,8 @@ class _Producing:
     """
 
     _outbox: Outbox
+    #: When the timeouts of the requests that are being accepted begin.
+    _arrived_ms: int
 
     def __init__(self, session: Session) -> None:
         self._edge = edge = session.edge
@@ -128,7 +130,8 @@ class _Producing:
 
     def produce(self, session: Session, frames: Iterator[Buffer], outbox: Outbox) -> Rest | None:
         self._outbox = outbox
-        if self._gaps and self._edge.clock.monotonic_ms() > self._gaps_until_ms:
+        self._arrived_ms = self._edge.clock.monotonic_ms()
+        if self._gaps and self._arrived_ms > self._gaps_until_ms:
             self._gaps.clear()
         batches: list[Batch] = []
         obstacle = self._read(session, frames, batches)
@@ -153,7 +156,7 @@ class _Producing:
                     # The trace refers to this frame, and a cycle would keep the request in memory.
                     del obstacle
             await self._outbox.drain()
-            batches = []
+            batches, self._arrived_ms = [], self._edge.clock.monotonic_ms()
             self._accept(*obstacle, batches)
             obstacle = self._read(session, frames, batches)
             await self._writer.write(batches)
@@ -185,7 +188,7 @@ class _Producing:
 
     def _accept(self, request: Request, size: int, batches: list[Batch]) -> None:
         """Owe the response, and add those batches that are not refused at once."""
-        response = _Response(self._edge, request, size)
+        response = _Response(self._edge, request, size, self._arrived_ms)
         self._outbox.add(response)
         at, acks, transactional = 0, request.acks, request.transactional
         for name, partitions in request.topics:

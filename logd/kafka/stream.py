@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
+from struct import Struct
 from typing import Final, cast
 
 from logd_wire.limits import KIB
@@ -21,6 +22,9 @@ SMALL_FRAME_BYTES: Final = 32 * KIB
 #: The read-ahead behind a run of small frames. A busy event loop reads a socket seldom, and what
 #: one read leaves behind misses the writer's next round.
 RUN_BYTES: Final = 128 * KIB
+#: Reads a frame's size, and its API and version as one number.
+_SIZE_AND_KIND: Final = Struct(">ii").unpack_from
+_SIZE_BYTES: Final = INT32.size
 
 
 class Stream(asyncio.BufferedProtocol):
@@ -70,13 +74,13 @@ class Stream(asyncio.BufferedProtocol):
 
     def read_alike(self, frame: Buffer, count_max: int, size_max: int) -> list[Buffer]:
         """The frames with the API and version of `frame` that follow it and are here in full."""
-        received, kind = self.received, bytes(frame[INT32.size : PREFIX.size])
+        received, kind = self.received, _SIZE_AND_KIND(frame)[1]
         frames: list[Buffer] = []
-        at = 0
-        while len(frames) < count_max and received.startswith(kind, at + INT32.size):
-            size = INT32.unpack_from(received, at)[0]
-            end = at + INT32.size + size
-            if not FRAME_BYTES_MIN <= size <= size_max or end > len(received):
+        at, total = 0, len(received)
+        while len(frames) < count_max and total - at > FRAME_BYTES_MIN:
+            size, its_kind = _SIZE_AND_KIND(received, at)
+            end = at + _SIZE_BYTES + size
+            if its_kind != kind or not FRAME_BYTES_MIN <= size <= size_max or end > total:
                 break
             frames.append(bytes(received[at:end]))
             at = end
@@ -107,9 +111,6 @@ class Stream(asyncio.BufferedProtocol):
             self.transport.write(parts[0])
         else:
             self.transport.writelines(parts)
-            if not self.congested and self.transport.get_write_buffer_size():
-                # Before Python 3.12.9 and 3.13.2, `writelines` does not check the limits.
-                self.transport.set_write_buffer_limits()
 
     async def drain(self) -> None:
         """Wait until the socket has taken nearly everything that was written."""

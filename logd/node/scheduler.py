@@ -33,6 +33,9 @@ Ts = TypeVarTuple("Ts")
 
 #: What a request is taken to cost in the layers that serve many connections in one call.
 _REQUEST_NS: Final = 10_000
+#: A shorter read is charged its wall time, because asking for CPU time is a system call. During a
+#: longer one, another thread or process may have run.
+_UNINTERRUPTED_NS: Final = 100_000
 _EVENTS: Final = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET
 _ONLY_INPUT: Final = select.EPOLLIN
 _NAME_CHARACTERS_MAX: Final = 255
@@ -111,13 +114,14 @@ class Share(Account):
         requests, self._charged_requests = self.requests - self._charged_requests, self.requests
         cost_ns = cpu_ns + requests * _REQUEST_NS
         self.cost_ns += cost_ns
+        self._scheduler.charged_until_ns += cpu_ns
         self._queue.charge(self, cost_ns, requests)
 
     def serve(self) -> None:
         """One read or one step. They alternate, so that busy tasks hide no heartbeat or ping."""
         if self.has_input and not self.is_paused and not (self.parked and self._read_last):
             self._read_last = True
-            self.read(thread_time_ns())
+            self.read()
         elif self.parked:
             self._read_last = False
             self.parked.pop(0).resume()
@@ -126,8 +130,8 @@ class Share(Account):
         if self.parked:
             self._queue.add(self)
 
-    def read(self, begun_ns: int) -> int:
-        """Read once. Takes and returns the thread's CPU time, which costs a system call."""
+    def read(self) -> None:
+        begun_ns = monotonic_ns()
         assert self._read is not None, "a detached connection has no input"
         requests = self.requests - self._requests_before_read
         received = self.bytes_in - self._bytes_before_read
@@ -145,9 +149,10 @@ class Share(Account):
             self._scheduler.come_back_to(self)
         else:
             self.has_input = False
-        ended_ns = thread_time_ns()
-        self.charge(ended_ns - begun_ns)
-        return ended_ns
+        took_ns = monotonic_ns() - begun_ns
+        if took_ns > _UNINTERRUPTED_NS:
+            took_ns = min(took_ns, max(thread_time_ns() - self._scheduler.charged_until_ns, 0))
+        self.charge(took_ns)
 
 
 class Scheduler:
@@ -165,6 +170,8 @@ class Scheduler:
         self.connections: dict[int, Share] = {}
         #: The time for which connections waited while the loop's thread lacked a core or the GIL.
         self.stalled_ns = 0
+        #: The thread's CPU time at the start of this turn, plus what the turn has charged.
+        self.charged_until_ns = 0
         self._off_cpu_ns: int | None = None
         self._unfinished: dict[Share, None] = {}
         self._is_turn_due = False
@@ -206,10 +213,10 @@ class Scheduler:
         queue = self.queue
         queue.begin_turn()
         try:
-            ready, cpu_ns = self._ready(), thread_time_ns()
+            ready, self.charged_until_ns = self._ready(), thread_time_ns()
             for share in ready:
                 if share.has_input and not share.is_paused and queue.admit(share):
-                    cpu_ns = share.read(cpu_ns)
+                    share.read()
             if queue.waiting:
                 for share in queue.due():
                     share.serve()

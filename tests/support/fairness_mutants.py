@@ -12,12 +12,15 @@ from tests.support.planting import Mutant, Table
 _BUGS = {
     "a-debtor-starves": ("self._turn - oldest[5] < OVERDUE_TURNS", "True"),
     "first-come-first-served": ("entry = (tag, ", "entry = (self._now, "),
-    "a-share-for-each-connection": ("max(client.waiting, client.waited)", "1"),
-    "new-connections-stop-time": ("self._now + opening_ns", "self._now"),
+    "a-share-for-each-connection": (
+        "client.waiting if client.waiting > client.waited else client.waited",
+        "1",
+    ),
+    "new-connections-stop-time": ("entry[4] == _NEW", "False"),
     "new-work-passes-the-queue": (" and not self.waiting:", ":"),
     "a-turn-has-no-end": ("while self.waiting and self._left_ns > 0:", "while self.waiting:"),
     "light-work-counts-in-full": ("_LIGHT_DIVISOR: Final = 8", "_LIGHT_DIVISOR: Final = 1"),
-    "credit-is-never-used-up": ("min(credit_ns, CREDIT_NS)", "CREDIT_NS"),
+    "credit-is-never-used-up": ("credit_ns if credit_ns < CREDIT_NS else CREDIT_NS", "CREDIT_NS"),
 }
 MUTANTS = tuple(Mutant(name, "fair_queue", *change) for name, change in _BUGS.items())
 TABLE = Table("logd/fairness", MUTANTS, "tests/sim/fairness")

@@ -109,7 +109,9 @@ class LoginService:
                     raise AuthenticationError(_NO_USER, hint=_FIRST_USER)
                 hint = "set a user name and a password, or a client certificate"
                 raise AuthenticationError("this cluster requires a login", hint=hint)
-            return Login(Caller(origin.peer), lambda: not self.is_required(origin))
+            # Only the mode can change the answer, and a connection asks before each request.
+            broker, enforced = self._broker, Mode.ENFORCED
+            return Login(Caller(origin.peer), lambda: broker.image.access.mode is not enforced)
         name = getattr(origin.certificate, self._broker.config.tls.principal)
         if failure := self._obstacle(origin, name) or self._certificate_failure(name):
             return self._failed(origin, failure)

@@ -88,6 +88,7 @@ async def outcome_of(operation):
     names = inspect.signature(operation).parameters
     try:
         result = operation(**{name: ARGUMENTS.get(name, "t") for name in names})
+        result = [each async for each in result] if inspect.isasyncgen(result) else result
         result = await result if inspect.isawaitable(result) else result
     except AuthError as error:
         return error
