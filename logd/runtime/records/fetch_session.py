@@ -295,6 +295,9 @@ class FetchSession:
             if self._touched or self._behind:
                 # Those that move up in the place of ended ones are checked before they are read.
                 frames += self._moved() or await self._read_ready()
+                if self._wake.is_set():
+                    # A partition may have gone during the read, and `_news` would forget that.
+                    frames += self._moved()
                 frames += self._news()
             if frames and not self._closed:
                 self._count_failures(frames)

@@ -96,9 +96,9 @@ class Checker:
             offset = header.next_offset
         expected = set()
         if reader.committed:
-            self.require(
-                all(offset <= first for first in history.open.values()), "early-read", what
-            )
+            # A transaction has one batch here. Once that is trimmed, it holds no reader back.
+            holding = [each for each in history.open.values() if each >= replica.view.start_offset]
+            self.require(all(offset <= first for first in holding), "early-read", what)
             expected = {
                 (producer_id, first)
                 for producer_id, first, marker in history.aborted

@@ -131,3 +131,19 @@ async def test_lengths_of_wait_that_nobody_uses_keep_few_timers():
         readers.set_deadline(int, 0, wait_ms)
         readers.cancel_deadline(int, wait_ms)
     assert len(readers._timers) <= 16
+
+
+async def test_a_stream_learns_of_a_topic_that_is_deleted_during_a_read():
+    node = Node()
+    partition = node.partition(0)
+    session = node.session(lambda each: node._find(each.id, -1))
+    put(partition)
+    session.add(1, TOPIC, 0, 0, -1)
+    session.grant(2**20)
+    node.disk.held = []
+    frames = asyncio.ensure_future(session.next_frames())
+    await turn()
+    node.partitions.clear()
+    partition.stand_back("is deleted")
+    node.disk.held.pop()()
+    assert [each.error and each.error.code.name for each in await frames] == [None, "UNKNOWN_TOPIC"]
