@@ -6,11 +6,10 @@ read_size    how much one read may take from a connection
 
 from __future__ import annotations
 
-from logd.fairness.fair_queue import CREDIT_NS, OVERDUE_TURNS, TURN_NS, Account, FairQueue
+from logd.fairness.fair_queue import OVERDUE_TURNS, TURN_NS, Account, FairQueue
 from logd.fairness.read_size import FIRST_READ_BYTES, READ_BYTES_MAX, READ_REQUESTS, next_read_bytes
 
 __all__ = [
-    "CREDIT_NS",
     "FIRST_READ_BYTES",
     "OVERDUE_TURNS",
     "READ_BYTES_MAX",

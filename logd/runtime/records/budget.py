@@ -135,8 +135,14 @@ class ConnectionBudget:
             raise
 
     def release(self, count: int) -> None:
-        self._node.release(count)
-        self._own.release(count)
+        own, node = self._own, self._node
+        if own._waiters or node._waiters:
+            node.release(count)
+            own.release(count)
+        else:
+            own.held -= count
+            node.held -= count
+            assert own.held >= 0 <= node.held, "more bytes released than acquired"
 
     def overdraw(self, count: int) -> None:
         self._node.overdraw(count)
