@@ -29,9 +29,13 @@ Ready = Callable[[ListenersSection], object]
 
 #: The collector of cycles looks at new objects once there are so many.
 _YOUNG_OBJECTS_MAX = 10_000
-#: How long a thread may keep the GIL from another. The loop gives it up at each system call, so
-#: with Python's 5 ms a thread that computes would add that much to each use of a socket.
-_SWITCH_INTERVAL_S = 0.0002
+#: How long a thread waits for the GIL before it interrupts the holder. With Python's 5 ms, a thread
+#: that computes would add that much to each turn of the loop.
+_SWITCH_INTERVAL_S = 0.001
+#: A busy loop never rests, and each of its turns restarts that wait, so the disk's writer gets in
+#: only by interrupting at once. On a loop that does rest, that costs more than it gains.
+_BUSY_SWITCH_INTERVAL_S = 0.00002
+_BUSY_SHARE = 0.7
 
 
 async def serve(
@@ -54,7 +58,6 @@ def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) ->
     # The caller may have paused the collector for those imports.
     gc.freeze()
     gc.enable()
-    sys.setswitchinterval(_SWITCH_INTERVAL_S)
     os.umask(0o077)
     _allow_open_files()
     _runner()(_serve(reserved, entries, ready))
@@ -72,6 +75,8 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
             _logger.info("stopped before the node served")
             return
         _spare_the_collector()
+        node.shares.on_load = _set_switch_interval
+        _set_switch_interval(0)
         ready(node.config.listeners)
         ends = [loop.create_task(asked_to_stop.wait()), loop.create_task(node.failed.wait())]
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
@@ -85,6 +90,11 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
             hint="nothing was acknowledged after the error; check the disk, then start it again",
             retriable=False,
         ) from node.failure
+
+
+def _set_switch_interval(busy_share: float) -> None:
+    is_busy = busy_share > _BUSY_SHARE
+    sys.setswitchinterval(_BUSY_SWITCH_INTERVAL_S if is_busy else _SWITCH_INTERVAL_S)
 
 
 def _spare_the_collector() -> None:

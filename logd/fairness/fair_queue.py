@@ -29,17 +29,17 @@ OVERDUE_TURNS: Final = 100
 _QUANTUM_NS: Final = 250_000
 #: A longer step is likely another's doing, such as a garbage collection, and counts as this long.
 _COST_NS_MAX: Final = 3_000_000
-#: Each express line gets this part of a turn. Requests that are served one by one cost more than
-#: those that have piled up, so a larger part would lower the rate of a busy node.
-_EXPRESS_PART: Final = 1 / 12
+#: Each express line gets this much of a turn. Requests that are served one by one cost more than
+#: those that have piled up, so more would lower the rate of a busy node.
+EXPRESS_NS: Final = 300_000
 #: What an express line can save up.
 EXPRESS_NS_MAX: Final = 1_000_000
-#: The bound of `Account.lightness`, either way, and what a pile or a long step takes from it.
+#: The bound of `Account.lightness`, either way, and what a long step or a piled request takes.
 _LIGHTNESS_MAX: Final = 12
-_HEAVY_STEP: Final = 4
+_HEAVY_STEP: Final = 3
 _LIGHT_NS: Final = 500_000
 #: The first reads and steps set a connection up.
-_OPENING_CHARGES: Final = 4
+_OPENING_CHARGES: Final = 3
 
 
 class Account:
@@ -52,7 +52,7 @@ class Account:
         self.client = client
         self.charges = 0
         #: It rises with each lone request, and falls with piles and long steps. Above 0: light.
-        self.lightness = _HEAVY_STEP
+        self.lightness = _LIGHTNESS_MAX
         #: What its client owed when this connection was the last to leave the ring.
         self.debt_ns = 0
         #: How often it has had to wait for others without being light.
@@ -81,7 +81,7 @@ class FairQueue(Generic[A]):
     """
 
     def __init__(self, turn_ns: float = TURN_NS) -> None:
-        self._turn_ns = self._length_ns = self._left_ns = turn_ns
+        self._turn_ns = self._left_ns = turn_ns
         self._turn = self._short_until = self._cost_ns = 0
         #: The oldest first: each with its turn of arrival, its client, and its express line.
         self.waiting: OrderedDict[A, tuple[int, _Line[A], _Line[A] | None]] = OrderedDict()
@@ -91,10 +91,9 @@ class FairQueue(Generic[A]):
 
     def begin_turn(self) -> None:
         self._turn += 1
-        self._length_ns = self._turn_ns
+        self._left_ns = self._turn_ns
         if self.waiting and self._turn > self._short_until:
-            self._length_ns += min(len(self.waiting) * _TURN_NS_PER_WAITING, ADDED_TURN_NS_MAX)
-        self._left_ns = self._length_ns
+            self._left_ns += min(len(self.waiting) * _TURN_NS_PER_WAITING, ADDED_TURN_NS_MAX)
 
     def admit(self, account: A) -> bool:
         """Whether work of this connection may run at once. If not, the connection waits."""
@@ -106,7 +105,8 @@ class FairQueue(Generic[A]):
     def charge(self, account: A, cost_ns: int, requests: int) -> None:
         if requests > 1 or (cost_ns > _LIGHT_NS and account.charges >= _OPENING_CHARGES):
             if account.lightness > -_LIGHTNESS_MAX:
-                account.lightness -= _HEAVY_STEP
+                loss = _HEAVY_STEP * max(requests - 1, 1)
+                account.lightness = max(account.lightness - loss, -_LIGHTNESS_MAX)
         elif requests and account.lightness < _LIGHTNESS_MAX:
             account.lightness += 1
         account.charges += 1
@@ -153,9 +153,12 @@ class FairQueue(Generic[A]):
         if oldest is not None and self._turn - self.waiting[oldest][0] >= OVERDUE_TURNS:
             yield self._take(oldest)
         for line in (self._light, self._new):
-            line.left_ns = int(min(line.left_ns + self._length_ns * _EXPRESS_PART, EXPRESS_NS_MAX))
+            line.left_ns = min(line.left_ns + EXPRESS_NS, EXPRESS_NS_MAX)
             while line.accounts and line.left_ns > 0:
-                yield self._take(next(iter(line.accounts)))
+                # Of the light ones, the latest goes first. When a load sets in, their line is full
+                # of connections that are about to prove busy, and the ring serves those.
+                order = reversed(line.accounts) if line is self._light else iter(line.accounts)
+                yield self._take(next(order))
                 line.left_ns -= self._cost_ns
 
     def _carry_debt(self, account: A, debt_ns: int) -> None:

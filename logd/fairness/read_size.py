@@ -7,7 +7,7 @@ from typing import Final
 from logd_wire.limits import KIB, MIB
 
 #: The requests that one read should bring at most.
-READ_REQUESTS: Final = 64
+READ_REQUESTS: Final = 48
 FIRST_READ_BYTES: Final = 16 * KIB
 READ_BYTES_MAX: Final = 4 * MIB
 _READ_BYTES_MIN: Final = KIB

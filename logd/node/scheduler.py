@@ -36,6 +36,7 @@ _REQUEST_NS: Final = 10_000
 #: A shorter read is charged its wall time, because asking for CPU time is a system call. During a
 #: longer one, another thread or process may have run.
 _UNINTERRUPTED_NS: Final = 100_000
+_LOAD_SPAN_NS: Final = 30_000_000
 _EVENTS: Final = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET
 _ONLY_INPUT: Final = select.EPOLLIN
 _NAME_CHARACTERS_MAX: Final = 255
@@ -172,9 +173,17 @@ class Scheduler:
         self.stalled_ns = 0
         #: The thread's CPU time at the start of this turn, plus what the turn has charged.
         self.charged_until_ns = 0
+        #: Gets the busy share of the loop, each time that it has worked for `_LOAD_SPAN_NS`.
+        self.on_load: Callable[[float], None] = lambda _: None
+        self._load_busy_ns = self._load_wall_ns = 0
         self._off_cpu_ns: int | None = None
         self._unfinished: dict[Share, None] = {}
         self._is_turn_due = False
+
+    @property
+    def busy_ns(self) -> int:
+        """The time for which the loop has worked, or had connections waiting."""
+        return thread_time_ns() + self.stalled_ns
 
     def share(self, peer: str, port: str) -> Share:
         """For a new connection to `listeners.PORT`."""
@@ -227,6 +236,8 @@ class Scheduler:
                 self.ask_for_turn()
             if self._is_turn_due or self._off_cpu_ns is not None:
                 self._count_stall()
+            if self.charged_until_ns + self.stalled_ns - self._load_busy_ns > _LOAD_SPAN_NS:
+                self._report_load()
 
     def _ready(self) -> dict[Share, None]:
         """The connections with new bytes, then those that the last turn left some."""
@@ -242,6 +253,11 @@ class Scheduler:
             ready |= self._unfinished
             self._unfinished.clear()
         return ready
+
+    def _report_load(self) -> None:
+        busy_ns, wall_ns = self.busy_ns, monotonic_ns()
+        self.on_load((busy_ns - self._load_busy_ns) / (wall_ns - self._load_wall_ns))
+        self._load_busy_ns, self._load_wall_ns = busy_ns, wall_ns
 
     def _count_stall(self) -> None:
         off_cpu_ns = monotonic_ns() - thread_time_ns()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from time import monotonic_ns, thread_time_ns
+from time import monotonic_ns
 from typing import Final, NamedTuple
 
 from logd.node.scheduler import Scheduler, Share
@@ -73,11 +73,6 @@ class Shares(Scheduler):
         super().__init__()
         self._histories: dict[Share, _History] = {}
         self._of_loop = _History(_Sample(monotonic_ns(), self.busy_ns))
-
-    @property
-    def busy_ns(self) -> int:
-        """The time for which the loop has worked, or had connections waiting."""
-        return thread_time_ns() + self.stalled_ns
 
     @property
     def busy_share(self) -> float:

@@ -13,7 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, TypeVar
@@ -27,6 +27,8 @@ T = TypeVar("T")
 #: Syncs of different files overlap in the device; more threads than this gain nothing (measured).
 SYNC_THREADS = 16
 READ_THREADS = 4
+#: The longest that the loop waits for the writer, should a write have to wait for the disk.
+STAND_BACK_S = 0.003
 
 #: One for each boot of a Linux machine.
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
@@ -98,7 +100,15 @@ class _Threads:
     def do_job(self, job: WriteJob) -> None:
         if self._ended or not self._threads:
             self._provide(1)
-        self._work.put((_do_job, job, self._loop))
+        if not job.computes:
+            self._work.put((_do_job, job, self._loop))
+            return
+        # Two threads that take the GIL from each other need several times as long as one after the
+        # other. So the loop stands back until the job has reached its sync.
+        writing = threading.Lock()
+        writing.acquire()
+        self._work.put((partial(_do_job, writing=writing), job, self._loop))
+        writing.acquire(timeout=STAND_BACK_S)
 
     def _provide(self, threads: int) -> None:
         if self._ended:
@@ -145,10 +155,14 @@ class _Threads:
             future.set_exception(error)
 
 
-def _do_job(job: WriteJob, loop: asyncio.AbstractEventLoop) -> None:
+def _do_job(
+    job: WriteJob, loop: asyncio.AbstractEventLoop, writing: threading.Lock | None = None
+) -> None:
     failure = None
     try:
         sync, is_awaited = job.write()
+        if writing is not None:
+            writing.release()
         if sync is not None:
             if is_awaited:
                 loop.call_soon_threadsafe(job.written)

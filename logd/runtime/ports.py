@@ -53,6 +53,9 @@ class Clock(Protocol):
 class WriteJob(Protocol):
     """Writes and the sync behind them, which the writer does without a change of threads."""
 
+    #: Whether `write` mostly computes, so that the loop could not run beside it anyway.
+    computes: bool
+
     def write(self) -> tuple[Callable[[], None] | None, bool]:
         """On the writer; raises nothing. Returns the sync, if there is one, and whether the loop is
         to call `written` while that runs."""

@@ -10,17 +10,18 @@ import sys
 from tests.support.planting import Mutant, Table
 
 _BUGS = {
-    "a-debtor-starves": ("self._turn - oldest[5] < OVERDUE_TURNS", "True"),
-    "first-come-first-served": ("entry = (tag, ", "entry = (self._now, "),
-    "a-share-for-each-connection": (
-        "client.waiting if client.waiting > client.waited else client.waited",
-        "1",
+    "a-connection-starves": ("oldest is not None and", "False and"),
+    "the-ring-stands-still": ("ring.move_to_end(client.name)", "pass"),
+    "a-debt-is-forgotten": ("client.left_ns -= debt_ns", "pass"),
+    "an-express-line-has-no-bound": (
+        "while line.accounts and line.left_ns > 0",
+        "while line.accounts",
     ),
-    "new-connections-stop-time": ("entry[4] == _NEW", "False"),
     "new-work-passes-the-queue": (" and not self.waiting:", ":"),
-    "a-turn-has-no-end": ("while self.waiting and self._left_ns > 0:", "while self.waiting:"),
-    "light-work-counts-in-full": ("_LIGHT_DIVISOR: Final = 8", "_LIGHT_DIVISOR: Final = 1"),
-    "credit-is-never-used-up": ("credit_ns if credit_ns < CREDIT_NS else CREDIT_NS", "CREDIT_NS"),
+    "no-connection-is-light": ("if account.lightness > 0:", "if False:"),
+    "every-connection-is-light": ("if account.lightness > 0:", "if True:"),
+    "new-connections-crowd-the-light": ("express = self._new if", "express = self._light if"),
+    "turns-stay-long": ("self._turn + _SHORT_TURNS", "0"),
 }
 MUTANTS = tuple(Mutant(name, "fair_queue", *change) for name, change in _BUGS.items())
 TABLE = Table("logd/fairness", MUTANTS, "tests/sim/fairness")

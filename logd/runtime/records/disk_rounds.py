@@ -16,6 +16,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
+from logd_wire.limits import KIB
+
 from logd.runtime.ports import Disk
 from logd.runtime.records.disk_operations import (
     Decide,
@@ -30,6 +32,10 @@ from logd.storage import LogKey
 
 #: Syncs of a round that run in parallel. Further logs share a hand-over to a thread with others.
 SYNC_GROUPS_MAX: Final = 16
+
+#: A round computes more than it copies if so many batches have joined runs, within so many bytes.
+_JOINED_MIN: Final = 16
+_COMPUTED_BYTES_MAX: Final = 512 * KIB
 
 _NOTHING: Final = Written(None)
 
@@ -64,6 +70,7 @@ class Rounds:
         self.failure: BaseException | None = None
         #: The node has given the writer up: whatever a thread still reports is dropped.
         self.is_stopped = False
+        self.computes = False
         self.operations: Sequence[Operation] = ()
         #: Those of them that the next `write` does.
         self._unwritten: Sequence[Operation] = ()
@@ -85,6 +92,11 @@ class Rounds:
         self._deciding = deciding_logs(operations) if may_decide else {}
         self._is_announced = False
         self._under_way = self._for_logs = 1
+        joined = size = 0
+        for each in operations:
+            joined += each.count and each.count - 1
+            size += each.size
+        self.computes = joined >= _JOINED_MIN and size <= _COMPUTED_BYTES_MAX
         self._disk.write_then_sync(self)
 
     def write(self) -> tuple[Callable[[], None] | None, bool]:

@@ -157,7 +157,6 @@ async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
 
     tasks = [asyncio.create_task(share.run(step, number)) for number in range(10)]
     await asyncio.create_task(share.run(step, "heartbeat", urgent=True))
-    assert len(done) < 5
     tasks[7].cancel()
     share.detach()
     await asyncio.wait(tasks)

@@ -90,9 +90,11 @@ class Job:
 
 @pytest.mark.parametrize("error", [None, OSError(5, "broken")])
 @pytest.mark.parametrize("is_awaited", [False, True])
-async def test_the_writer_syncs_a_job_while_the_loop_goes_on(is_awaited, error) -> None:
+@pytest.mark.parametrize("computes", [False, True])
+async def test_the_writer_syncs_a_job_while_the_loop_goes_on(is_awaited, error, computes) -> None:
     disk, job = ThreadDisk("test"), Job(is_awaited=is_awaited, error=error)
     here = threading.current_thread().name
+    job.computes = computes
     disk.write_then_sync(job)
     assert await job.ended is error
     early = [("written", here)] * is_awaited
@@ -100,6 +102,22 @@ async def test_the_writer_syncs_a_job_while_the_loop_goes_on(is_awaited, error) 
     await disk.close()
     with pytest.raises(RuntimeError, match="closed"):
         disk.write_then_sync(job)
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+async def test_the_loop_stands_back_for_a_write_that_computes_unless_it_hangs(hangs, monkeypatch):
+    disk, job, freed = ThreadDisk("test"), Job(is_awaited=True, error=None), threading.Event()
+    job.computes = True
+    await disk.write(list)
+    if hangs:
+        disk.write(lambda: freed.wait(30))
+    else:
+        monkeypatch.setattr("logd.runtime.adapters.STAND_BACK_S", 30)
+    disk.write_then_sync(job)
+    assert job.steps == ([] if hangs else [("write", "test-write")])
+    freed.set()
+    await job.ended
+    await disk.close()
 
 
 async def test_what_is_recent_is_read_where_it_is_asked_for() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from logd.fairness import TURN_NS
 from tests.sim.fairness.world import US, Connection, World
 
 
@@ -27,3 +28,19 @@ def test_light_work_is_served_at_once_beyond_an_equal_share():
     world.connections.append(Connection("quiet", 50 * US, rest=2))
     world.run()
     assert world.used_ns["quiet"] > 2 * world.used_ns["busy 0"]
+
+
+def test_no_connection_starves_in_a_large_client_among_many_others():
+    world = World(0)
+    world.kinds, world.busy = set(), [f"busy {n}" for n in range(100)]
+    world.connections = [Connection(name, 500 * US) for name in [*world.busy, *["large"] * 100]]
+    world.run()
+    assert min(each.done for each in world.connections) >= 5
+
+
+def test_turns_are_long_only_while_no_quiet_client_waits_for_an_answer():
+    world = World(0)
+    world.connections = [Connection("crowd", 100 * US) for _ in range(300)]
+    assert [world.take_turn() for _ in range(30)][-1] > 4 * TURN_NS
+    world.queue.add(Connection("quiet", 50 * US, rest=1_000))
+    assert max(world.take_turn() for _ in range(5)) < 2 * TURN_NS

@@ -6,15 +6,19 @@ import random
 from collections import Counter
 
 from logd.fairness import OVERDUE_TURNS, TURN_NS, Account, FairQueue
+from logd.fairness.fair_queue import ADDED_TURN_NS_MAX, EXPRESS_NS_MAX
 
 US = 1_000
 TURNS = 1_500
 #: All connections open at once. Shares and quiet waits count from this turn on.
 SETTLED_TURN = 500
 STEP_NS_MAX = 900 * US
+#: The overdue connection, each express line and the ring may overrun by a step.
+TURN_NS_MAX = TURN_NS + ADDED_TURN_NS_MAX + 2 * EXPRESS_NS_MAX + 4 * STEP_NS_MAX
 #: A quiet request has a read and two steps, and each comes in the turn after the last.
 QUIET_STEPS = 3
 QUIET_TURNS_MAX = 2
+OPENING_STEPS = 3
 KINDS = ("flood", "crowd", "visitors", "strangers", "pauses")
 
 
@@ -60,16 +64,14 @@ class World:
 
     def run(self):
         """Raises AssertionError."""
-        for turn in range(TURNS):
-            self.turn = turn
-            if turn == SETTLED_TURN:
-                self._count_credit(-1)
-            self._take_turn()
+        for _ in range(TURNS):
+            self.take_turn()
             self._check_waits()
         if not self.kinds & {"strangers", "pauses"}:
             self._check_shares()
 
-    def _take_turn(self):
+    def take_turn(self):
+        """Returns how long it took."""
         queue, spent_ns = self.queue, 0
         queue.begin_turn()
         ready = [each for each in self.connections if each.ready_at == self.turn]
@@ -78,9 +80,11 @@ class World:
             if queue.admit(each):
                 spent_ns += self._serve(each)
         spent_ns += sum(self._serve(each) for each in queue.due())
-        assert spent_ns <= TURN_NS + 2 * STEP_NS_MAX, f"a turn took {spent_ns} ns"
+        assert spent_ns <= TURN_NS_MAX, f"a turn took {spent_ns} ns"
         if "pauses" not in self.kinds:
             assert spent_ns >= TURN_NS or not queue.waiting, "the loop idles while work waits"
+        self.turn += 1
+        return spent_ns
 
     def _serve(self, connection):
         assert connection.ready_at <= self.turn, "a connection is served without work"
@@ -95,26 +99,25 @@ class World:
             name = "visitors" if connection.client == "visitors" else str(self.rng.random())
             self.connections.append(connection := Connection(name, connection.cost_ns, rest=None))
         connection.done += 1
+        if connection.rest == 0:
+            # Its next step is ready at once, as that of a connection with several tasks is.
+            self.queue.add(connection)
+            connection.ready_at = self.turn
+            return cost_ns
         rest = 0 if connection.done % connection.steps else connection.rest or 0
         connection.ready_at = self.turn + 1 + rest
         return cost_ns
 
     def _check_waits(self):
         for each in self.connections:
-            waited = self.turn + 1 - each.ready_at
+            waited = self.turn - each.ready_at
             assert waited <= OVERDUE_TURNS + len(self.connections), f"{each.client} starves"
             if each.rest and self.turn >= SETTLED_TURN:
-                # Strangers have as much credit as a quiet client, so it waits for each once.
-                allowed = QUIET_TURNS_MAX + (17 if "strangers" in self.kinds else 0)
+                # While a connection is new, it waits once for each other new one.
+                allowed = QUIET_TURNS_MAX + (60 if each.done < OPENING_STEPS else 0)
                 assert waited <= allowed, f"{each.client} has waited {waited} turns"
 
-    def _count_credit(self, sign):
-        """Credit comes on top of a share, and a large crowd takes long to use it up."""
-        for each in self.connections:
-            self.used_ns[each.client] += sign * each.credit_ns
-
     def _check_shares(self):
-        self._count_credit(1)
         used = [self.used_ns[name] for name in self.busy]
         assert max(used) <= 1.1 * min(used), f"the shares differ: {used}"
         if "crowd" in self.kinds:
