@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 
 OLDEST_RELEASE = "6619831"
 WITHOUT_JOURNAL = "c319c8b"
+LAST_RELEASE = "222c18d"
 NEW = METADATA_VERSION
 #: Node 1 is the first controller, so these change it first, second and last.
 ORDERS = ["123", "321", "213", "231", "132"]
@@ -247,18 +248,25 @@ def without_journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return install_release(WITHOUT_JOURNAL, tmp_path_factory.mktemp("release"))
 
 
-def test_the_release_without_a_journal_goes_up_and_back_under_load(without_journal, tmp_path):
+@pytest.fixture(scope="module")
+def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_release(LAST_RELEASE, tmp_path_factory.mktemp("release"))
+
+
+@pytest.mark.parametrize("release", ["without_journal", "last_release"])
+def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path):
+    earlier = request.getfixturevalue(release)
     cluster = RealCluster(tmp_path)
     for node in cluster.nodes.values():
-        node.installation = without_journal
+        node.installation = earlier
     with cluster:
         load = KeyedLoad(cluster.bootstrap)
         with load.running():
-            for installation in (None, without_journal):
+            for installation in (None, earlier):
                 for number in cluster.nodes:
                     restart(cluster, number, installation)
                     health = ("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
-                    old_cli(without_journal, cluster, *health)
+                    old_cli(earlier, cluster, *health)
                     load.wait_for_progress()
         assert load.acknowledged
 
