@@ -284,7 +284,7 @@ class Connection:
         wire.note_progress()
         if self._session and self._session.large_backlog_bytes:
             self._paused_ms = now_ms
-        if wire.paused:
+        if wire.paused or self.share.awaits_read:
             if not wire.has_unread_replies:
                 # The silence is the node's doing.
                 self._paused_ms = self._received_ms = now_ms

@@ -109,9 +109,9 @@ class AmqpServer:
                 await asyncio.wait(self._listener.connections, timeout=timeout_s)
         await self._listener.cancel_connections()
 
-    def sweep(self, now_ms: int) -> None:
+    def sweep(self, now_ms: int, only: list[Connection] | None = None) -> None:
         """Send heartbeats, and close the connections that stall or lack a valid login."""
-        for each in list(self._listener.connections.values()):
+        for each in list(self._listener.connections.values()) if only is None else only:
             each.sweep(now_ms)
 
     async def _serve(self, connection: Connection, accepted: socket.socket, origin: Origin) -> None:

@@ -112,16 +112,18 @@ class KafkaServer:
             connection.session.origin = verified
             await connection.run()
 
-    def sweep(self, now_ms: int) -> None:
+    def sweep(self, now_ms: int, only: list[Connection] | None = None) -> None:
         """Close the connections whose clients have stalled, or lack a valid login."""
         timeouts_ms = dict(PHASE_TIMEOUTS_MS)
         if self._shared.arrivals.waiting:
             timeouts_ms[Phase.RECEIVING] = CONTENDED_TIMEOUT_MS
         if self._edge.services.records.readers_wait_for_memory:
             timeouts_ms[Phase.SENDING] = CONTENDED_TIMEOUT_MS
-        for each in list(self._listener.connections.values()):
+        for each in list(self._listener.connections.values()) if only is None else only:
             each.note_progress()
             waited_ms = now_ms - each.phase_since_ms
+            if each.session.share.awaits_read and each.phase is not Phase.SENDING:
+                waited_ms = 0
             if waited_ms > timeouts_ms.get(each.phase, waited_ms):
                 why = f"it {each.phase.value} within {waited_ms // 1000} s"
                 each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))

@@ -73,6 +73,11 @@ class Share(Account):
     def was_attached(self) -> bool:
         return self._fileno >= 0
 
+    @property
+    def awaits_read(self) -> bool:
+        """Whether bytes of its client wait for a turn. That is no stall of the client."""
+        return self.has_input and not self.is_paused
+
     def attach(self, fileno: int, read: Read) -> None:
         """Call `read` for the input of this socket, until `detach`."""
         self._scheduler.register(fileno, self)

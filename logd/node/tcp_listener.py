@@ -35,6 +35,7 @@ CONTENDED_TIMEOUT_MS: Final = 2_000
 LOGIN_TIMEOUT_MS: Final = 10_000
 #: How long a client may delay a stop. The node hands its partitions over only afterwards.
 STOP_TIMEOUT_MS: Final = 200
+_SWEPT_PER_TURN: Final = 256
 _HANDSHAKE_S: Final = 10.0
 _MINUTE_MS: Final = 60_000
 _WARNINGS_PER_MINUTE: Final = 100
@@ -70,8 +71,8 @@ class TcpListener(Generic[C]):
     new_connection: Callable[[Origin, Share], C]
     #: The task of a connection. It owns the socket, and passes it to `connect`.
     serve: Callable[[C, socket.socket, Origin], Coroutine[Any, Any, None]]
-    #: Gets the monotonic time, every `sweep_ms`.
-    sweep: Callable[[int], None]
+    #: Gets the monotonic time and some of the connections. Each is swept every `sweep_ms`.
+    sweep: Callable[[int, list[C]], None]
     sweep_ms: int
     clock: Clock
     warn: Warnings
@@ -169,4 +170,9 @@ class TcpListener(Generic[C]):
     async def _sweep_for_ever(self) -> None:
         while True:
             await self.clock.sleep_ms(self.sweep_ms)
-            self.sweep(self.clock.monotonic_ms())
+            tasks = list(self.connections)
+            for at in range(0, len(tasks), _SWEPT_PER_TURN):
+                if at:
+                    await self.clock.sleep_ms(0)
+                piece = map(self.connections.get, tasks[at : at + _SWEPT_PER_TURN])
+                self.sweep(self.clock.monotonic_ms(), [each for each in piece if each is not None])

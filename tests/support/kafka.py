@@ -182,7 +182,11 @@ async def kafka_node(directory, settings=None, **options):
     async with running_node(*load_node_config(flags=flags | (settings or {}))) as node:
         addresses = {}
         edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
-        server = KafkaServer(edge, node.config.limits, **{"has_room": lambda: True, **options})
+        server = KafkaServer(
+            edge,
+            node.config.limits,
+            **{"has_room": lambda: True, "scheduler": node.shares, **options},
+        )
         listening = socket.create_server(("127.0.0.1", 0), backlog=1_024)
         listening.setblocking(False)
         server.serve([listening])

@@ -203,6 +203,19 @@ async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
     assert await client.is_closed()
 
 
+async def test_a_frame_that_waits_for_its_turns_is_no_stall(kafka):
+    client, swept = await kafka.connect(), 0
+    await client.call("ApiVersions", 3)
+    (share,) = kafka.node.shares.connections.values()
+    call = asyncio.create_task(client.call("Produce", 9, **producing("t", batch(LARGE))))
+    while not call.done():
+        if share.awaits_read:
+            swept += 1
+            kafka.server.sweep(kafka.node.ports.clock.monotonic_ms() + 31_000)
+        await asyncio.sleep(0)
+    assert swept and produced(await call) == [(0, 0)]
+
+
 async def test_clients_that_never_read_give_way(tmp_path, caplog):
     async with kafka_node(tmp_path, {"limits.fetch_bytes": "8MiB"}) as kafka:
         await kafka.node.broker.topics.create_topic("t", partitions=1)
