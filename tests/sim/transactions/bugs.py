@@ -454,7 +454,7 @@ BUGS = (
     Bug(
         "a marker ends a transaction of any epoch",
         MARKER,
-        "found is not None and found.epoch == self._ended_epoch",
+        "found is not None and found.epoch == self._marker.ended_epoch",
         "found is not None",
         "late_markers",
         "cycle|early-read",
