@@ -64,7 +64,8 @@ def _rounds(
             for number in range(2)
         ]
         for load in loads:
-            load.start()
+            # A producer that has never reached the node gives up at once.
+            load.start().wait_for(1)
         for _ in rounds:
             loads[0].wait_for(200)
             interrupt()
