@@ -33,8 +33,8 @@ from logd.storage import LogKey
 #: Syncs of a round that run in parallel. Further logs share a hand-over to a thread with others.
 SYNC_GROUPS_MAX: Final = 16
 
-#: A round computes more than it copies if so many batches have joined runs, within so many bytes.
-_JOINED_MIN: Final = 16
+#: A round computes more than it copies if it has so many batches within so many bytes.
+_COMPUTED_BATCHES_MIN: Final = 16
 _COMPUTED_BYTES_MAX: Final = 512 * KIB
 
 _NOTHING: Final = Written(None)
@@ -92,11 +92,11 @@ class Rounds:
         self._deciding = deciding_logs(operations) if may_decide else {}
         self._is_announced = False
         self._under_way = self._for_logs = 1
-        joined = size = 0
+        batches = size = 0
         for each in operations:
-            joined += each.count and each.count - 1
+            batches += each.count
             size += each.size
-        self.computes = joined >= _JOINED_MIN and size <= _COMPUTED_BYTES_MAX
+        self.computes = batches >= _COMPUTED_BATCHES_MIN and size <= _COMPUTED_BYTES_MAX
         self._disk.write_then_sync(self)
 
     def write(self) -> tuple[Callable[[], None] | None, bool]:
