@@ -101,6 +101,8 @@ class Share(Account):
         self, work: Callable[[*Ts], Awaitable[T]], *arguments: *Ts, urgent: bool = False
     ) -> T:
         """Await `work`, and charge its steps. They wait for their turns, unless it is `urgent`."""
+        if not self._scheduler.has_turns:
+            return await work(*arguments)
         result: T = await _Steps(self, work(*arguments).__await__(), urgent=urgent)
         return result
 
