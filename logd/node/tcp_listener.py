@@ -22,6 +22,7 @@ from logd.node.accepting import Acceptor
 from logd.node.logins.origin import Origin, certificate_names, peer_name
 from logd.node.scheduler import Scheduler, Share
 from logd.node.tls_transport import connect_accepted
+from logd.runtime.pacing import Pacer, slices
 from logd.runtime.ports import Clock
 
 if TYPE_CHECKING:
@@ -170,9 +171,7 @@ class TcpListener(Generic[C]):
     async def _sweep_for_ever(self) -> None:
         while True:
             await self.clock.sleep_ms(self.sweep_ms)
-            tasks = list(self.connections)
-            for at in range(0, len(tasks), _SWEPT_PER_TURN):
-                if at:
-                    await self.clock.sleep_ms(0)
-                piece = map(self.connections.get, tasks[at : at + _SWEPT_PER_TURN])
+            pieces = slices(list(self.connections), _SWEPT_PER_TURN)
+            async for tasks in Pacer(self.clock, 1).each(pieces):
+                piece = map(self.connections.get, tasks)
                 self.sweep(self.clock.monotonic_ms(), [each for each in piece if each is not None])

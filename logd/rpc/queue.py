@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import Iterable
 from dataclasses import asdict, fields
-from typing import Final, TypeVar
+from functools import partial
+from typing import Final
 
 from logd_proto.v1 import common_pb2, queue_pb2
 from logd_wire.errors import ShuttingDownError
@@ -18,9 +18,8 @@ from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
 from logd.rpc.work_frames import fields_of, first_frame, later_frame
 from logd.rpc.work_lanes import WorkLanes
+from logd.runtime.pacing import Pacer
 from logd.runtime.signal import until_either_ends
-
-T = TypeVar("T")
 
 ROWS_AT_ONCE: Final = 64
 
@@ -30,6 +29,10 @@ class QueueHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._queues = edge.services.queues
+        self._pacer = partial(Pacer, edge.clock, ROWS_AT_ONCE)
+
+    async def _described(self, jobs: Iterable[JobDescription]) -> list[queue_pb2.JobDescription]:
+        return [_job(job) async for job in self._pacer().each(jobs)]
 
     async def work(self, stream: ServerStream) -> None:
         """Serve one stream of a session."""
@@ -69,7 +72,10 @@ class QueueHandlers:
             children, cursor = await self._queues.children(
                 *where, request.offset, cursor=request.cursor[:], limit=request.limit
             )
-            found = [queue_pb2.JobChild(**child._asdict()) async for child in _paced(children)]
+            found = [
+                queue_pb2.JobChild(**child._asdict())
+                async for child in self._pacer().each(children)
+            ]
             return queue_pb2.JobsResponse(children=found, cursor=cursor)
         if request.state:
             jobs, cursor = await self._queues.jobs(
@@ -80,7 +86,7 @@ class QueueHandlers:
                 skip=request.skip,
                 schedule=request.id,
             )
-            return queue_pb2.JobsResponse(jobs=await _jobs(jobs), cursor=cursor)
+            return queue_pb2.JobsResponse(jobs=await self._described(jobs), cursor=cursor)
         job = await self._queues.job(
             *where,
             request.id or request.offset,
@@ -113,7 +119,7 @@ class QueueHandlers:
         jobs = await self._queues.ended(
             caller, request.queue, request.partition, request.offsets[:], request.max_wait_ms
         )
-        return queue_pb2.AwaitResponse(jobs=await _jobs(jobs))
+        return queue_pb2.AwaitResponse(jobs=await self._described(jobs))
 
     async def events(
         self, request: queue_pb2.EventsRequest, caller: Caller
@@ -130,7 +136,7 @@ class QueueHandlers:
         response = queue_pb2.EventsResponse(
             cursor=page.cursor.numbers(), at_end=page.at_end, now_ms=page.now_ms
         )
-        async for event, cursor, label in _paced(page.events):
+        async for event, cursor, label in self._pacer().each(page.events):
             response.events.add(
                 **event._asdict(), id=label.id, name=label.name, cursor=cursor.numbers()
             )
@@ -155,18 +161,6 @@ async def _pass_responses(work: WorkerLink, stream: ServerStream) -> None:
         ended = response.ended
         await stream.write(queue_pb2.WorkResponse(**fields_of(response)))
         del response
-
-
-async def _paced(rows: Iterable[T]) -> AsyncIterator[T]:
-    """Other work of the loop runs while a long page is encoded."""
-    for count, row in enumerate(rows, 1):
-        yield row
-        if count % ROWS_AT_ONCE == 0:
-            await asyncio.sleep(0)
-
-
-async def _jobs(jobs: Iterable[JobDescription]) -> list[queue_pb2.JobDescription]:
-    return [_job(job) async for job in _paced(jobs)]
 
 
 def _job(job: JobDescription) -> queue_pb2.JobDescription:

@@ -31,6 +31,7 @@ from logd.queues.steps import Forwarded, Forwarding, Kind, MoveTarget, Ticked
 from logd.runtime.messages.dead_letters import read_records
 from logd.runtime.messages.outbox import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import QueueGoneError, Relay, backoff_ms
+from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Disk
 from logd.runtime.queues import flows, schedules
 from logd.runtime.queues.children import Ending, read_endings
@@ -130,9 +131,7 @@ class Forwarder:
         due = known.due(self._wall_ms(), FORWARDS_MAX)
         records = await read_records(self._dispatcher, due) if due else {}
         now_ms, ticks = self._wall_ms(), []
-        for count, (offset, record) in enumerate(records.items(), 1):
-            if count % TICKS_AT_ONCE == 0:
-                await self._relay.clock.sleep_ms(0)
+        async for offset, record in Pacer(self._relay.clock, TICKS_AT_ONCE).each(records.items()):
             if (schedule := known.by_offset.get(offset)) is None:
                 continue
             try:
