@@ -343,7 +343,7 @@ class Connection:
         header, codec, at = framing.decode_header(frame, api.codec_of)
         request = await paced(self._clock, codec.read_pausing(frame, at))
         session = self.session
-        session.count_requests(1, header.client_id)
+        session.count_request(header.client_id)
         if api.waits and (self.stream.ended or self._stopping):
             raise EOFError
         call = Call(session.edge, session.caller, session, header.version, header.client_id)

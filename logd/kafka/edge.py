@@ -124,9 +124,9 @@ class Session:
         self.login, self.caller = login, login.caller
         self.share.identify(self.caller.principal, self.client_id)
 
-    def count_requests(self, count: int, client_id: str) -> None:
+    def count_request(self, client_id: str) -> None:
         """For the scheduler, which sizes its reads and turns by requests."""
-        self.share.requests += count
+        self.share.requests += 1
         if client_id != self.client_id:
             self.client_id = client_id
             self.share.identify(self.caller.principal, client_id)

@@ -65,7 +65,7 @@ class _Fetching:
         cache, clock = self._edge.fetch_cache, self._edge.clock
         self._begun_ns, now_ms = self._now_ns(), clock.monotonic_ms()
         self._correlation_id, session_id, epoch, body = self._requests.read(frame)
-        self._session.count_requests(1, self._requests.client_id)
+        self._session.count_request(self._requests.client_id)
         listing: Listing | None = None
         if epoch in (_INITIAL_EPOCH, _FINAL_EPOCH):
             listing = self._begin(epoch, body)

@@ -168,7 +168,7 @@ class _Producing:
         try:
             for frame in frames:
                 request = read_kafka_produce(frame, Request, Transactional) or read_request(frame)
-                session.count_requests(1, request.client_id)
+                session.count_request(request.client_id)
                 if len(request.batches) > limits.PRODUCE_BATCHES_MAX:
                     check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
                 if self._beginning and self._follows_first(request):

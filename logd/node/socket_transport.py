@@ -17,6 +17,7 @@ from logd.node.scheduler import Share
 _Bytes = bytes | bytearray | memoryview
 
 _HIGH_WATER_BYTES: Final = 64 * KIB
+_LOW_WATER_BYTES: Final = 16 * KIB
 #: One read for a protocol that has no buffer of its own.
 _RECEIVE_BYTES: Final = 128 * KIB
 #: Pieces of no more bytes together are joined, which costs less than passing a list.
@@ -38,7 +39,7 @@ class SocketTransport(asyncio.Transport):
         protocol: asyncio.BufferedProtocol | asyncio.Protocol,
         share: Share,
     ) -> None:
-        super().__init__({"socket": accepted})
+        super().__init__()
         self._socket = accepted
         self._fileno = accepted.fileno()
         self._protocol = protocol
@@ -47,10 +48,9 @@ class SocketTransport(asyncio.Transport):
         #: None while the socket has taken everything.
         self._unsent: deque[_Bytes] | None = None
         self._unsent_bytes = 0
-        self._high_water, self._low_water = _HIGH_WATER_BYTES, _HIGH_WATER_BYTES // 4
         self._is_congested = self._is_closing = self._is_lost = self._output_ended = False
         try:
-            share.attach(accepted.fileno(), self._read)
+            share.attach(self._fileno, self._read)
         except OSError:
             accepted.close()
             raise
@@ -111,9 +111,7 @@ class SocketTransport(asyncio.Transport):
 
     def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
         pieces = list(list_of_data)
-        if len(pieces) == 1:
-            self.write(pieces[0])
-        elif sum(map(len, pieces)) <= _JOINED_BYTES_MAX:
+        if sum(map(len, pieces)) <= _JOINED_BYTES_MAX:
             self.write(b"".join(pieces))
         elif self._unsent is not None or self._output_ended:
             self._queue(pieces)
@@ -125,17 +123,12 @@ class SocketTransport(asyncio.Transport):
     def get_write_buffer_size(self) -> int:
         return self._unsent_bytes
 
-    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        self._high_water = _HIGH_WATER_BYTES if high is None else high
-        self._low_water = self._high_water // 4 if low is None else low
-        self._check_congestion()
-
     def _queue(self, pieces: list[_Bytes] | deque[_Bytes]) -> None:
         if self._output_ended:
             return
         if self._unsent is None:
             self._unsent = deque()
-            self._loop.add_writer(self._socket.fileno(), self._on_writable)
+            self._loop.add_writer(self._fileno, self._on_writable)
         self._unsent += pieces
         self._unsent_bytes += sum(map(len, pieces))
         self._check_congestion()
@@ -171,13 +164,13 @@ class SocketTransport(asyncio.Transport):
     def _drop_unsent(self) -> None:
         if self._unsent is not None:
             self._unsent, self._unsent_bytes = None, 0
-            self._loop.remove_writer(self._socket.fileno())
+            self._loop.remove_writer(self._fileno)
 
     def _check_congestion(self) -> None:
-        if self._is_congested and self._unsent_bytes <= self._low_water:
+        if self._is_congested and self._unsent_bytes <= _LOW_WATER_BYTES:
             self._is_congested = False
             self._protocol.resume_writing()
-        elif not self._is_congested and self._unsent_bytes > self._high_water:
+        elif not self._is_congested and self._unsent_bytes > _HIGH_WATER_BYTES:
             self._is_congested = True
             self._protocol.pause_writing()
 

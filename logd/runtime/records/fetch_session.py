@@ -76,15 +76,6 @@ Offer = Callable[[list[tuple[int, FetchFrame]]], bool]
 class FetchSession:
     """One stream's reading state. All methods are called on the event loop."""
 
-    # With so many attributes, each instance would have a dictionary, which a push finds cold.
-    __slots__ = (
-        "_batch_bytes_max", "_behind", "_borrowed", "_budget", "_check", "_chunk_bytes", "_clock",
-        "_closed", "_committed", "_credit", "_declined", "_defect", "_disk", "_failed", "_find",
-        "_frame_bytes_max", "_is_idle", "_is_queued", "_looked_ms", "_max_wait_ms", "_meter",
-        "_min_bytes", "_offer", "_proven_bytes", "_pushed", "_read_from_ns", "_readers",
-        "_reads_max", "_subscriptions", "_touched", "_wake",
-    )  # fmt: skip
-
     def __init__(
         self,
         *,
