@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "produced_header"
+_NEWEST_NAME: Final = "receive_into"
 
 
 def _chosen(wanted: str) -> str:
