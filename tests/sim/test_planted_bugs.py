@@ -6,31 +6,16 @@ and an anchor is gone, the test fails: move the bug to where its rule lives now.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
+from tests.support.sim_planting import Bug, check_found, plant_in_copy
 
 COPIED = ("tests/sim", "tests/__init__.py")
 
 pytestmark = pytest.mark.slow
-
-
-@dataclass(frozen=True, slots=True)
-class Bug:
-    """`found_as`: what one of the seeds must complain of (a regular expression); the first of
-    `seeds` is the one that found it last."""
-
-    name: str
-    file: str
-    anchor: str
-    planted: str
-    faults: str
-    found_as: str
-    seeds: str = "0:12"
 
 
 BUGS = (

@@ -7,11 +7,26 @@ import re
 import subprocess
 import sys
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.planting import Planted, copy_parts, plant_in
 
 PRODUCT = ("logd", "client/logd_client", "client/logd_wire", "client/logd_proto")
+
+
+@dataclass(frozen=True, slots=True)
+class Bug:
+    """`found_as`: what one of the seeds must complain of (a regular expression); the first of
+    `seeds` is the one that found it last."""
+
+    name: str
+    file: str
+    anchor: str
+    planted: str
+    faults: str
+    found_as: str
+    seeds: str = "0:12"
 
 
 def plant_in_copy(bug: Planted, file: str, root: Path, parts: Sequence[str]) -> None:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import pytest
 
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
+from tests.support.sim_planting import Bug, check_found, plant_in_copy
 
 COPIED = ("tests/sim", "tests/support", "tests/__init__.py")
 SHARED = "logd/runtime/records/shared_reads.py"
@@ -17,15 +15,6 @@ ONCE = "logd/runtime/records/fetch_once.py"
 WAITING = "logd/runtime/records/waiting_readers.py"
 
 pytestmark = pytest.mark.slow
-
-
-class Bug(NamedTuple):
-    name: str
-    file: str
-    anchor: str
-    planted: str
-    faults: str
-    found_as: str
 
 
 BUGS = (
@@ -174,5 +163,5 @@ BUGS = (
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug, tmp_path):
     plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    seeds = ["--seeds", "0:12", "--faults", bug.faults]
+    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
     check_found(tmp_path, "tests.sim.readers.run", seeds, bug.found_as)
