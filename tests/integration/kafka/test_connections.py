@@ -10,8 +10,9 @@ from contextlib import asynccontextmanager
 import pytest
 
 from logd.kafka.apis import APIS
-from logd.kafka.connection import OWED_MAX
+from logd.kafka.connection import OWED_MAX, Phase
 from logd.kafka.outbox import Outbox, Owed
+from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.kafka.stream import Stream
 from logd.node.answer_pass import AnswerPass
 from logd.node.caller import Caller
@@ -201,6 +202,16 @@ async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
     assert "did not complete its request" in caplog.text
     kafka.server.sweep(now_ms + 601_000)
     assert await client.is_closed()
+
+
+async def test_the_sweep_reaches_the_connections_of_every_piece(kafka, monkeypatch):
+    monkeypatch.setattr("logd.node.tcp_listener._SWEPT_PER_TURN", 2)
+    monkeypatch.setitem(PHASE_TIMEOUTS_MS, Phase.RECEIVING, 0)
+    clients = [await kafka.connect() for _ in range(5)]
+    await eventually(lambda: kafka.server.connections == 5)
+    clients[-1].writer.write(struct.pack(">ihh", 1_000, 0, 9))
+    await eventually(lambda: kafka.server.connections == 4)
+    assert await clients[-1].is_closed()
 
 
 async def test_a_frame_that_waits_for_its_turns_is_no_stall(kafka):

@@ -14,8 +14,11 @@ import uvloop
 from logd.fairness import READ_REQUESTS, TURN_NS
 from logd.node.shares import Shares
 from logd.node.socket_transport import SocketTransport
+from logd.rpc.api import URGENT_METHODS
 from logd.runtime.pacing import unpaced
 from tests.support.loops import settle, until
+from tests.support.rpc_broker import FakeBroker
+from tests.support.rpc_server import method_table
 
 REQUEST = bytes(100)
 
@@ -162,6 +165,22 @@ async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
     await asyncio.wait(tasks)
     assert done == [0, "heartbeat", 1, 2, 3, 4, 5, 6, 8, 9]
     assert tasks[7].cancelled()
+
+
+@on_both_loops
+async def test_a_turn_reports_the_load_once_the_loop_has_been_busy(rig):
+    edge, loads = rig.connect(), []
+    rig.shares.on_load = loads.append
+    for count in (1, 2):
+        rig.shares.stalled_ns += 3_600 * 10**9
+        edge.client.send(REQUEST)
+        await until(lambda count=count: edge.share.requests == count)
+    assert len(loads) >= 2 and max(loads[1:]) > 1
+
+
+def test_the_urgent_methods_are_served_ones():
+    methods = method_table(FakeBroker())
+    assert {*methods.unary, *methods.streams} >= URGENT_METHODS
 
 
 @on_both_loops
