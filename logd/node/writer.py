@@ -48,6 +48,7 @@ from logd.node.large_batches import admit_batch, admit_size
 from logd.node.write_pass import WritePass
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock
+from logd.runtime.queues.options import may_be_marked
 from logd.runtime.records.outcomes import ProduceOutcome
 
 #: Topics whose authorization a writer remembers.
@@ -104,7 +105,7 @@ class Writer:
         self._admit = partial(admit_roles, broker, access, caller)
         self._now_ns = clock.monotonic_ns
         self._writes = writes
-        #: A job may have to wait for metadata, which its edge must learn before it reads on.
+        #: The caller has named a queue, or a topic that this node did not know.
         self._may_send_jobs = False
         self._meter = meter
         self._where = where
@@ -147,7 +148,11 @@ class Writer:
                 total += len(batch.records)
         if total > BASE_RECORD_BYTES_MAX or not self._budget.try_acquire(total):
             return self._write_in_budget(accepted)
-        if total <= _PASS_BYTES_MAX and not (at_once or self._may_send_jobs):
+        at_once = at_once or total > _PASS_BYTES_MAX
+        if self._may_send_jobs and not at_once:
+            # A schedule or flow may wait for metadata, and its edge must not read on meanwhile.
+            at_once = any(may_be_marked(batch.records) for batch in accepted)
+        if not at_once:
             self._writes.add(self._hand_over, accepted)
             return None
         deferred = self._produce(accepted, may_defer=True)

@@ -10,7 +10,7 @@ from typing import Final
 from logd_wire import BatchHeader, Buffer, iter_keys, iter_records, read_header
 from logd_wire.batch import CODEC_MASK
 from logd_wire.compression import decompress
-from logd_wire.errors import InvalidRecordError
+from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
@@ -24,6 +24,15 @@ _MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every")
 _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
 _OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|%s)" % "|".join(_MARKS).encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
+_MARK: Final = re.compile(rb"logd-(?:%s)" % "|".join(_MARKS).encode())
+
+
+def may_be_marked(batch: Buffer) -> bool:
+    """False only if no record has a role. The batch may be damaged, and is not decompressed."""
+    try:
+        return bool(read_header(batch).attributes & CODEC_MASK or _MARK.search(batch))
+    except LogdError:
+        return True
 
 
 def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = None) -> Options:

@@ -5,12 +5,14 @@ import logging
 from dataclasses import replace
 
 import pytest
+from logd_wire import Compression, encode_batch
 from logd_wire.errors import AuthError
 
 from logd.metadata import SetUser
 from logd.node.writer import Batch
 from logd.observe import RequestMeters
 from logd.testing import run
+from tests.support.flows import Queues, batch_of, record, schedule
 from tests.support.kafka import batch
 from tests.support.rights import ANN, PASSWORD, ROOT, secure, services_of
 
@@ -38,6 +40,24 @@ def test_an_answer_that_raises_is_an_incident_and_stops_nothing(caplog):
     with caplog.at_level(logging.ERROR, "logd.node.incidents"):
         run(scenario)
     assert [each.exc_info[0] for each in caplog.records if each.exc_info] == [AssertionError]
+
+
+@pytest.mark.parametrize("compression", [Compression.NONE, Compression.GZIP])
+def test_jobs_join_the_pass_and_a_schedule_waits_for_its_level_behind_them(compression):
+    async def scenario(cluster):
+        await Queues(cluster).create("q")
+        results = asyncio.Queue()
+        writer = writer_of(cluster, ROOT, lambda *answer: results.put_nowait(answer))
+        job = batch_of([record(name="task", priority=1)])
+        timed = encode_batch([schedule(value=bytes(999), every=60_000)], compression=compression)
+        sent = [Batch(0, writer.topic_id("q"), 0, -1, -1, each) for each in (job, job, timed)]
+        assert [writer.start([each]) for each in sent[:2]] == [None, None]
+        assert [each.records for each in sent[:2]] == [b"", job]
+        await writer.start(sent[2:])
+        offsets = dict([await results.get() for _ in sent])
+        assert sorted(sent, key=lambda each: offsets[each].base_offset) == sent
+
+    run(scenario)
 
 
 def test_a_name_follows_its_topic_and_the_rights():
