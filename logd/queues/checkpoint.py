@@ -30,7 +30,7 @@ from logd.queues.work import Tries
 Piece = tuple[str, bytes]
 
 #: `bytes.join` needs 80 bytes for each text while it runs.
-_TEXTS_PER_PIECE: Final = 8_192
+_ITEMS_PER_PIECE: Final = 8_192
 _OUTCOMES: Final = tuple(Outcome)
 
 
@@ -65,20 +65,20 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     for name, total in asdict(state.totals).items():
         yield f"totals.{name}", _packed([total])
     for name, ended in (("done", state.done), ("failed", state.failed)):
-        for part, column in zip(Ended.COLUMNS, ended.columns(), strict=True):
-            yield f"{name}.{part}", _packed(column)
+        for part, column in zip(Ended.COLUMNS, ended.snapshot(), strict=True):
+            yield _later(f"{name}.{part}", column)
     for rank, lane in waiting.lanes.items():
         pieces = _offset_set("lanes", lane)
         yield "lanes", _packed([rank, len(pieces[0][1]) // 8])
         yield from pieces
-    yield "parked", _packed(waiting.parked)
-    yield "started", _packed(waiting.started)
+    yield _later("parked", list(waiting.parked))
+    yield _later("started", list(waiting.started))
     for dues, offsets in state.timers.chunks:
         yield "timers.dues", _packed(dues)
         yield "timers.offsets", _packed(offsets)
     for session, holder in state.holders.items():
         yield "holders", _packed([session, holder.attempt, holder.timeout_ms, len(holder.jobs)])
-        yield "held", _packed(chain.from_iterable(holder.jobs.items()))
+        yield _pairs("held", holder.jobs)
     yield from _offset_map("ranks", waiting.ranks)
     yield from _offset_map("keys", waiting.keys)
     yield from _offset_map("expiries", state.expiries)
@@ -98,51 +98,78 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     # An empty column is not stored, so these appear only once a step of level 12 has filled them.
     yield "throttled", _packed(filter(None, [state.throttled_until_ms]))
     yield "cancelled", _packed(sorted(state.cancelled))
-    yield "priorities", _packed(chain.from_iterable(state.priorities.items()))
+    yield _pairs("priorities", state.priorities)
     yield from _dump_schedules(state.schedules)
     yield from _dump_flows(state.flows)
     yield from _dump_forwards(state.forwards)
-    reports = (filter(None, parent.reports) for parent in state.flows.parents.values())
-    yield "needed", _packed(chain(state.schedules.by_offset, state.forwards.needed(), *reports))
+    yield _later("needed", list(state.schedules.by_offset))
+
+
+def _later(name: str, numbers: Iterable[int]) -> Iterator[Piece]:
+    """Pack a copy when it is taken, in pieces between which the loop can get the GIL."""
+    if isinstance(numbers, array):
+        yield name, _packed(numbers)
+        return
+    rest = iter(numbers)
+    while piece := _packed(islice(rest, _ITEMS_PER_PIECE)):
+        yield name, piece
+
+
+def _pairs(name: str, numbers: Mapping[int, int]) -> Iterator[Piece]:
+    pairs = zip(list(numbers), list(numbers.values()), strict=True)
+    return _later(name, chain.from_iterable(pairs))
 
 
 def _rows(rows: Iterable[Iterable[int]]) -> bytes:
     return _packed(chain.from_iterable(rows))
 
 
-def _dump_schedules(schedules: Schedules) -> Iterator[Piece]:
-    found = schedules.by_offset
-    yield from _texts("schedules.names", {offset: each.name for offset, each in found.items()})
-    yield "schedules", _rows((s.digest, s.next_ms, s.ticks, s.last_ms) for s in found.values())
+def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
+    found = list(schedules.by_offset.values())
+    names, digests = (each.name for each in found), (each.digest for each in found)
+    yield _text_pieces("schedules.names", iter(list(schedules.by_offset)), names)
+    # A tick changes these in place.
+    times = [s.next_ms for s in found], [s.ticks for s in found], [s.last_ms for s in found]
+    yield _later("schedules", chain.from_iterable(zip(digests, *times, strict=True)))
 
 
-def _dump_flows(flows: Flows) -> Iterator[Piece]:
-    yield "children", _rows(flows.children.items())
+def _dump_flows(flows: Flows) -> Iterator[Piece | Iterator[Piece]]:
+    yield _pairs("children", flows.children)
     yield from _offset_set("parents.held", flows.held)
-    yield from _texts("parents.failing", flows.failing)
-    parents = flows.parents.values()
-    yield from _texts("parents.policies", {at: each.policies for at, each in flows.parents.items()})
+    yield _texts("parents.failing", flows.failing)
+    yield _parents(flows.snapshot())
+
+
+def _parents(by_offset: Mapping[int, Parent]) -> Iterator[Piece]:
+    parents = by_offset.values()
+    yield from _texts("parents.policies", {at: each.policies for at, each in by_offset.items()})
     yield "parents", _rows((p.flow, p.delay_ms, p.life_ms, len(p.queues)) for p in parents)
     yield "parents.places", b"".join(each.places for each in parents)
     yield "parents.queues", b"".join(chain.from_iterable(each.queues for each in parents))
     outcomes = chain.from_iterable(each.outcomes for each in parents)
     yield "parents.outcomes", bytes(map(_OUTCOMES.index, outcomes))
     yield "parents.reports", _rows(each.reports for each in parents)
+    yield "needed", _rows(filter(None, each.reports) for each in parents)
 
 
-def _dump_forwards(forwards: Forwards) -> Iterator[Piece]:
+def _dump_forwards(forwards: Forwards) -> Iterator[Piece | Iterator[Piece]]:
     for kind, entries in forwards.owed.items():
-        yield from _dump_entries(f"{kind}.owed", entries)
+        yield _dump_entries(f"{kind}.owed", entries)
     for kind, (step, moving) in forwards.moves.items():
-        yield from _dump_entries(f"{kind}.moving", moving)
+        yield _dump_entries(f"{kind}.moving", moving)
         yield f"{kind}.move", _packed([step.at_ms, step.producer_id, step.producer_epoch])
         yield f"{kind}.queues", b"".join(each.queue_id for each in step.targets)
         yield f"{kind}.targets", _rows((at, len(some), *some) for _, some, at in step.targets)
 
 
 def _dump_entries(name: str, entries: Mapping[int, Owed]) -> Iterator[Piece]:
-    yield from _texts(name, {offset: entry.text for offset, entry in entries.items()})
-    yield name, _rows(entry[:2] for entry in entries.values())
+    return _entry_pieces(name, list(entries), list(entries.values()))
+
+
+def _entry_pieces(name: str, offsets: list[int], entries: list[Owed]) -> Iterator[Piece]:
+    yield from _text_pieces(name, iter(offsets), (entry.text for entry in entries))
+    yield name, _rows(entry[:2] for entry in entries)
+    yield from _later("needed", chain(offsets, (each.turn for each in entries if each.turn > 0)))
 
 
 def _offset_set(name: str, offsets: OffsetSet) -> list[Piece]:
@@ -156,9 +183,9 @@ def _offset_map(name: str, by_offset: OffsetMap) -> Iterator[Piece]:
 
 
 def _tries(offsets: list[int], tries: list[Tries]) -> Iterator[Piece]:
-    for start in range(0, len(offsets), _TEXTS_PER_PIECE):
-        yield "tries.offsets", _packed(offsets[start : start + _TEXTS_PER_PIECE])
-        yield "tries", _rows(tries[start : start + _TEXTS_PER_PIECE])
+    for start in range(0, len(offsets), _ITEMS_PER_PIECE):
+        yield "tries.offsets", _packed(offsets[start : start + _ITEMS_PER_PIECE])
+        yield "tries", _rows(tries[start : start + _ITEMS_PER_PIECE])
 
 
 def _texts(name: str, texts: Mapping[int, bytes]) -> Iterator[Piece]:
@@ -166,7 +193,7 @@ def _texts(name: str, texts: Mapping[int, bytes]) -> Iterator[Piece]:
 
 
 def _text_pieces(name: str, offsets: Iterator[int], values: Iterator[bytes]) -> Iterator[Piece]:
-    while some := list(islice(values, _TEXTS_PER_PIECE)):
+    while some := list(islice(values, _ITEMS_PER_PIECE)):
         yield f"{name}.offsets", _packed(list(islice(offsets, len(some))))
         yield f"{name}.sizes", _packed(list(map(len, some)))
         yield f"{name}.bytes", b"".join(some)

@@ -44,11 +44,15 @@ class Ended:
 
     def columns(self) -> list[array[int]]:
         """Without removed rows."""
-        columns = [self._serials, self._offsets, self._times, self._turns]
-        if len(self._offsets) - self._head == len(self):
-            return [column[self._head :] for column in columns]
-        kept = [offset != _REMOVED for offset in self._offsets]
-        return [array("q", compress(column, kept)) for column in columns]
+        return [array("q", column) for column in self.snapshot()]
+
+    def snapshot(self) -> Sequence[Iterable[int]]:
+        """Copies of the columns, which leave out removed rows while they are read."""
+        columns = self._serials, self._offsets, self._times, self._turns
+        copies = [column[self._head :] for column in columns]
+        if len(offsets := copies[1]) == len(self):
+            return copies
+        return [compress(each, (offset != _REMOVED for offset in offsets)) for each in copies]
 
     def extend(self, offsets: Sequence[int], first_serial: int, ending: Ending) -> None:
         serials = range(first_serial, first_serial + len(offsets))

@@ -14,6 +14,7 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -56,6 +57,8 @@ class Parent:
     delay_ms: int = 0
     life_ms: int = 0
     awaited: int = field(init=False)
+    #: A snapshot has this object, so it must not change.
+    is_shared: bool = field(default=False, compare=False)
 
     def __post_init__(self) -> None:
         self.awaited = sum(map(_is_awaited, self.policies, self.outcomes))
@@ -82,6 +85,20 @@ class Flows:
         #: How often parents name each queue.
         self.queues: Counter[bytes] = Counter()
 
+    def snapshot(self) -> dict[int, Parent]:
+        """The parents as they are. Each is copied only before its next change."""
+        for parent in self.parents.values():
+            parent.is_shared = True
+        return self.parents.copy()
+
+    def _changeable(self, offset: int) -> Parent:
+        parent = self.parents[offset]
+        if parent.is_shared:
+            parent = self.parents[offset] = copy(parent)
+            parent.outcomes, parent.reports = parent.outcomes[:], parent.reports[:]
+            parent.is_shared = False
+        return parent
+
     def add_parent(self, offset: int, parent: Parent) -> None:
         self.parents[offset] = parent
         self.queues.update(each for each in parent.queues if each != _DELETED)
@@ -97,7 +114,7 @@ class Flows:
     def take(self, report: Report) -> bool:
         """Whether the parent may start because of this report."""
         offset, place, outcome = report.parent, report.place, report.outcome
-        parent = self.parents[offset]
+        parent = self._changeable(offset)
         policy, before = parent.policies[place], parent.outcomes[place]
         if before is Outcome.DONE:
             return False
@@ -128,14 +145,15 @@ class Flows:
                 if may_be_unsent or (is_there and outcome in (Outcome.PENDING, Outcome.FAILED)):
                     error = f"the child at index {place} is gone with a deleted queue"
                     reports.append(Report(0, offset, place, Outcome.GONE, error))
-            parent.queues = [_DELETED if each == queue_id else each for each in parent.queues]
+            queues = [_DELETED if each == queue_id else each for each in parent.queues]
+            self._changeable(offset).queues = queues
         return reports
 
     def hold_again(self, offset: int) -> bool:
         """A job is retried. Returns whether it is held: failed children may be retried too."""
-        parent = self.parents.get(offset)
-        if parent is None:
+        if offset not in self.parents:
             return False
+        parent = self._changeable(offset)
         parent.delay_ms = parent.life_ms = 0
         children = list(zip(parent.policies, parent.outcomes, strict=True))
         if not parent.awaited or any((_CONTINUE, each) in children for each in _FAILURES):

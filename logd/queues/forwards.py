@@ -9,7 +9,6 @@ job or a schedule at that offset, which may change or go meanwhile.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from logd.queues.steps import Forwarded, Forwarding, Kind
@@ -86,9 +85,3 @@ class Forwards:
         entries = self.moves.pop(step.kind).entries
         for offset in step.refused if step.kind is Kind.CHILD else ():
             self.add(Kind.REPORT, offset, Owed(number=entries[offset].number, text=REFUSED))
-
-    def needed(self) -> Iterator[int]:
-        """The offsets of the records and written turns that the entries are made from."""
-        for entries in (*self.owed.values(), *(move.entries for move in self.moves.values())):
-            yield from entries
-            yield from (entry.turn for entry in entries.values() if entry.turn > 0)

@@ -13,6 +13,7 @@ open turn, so the next decision builds on them. That is safe because replies wai
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 from itertools import islice, takewhile
 from typing import Final, TypeVar
 
@@ -41,8 +42,8 @@ from logd.queues.work import NO_TRIES, Reply
 
 Answer = TypeVar("Answer", JobRetry, JobFailure)
 
-#: Jobs that one `advance` wakes, leases or drops, and that it expires: about a millisecond's work.
-#: The rest follows in the next turn.
+#: Jobs that one `advance` wakes, leases, takes back or drops, and that it expires: about a
+#: millisecond's work. The rest follows in the next turn.
 BULK_MAX: Final = 2_000
 EXPIRED_MAX: Final = 128
 #: The same where a client would notice a rest: beyond a queue's length, or for a pull.
@@ -178,11 +179,12 @@ class Queue(Changes):
         answers = frame.settled or frame.retried or frame.failed or frame.progress
         if answers:
             self._take_answers(session, frame, wall_ms)
-        if answers or frame.pull or frame.leave:
+        if answers or frame.pull:
             self._reply(session).confirmed = frame.sequence
         if frame.leave:
             self._return_missed(session, self._held(session), frame.received, wall_ms)
-            self._end(session, wall_ms)
+            session.leave_sequence = frame.sequence
+            self._end(session, now_ms, wall_ms, BULK_MAX)
 
     def on_answers(self, session: Session, part: WorkRequest, wall_ms: int) -> None:
         """Take some answers of a large frame; `on_frame` follows with the rest, and confirms."""
@@ -236,18 +238,31 @@ class Queue(Changes):
             self._fail([JobFailure(offset, "unreadable", why).bounded()], wall_ms, session.id)
             self.sessions.with_capacity[session] = None
 
-    def _end(self, session: Session, wall_ms: int) -> None:
-        if session.attached:
-            self._reply(session).ended = True
-        self.sessions.remove(session)
+    def _end(self, session: Session, now_ms: int, wall_ms: int, at_most: int) -> int:
+        """Take back the session's oldest jobs, and remove it with the last. Returns how many."""
         held = self._held(session)
-        self._fail_cancelled(held, session, wall_ms, lost=True)
+        is_last = len(held) <= at_most
+        if session.leave_sequence:
+            reply = self._reply(session)
+            reply.confirmed, reply.ended = session.leave_sequence if is_last else 0, is_last
+        elif session.attached:
+            self._reply(session).ended = True
+        if is_last:
+            self.sessions.remove(session)
+        else:
+            self.sessions.keep_overdue(session, now_ms)
+        if not at_most:
+            return 0
+        some = list(held) if is_last else sorted(held)[:at_most]
+        left = partial(filter, held.__contains__, some)
+        self._fail_cancelled(some, session, wall_ms, lost=True)
         why = f"its worker ended without an answer (queue.losses.max={self.config.losses_max})"
-        spent = [JobFailure(offset, "lost", why) for offset in held if self._is_last_try(offset)]
+        spent = [JobFailure(offset, "lost", why) for offset in left() if self._is_last_try(offset)]
         self._fail(spent, wall_ms, session.id, lost=True)
-        self._fail(self._delivered_enough(held), wall_ms, session.id, lost=True)
-        if held:
-            self._do(steps.Returned(wall_ms, tuple(sorted(held)), session.id, lost=True))
+        self._fail(self._delivered_enough(left()), wall_ms, session.id, lost=True)
+        if returned := tuple(sorted(left())):
+            self._do(steps.Returned(wall_ms, returned, session.id, lost=True))
+        return len(some)
 
     def _is_last_try(self, offset: int) -> bool:
         return 0 <= self.config.losses_max <= self.state.tries.get(offset, NO_TRIES).losses + 1
@@ -281,15 +296,16 @@ class Queue(Changes):
 
     def advance(self, now_ms: int, wall_ms: int) -> None:
         """`flush` follows before the next frame, so that a reply's jobs follow what it confirms."""
+        returned = 0
         for session in self.sessions.overdue(now_ms):
-            self._end(session, wall_ms)
+            returned += self._end(session, now_ms, wall_ms, BULK_MAX - returned)
         if failing := self.state.flows.failing:
             self._fail(
                 [JobFailure(at, "child", why.decode()) for at, why in failing.items()], wall_ms
             )
         if due := self.state.timers.count_due(wall_ms, BULK_MAX):
             self._do(steps.Due(due))
-        self.is_cut_short = due == BULK_MAX
+        self.is_cut_short = BULK_MAX in (due, returned)
         if 0 < self.state.throttled_until_ms <= wall_ms:
             self.throttle(0, wall_ms)
         judged_ms, self._arrived_ms = self._arrived_ms or wall_ms, None

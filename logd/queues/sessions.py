@@ -42,6 +42,8 @@ class Session:
     is_local: bool = False
     #: Its worker does not wait for the confirmation of settlements.
     is_patient: bool = False
+    #: The sequence of its frame with `leave`, which is confirmed when the last job has returned.
+    leave_sequence: int = 0
     #: The deadline that `excuse` has set last.
     excused_until_ms: int = -1
     #: What operators see of it.
@@ -129,6 +131,12 @@ class Sessions:
         session.attached = False
         self.with_capacity.pop(session, None)
 
+    def keep_overdue(self, session: Session, now_ms: int) -> None:
+        """For a session that ends in several turns: the next `overdue` names it."""
+        session.is_local, session.deadline_ms = False, now_ms
+        self.detach(session, now_ms, broken=False)
+        self._watch(session)
+
     def remove(self, session: Session) -> None:
         session.is_local = False
         self.detach(session, 0, broken=False)
@@ -146,7 +154,7 @@ class Sessions:
                     each.deadline_ms = each.excused_until_ms = now_ms + EXCUSE_MS
 
     def overdue(self, now_ms: int) -> list[Session]:
-        """The caller removes them."""
+        """The caller removes them, or keeps them overdue."""
         if self.deadline_ms is None or now_ms < self.deadline_ms:
             return []
         known = [each for each in self.by_id.values() if not each.is_local]

@@ -24,10 +24,11 @@ from logd.queues.lengths import refuses
 from logd.queues.steps import Moved, MoveTarget, Moving
 from logd.runtime.messages.outbox import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import Relay, backoff_ms
+from logd.runtime.pacing import Pacer
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.link import UNREADABLE
-from logd.runtime.queues.roles import ROLE_HEADERS
+from logd.runtime.queues.roles import MOVED_AT_ONCE, ROLE_HEADERS
 from logd.runtime.records.large_level import Metadata, admit_jobs
 from logd.runtime.relay_frames import Append
 
@@ -155,7 +156,7 @@ class DeadLetterMover:
             dead_letter(
                 source, target, record, reasons[offset].decode(), move.at_ms, topology=topology
             )
-            for offset, record in some.items()
+            async for offset, record in Pacer(self._relay.clock, MOVED_AT_ONCE).each(some.items())
             if record
         ]
         if len(letters) < len(some):

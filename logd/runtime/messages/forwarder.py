@@ -39,6 +39,7 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import Address, Place
 from logd.runtime.queues.link import UNREADABLE
+from logd.runtime.queues.roles import MOVED_AT_ONCE
 from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Append
 
@@ -155,7 +156,7 @@ class Forwarder:
         endings = await self._endings({offset: entries[offset].turn for offset in records})
         made: _Made = {}
         place = self._place
-        for offset, ending in endings.items():
+        async for offset, ending in Pacer(self._relay.clock, MOVED_AT_ONCE).each(endings.items()):
             record, entry = records[offset], entries[offset]
             made[offset] = record and _outgoing(kind, Fields(record), entry, ending, place)
             if record is None:

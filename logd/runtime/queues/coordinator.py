@@ -27,7 +27,9 @@ from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.intake import Intake, Unchecked
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import (
+    MOVED_AT_ONCE,
     Admit,
+    check_forwarded,
     check_schedules,
     forwarded_roles,
     has_many_schedules,
@@ -223,6 +225,8 @@ class QueueCoordinator:
         """Give `options` their roles; returns the steps of that which are left."""
         place = Place(partition.topic, partition.id.partition, self._image())
         if options.is_forwarded:
+            if options.size > MOVED_AT_ONCE:
+                return check_forwarded(records, options, place)
             options.roles = forwarded_roles(records, place)
         elif admit is None:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")

@@ -24,6 +24,8 @@ ROLE_HEADERS: Final = FLOW_HEADERS | SCHEDULE_HEADERS | {"logd-kind"}
 _KINDS: Final = ("job", "schedule", "child", "report")
 #: The search for the tick of a cron line that rarely fires takes a millisecond.
 SCHEDULES_AT_ONCE: Final = 2
+#: So many records of a move are made, or read by their target, in one step of the loop.
+MOVED_AT_ONCE: Final = 64
 
 
 class Demand(NamedTuple):
@@ -87,6 +89,16 @@ def check_schedules(
             roles[index] = with_first_tick(role, wall_ms())
         if index % SCHEDULES_AT_ONCE == 0:
             yield
+
+
+def check_forwarded(batch: Buffer, options: Options, place: Place) -> Iterator[None]:
+    """As `check_schedules`, for the batch of a move. Each of its records stands alone."""
+    roles = options.roles = dict[int, Role]()
+    for index, record in enumerate(iter_records(batch)):
+        if index % MOVED_AT_ONCE == 0:
+            yield
+        if role := _single(Fields(record, index), place):
+            roles[index] = role
 
 
 def forwarded_roles(batch: Buffer, place: Place) -> dict[int, Role]:

@@ -7,17 +7,18 @@ from logd_wire import WireRecord, decode_batch
 from logd_wire.errors import InvalidRecordError
 
 from logd.model.work import JobFailure, JobRetry
+from logd.queues import checkpoint
 from logd.queues.queue import BULK_MAX, EXPIRED_MAX
 from logd.queues.sessions import EXCUSE_MS
 from logd.runtime.messages.forwarder import TICKS_AT_ONCE
-from logd.runtime.queues import schedules
+from logd.runtime.queues import flows, schedules
 from logd.runtime.queues.link import PART_WEIGHT
-from logd.runtime.queues.roles import SCHEDULES_AT_ONCE
+from logd.runtime.queues.roles import MOVED_AT_ONCE, SCHEDULES_AT_ONCE
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.node.test_queue_load import drivers_of
 from tests.integration.node.test_queue_service import ME, Raw
 from tests.integration.runtime.test_idle_queues import calls_in
-from tests.support.flows import Queues, batch_of, schedule
+from tests.support.flows import Queues, batch_of, flow, node, schedule
 
 
 def dispatcher_of(cluster):
@@ -152,6 +153,40 @@ async def test_a_schedule_that_is_removed_between_the_steps_does_not_tick(cluste
     await queues.add("q", *(schedule(n, every=5_000, limit=1) for n in range(2 * TICKS_AT_ONCE)))
     await asyncio.sleep(6)
     assert (await queues.call("counts", "q")).waiting == 2 * TICKS_AT_ONCE - 1
+
+
+@pytest.mark.parametrize("step", ["sent_on", "role_of_child"])
+@in_memory
+async def test_the_records_of_a_move_are_made_and_read_in_steps(cluster, monkeypatch, step):
+    queues, real = await Queues(cluster).create("q", "c"), getattr(flows, step)
+    in_step, counts = [], []
+
+    def counted(*arguments):
+        asyncio.get_running_loop().call_soon(in_step.clear)
+        in_step.append(arguments)
+        counts.append(len(in_step))
+        return real(*arguments)
+
+    monkeypatch.setattr(flows, step, counted)
+    await queues.add("q", *flow(node("q/0/p", *(node(f"c/0/{n}") for n in range(200)))))
+    assert len(await queues.work("c")) == 200
+    assert await queues.state("q/0/p") == "waiting"
+    assert max(counts) == MOVED_AT_ONCE
+
+
+@in_memory
+async def test_a_checkpoint_packs_flows_later_as_they_were_at_its_copy(cluster):
+    queues = await Queues(cluster).create("q")
+    for n in range(200):
+        await queues.add("q", *flow(node(f"q/0/p{n}", node(f"q/0/c{n}"))))
+    state = dispatcher_of(cluster).queue.state
+    with calls_in("/queues/checkpoint") as calls:
+        later = checkpoint.dump(state)
+    assert 0 < sum(calls.values()) < 200
+    at_once = list(checkpoint.dump(state))
+    await queues.work("q")
+    assert await queues.state("q/0/p0") == "waiting"
+    assert list(later) == at_once
 
 
 @pytest.mark.parametrize("is_alive", [True, False])

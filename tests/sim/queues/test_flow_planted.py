@@ -86,8 +86,8 @@ BUGS = (
     Bug(
         "the cleaner takes schedules",
         CHECKPOINT,
-        "chain(state.schedules.by_offset, ",
-        "chain(",
+        "list(state.schedules.by_offset)",
+        "()",
         "queue-broken",
     ),
     # --- flows -----------------------------------------------------------------------------------
@@ -129,8 +129,8 @@ BUGS = (
     Bug(
         "a checkpoint lacks which jobs are children",
         CHECKPOINT,
-        "_rows(flows.children.items())",
-        'b""',
+        '_pairs("children", flows.children)',
+        '_pairs("children", {})',
         DIVERGED,
     ),
     # --- cancel and events -----------------------------------------------------------------------

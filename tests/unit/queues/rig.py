@@ -55,6 +55,8 @@ class Rig:
         #: One from the start of the log, and one from each checkpoint.
         self.replicas = [State()]
         self._attempt = 0
+        #: The last checkpoint, and a copy of the same state that is packed a turn later.
+        self._copies = [], ()
 
     @property
     def wall_ms(self):
@@ -98,6 +100,8 @@ class Rig:
         turns, replies = queue.flush(everything=True)
         # As in the driver, the last turn has no offset yet.
         pieces = list(checkpoint.dump(queue.state)) if checkpoints else []
+        assert list(self._copies[1]) == self._copies[0]
+        self._copies = pieces, checkpoint.dump(queue.state) if checkpoints else ()
         for turn in turns:
             batch = codec.encode_turn(turn, self.wall_ms)
             assert codec.decode_turn(batch) == turn

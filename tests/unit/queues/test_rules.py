@@ -153,6 +153,46 @@ def test_more_due_jobs_than_one_turn_takes_follow_at_once():
     assert len(queue.state.waiting) == BULK_MAX + 1
 
 
+def with_holders(*counts):
+    queue, sessions = (rig := Rig()).queue, []
+    queue.arrive(0, Options(sum(counts)), 0)
+    for number, count in enumerate(counts, 1):
+        sessions.append(rig.attach(number, pull=count))
+        queue.advance(1, 1)
+        queue.flush()
+    return rig, sessions
+
+
+def test_the_jobs_of_silent_sessions_return_in_short_turns_and_in_their_order():
+    rig, _ = with_holders(BULK_MAX + 1, BULK_MAX, 1)
+    queue = rig.queue
+    for count in (BULK_MAX, 2 * BULK_MAX, 2 * BULK_MAX + 2):
+        assert queue.wait_ms(40_000, 40_000) == 0
+        queue.advance(40_000, 40_000)
+        assert queue.state.waiting.first(9_999) == list(range(count))
+        assert queue.state.totals.lost == count
+    assert not queue.sessions.by_id
+
+
+def test_a_leave_is_confirmed_when_its_last_job_has_returned():
+    rig, (session,) = with_holders(2 * BULK_MAX + 2)
+    rig.say(session, sequence=7, settled=(0,), leave=True)
+    for expected in ((1, 0, False), (0, 7, True)):
+        rig.queue.advance(1, 1)
+        reply = rig.queue.flush()[1][session]
+        assert (rig.queue.state.leased, reply.confirmed, reply.ended) == expected
+
+
+def test_a_session_that_attaches_while_its_jobs_return_keeps_the_rest():
+    rig, _ = with_holders(BULK_MAX + 1)
+    rig.now_ms = 40_000
+    rig.queue.advance(40_000, 40_000)
+    session = rig.attach(1, held=range(BULK_MAX + 1))
+    rig.queue.advance(40_000, 40_000)
+    assert rig.queue.flush()[1][session].lost == tuple(range(BULK_MAX))
+    assert rig.queue.state.leased == 1
+
+
 def test_the_largest_ids_results_and_errors_make_turns_that_fit_a_record():
     rig = Rig()
     session = rig.attach(1, window=240)
