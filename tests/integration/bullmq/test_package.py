@@ -144,6 +144,23 @@ def test_node_and_python_share_queues_of_several_partitions(node, application):
     assert sorted(ran) == sorted(seen["ids"])
 
 
+def test_the_node_lists_the_package_by_its_client_id(node):
+    program = """
+        import { once } from "node:events";
+        import { Queue } from "./test/scene.mts";
+        const queue = new Queue("listed", { connection: {} });
+        await queue.add("job", {});
+        console.log("added");
+        await once(process.stdin.resume(), "end");
+        await queue.close();
+    """
+    words = "--input-type=module", "--eval", program
+    with running(*words, LOGD_BOOTSTRAP=node.address) as process, Admin(node.address) as admin:
+        assert process.stdout.readline() == "added\n"
+        assert "bullmq-logd" in {each.client_id for each in admin.list_clients().connections}
+        output_of(process)
+
+
 def test_s46_a_checkout_in_node_loses_no_email_in_an_outage(node, application, record_figure):
     program = shutil.copy(PACKAGE / "examples/checkout.mjs", application)
     out = json.loads(run(REGISTER, program, "100", cwd=application, LOGD_BOOTSTRAP=node.address))
