@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from logd.groups.classic import consumers
 from logd.groups.classic.group import ClassicGroup, Phase, Seat
 from logd.groups.group import Group
 from logd.groups.reconcile import NOTHING
-from logd.groups.records import CurrentMember, MemberKept, MemberState, Partitions
+from logd.groups.records import CurrentMember, MemberKept, MemberState
 from logd.groups.requests import (
     LEAVING_STATIC,
     GroupDescription,
@@ -91,16 +93,21 @@ def classic_described(group: ClassicGroup, topics: Topics, now_ms: int) -> Group
     )
 
 
-def classic_owners(group: ClassicGroup, topics: Topics) -> dict[TopicPartitionId, str]:
-    """Who got each partition in the last assignment."""
-    seats = group.seats.items()
-    return {each: member_id for member_id, seat in seats for each in _held(group, seat, topics)}
+def classic_owners(group: ClassicGroup, topics: Topics) -> Iterator[tuple[TopicPartitionId, str]]:
+    """Who got each partition in the assignment that is the last at this call."""
+    protocol_type = group.protocol_type
+    given = [(member_id, seat.member.assignment) for member_id, seat in group.seats.items()]
+    return (
+        (each, member_id)
+        for member_id, assignment in given
+        for each in _held(protocol_type, assignment, topics)
+    )
 
 
-def _held(group: ClassicGroup, seat: Seat, topics: Topics) -> Partitions:
-    return frozenset(
+def _held(protocol_type: str, assignment: bytes, topics: Topics) -> Iterator[TopicPartitionId]:
+    return (
         TopicPartitionId(topics[name].topic_id, number)
-        for name, numbers in consumers.assigned(group.protocol_type, seat.member.assignment).items()
+        for name, numbers in consumers.assigned(protocol_type, assignment).items()
         if name in topics
         for number in numbers
         if 0 <= number < topics[name].partitions
@@ -110,7 +117,8 @@ def _held(group: ClassicGroup, seat: Seat, topics: Topics) -> Partitions:
 def _classic_member(
     group: ClassicGroup, seat: Seat, topics: Topics, now_ms: int
 ) -> MemberDescription:
-    member, held = seat.member, _held(group, seat, topics)
+    member = seat.member
+    held = frozenset(_held(group.protocol_type, member.assignment, topics))
     state = MemberState.UNREVOKED if seat.ticket is None else MemberState.UNRELEASED
     return MemberDescription(
         member_id=member.member_id,

@@ -240,7 +240,7 @@ class Groups:
         self, group_id: str, partitions: Iterable[TopicPartitionId]
     ) -> Decision[None]:
         """Forget offsets of topics that no member reads; raises GroupNotEmptyError."""
-        self._check_exists(group_id)
+        self.check_exists(group_id)
         stored = self._offsets.of(group_id)
         asked = sorted(set(partitions))
         group = self._groups.get(group_id)
@@ -263,7 +263,7 @@ class Groups:
 
     def delete_group(self, group_id: str) -> Decision[None]:
         """Forget a group without members; raises GroupNotFoundError, GroupNotEmptyError."""
-        self._check_exists(group_id)
+        self.check_exists(group_id)
         group = self._groups.get(group_id)
         if group is not None and group.kept:
             raise not_empty(group_id, len(group.kept))
@@ -279,7 +279,8 @@ class Groups:
             keys += [TargetEpochKey(group_id), GroupKey(group_id)]
         return Decision(tuple(Forgotten(key) for key in keys), None)
 
-    def _check_exists(self, group_id: str) -> None:
+    def check_exists(self, group_id: str) -> None:
+        """Raises GroupNotFoundError."""
         if group_id in self.classic.groups or group_id in self.pending:
             return
         if group_id not in self._groups and not self._offsets.of(group_id):
@@ -296,7 +297,7 @@ class Groups:
 
     def describe(self, group_id: str, now_ms: int) -> GroupDescription:
         """One group; raises GroupNotFoundError."""
-        self._check_exists(group_id)
+        self.check_exists(group_id)
         if (classic := self.classic.groups.get(group_id)) is not None:
             return classic_described(classic, self._subscriptions.topics, now_ms)
         group = self._groups.get(group_id) or Group(group_id)
@@ -304,10 +305,18 @@ class Groups:
 
     def assigned(self, group_id: str) -> Mapping[TopicPartitionId, str]:
         """Who may hold each partition, or has not given it up."""
+        return dict(self.owners(group_id))
+
+    def owners(self, group_id: str) -> Iterable[tuple[TopicPartitionId, str]]:
+        """The items of `assigned`, to be read once. Later decisions do not change them."""
         if (classic := self.classic.groups.get(group_id)) is not None:
             return classic_owners(classic, self._subscriptions.topics)
         group = self._groups.get(group_id)
-        return {} if group is None else dict(group.owners)
+        return () if group is None else dict(group.owners).items()
+
+    def stored_offsets(self, group_id: str) -> tuple[OffsetCommitted, ...]:
+        """All offsets of a group, unsorted, with the negative ones of Kafka's clients."""
+        return tuple(self._offsets.of(group_id).values())
 
     def waiting(self, group_id: str) -> tuple[str, ...]:
         """Members that a heartbeat would tell something new."""

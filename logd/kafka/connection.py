@@ -47,6 +47,8 @@ from logd.transactions import LateRequestError
 OWED_MAX: Final = 5_000
 #: A commit may name many partitions, so it counts as this many batches.
 _LATER_WEIGHT: Final = 50
+#: The outbox encodes without a pause, so the task answers a larger commit itself.
+_LATER_BYTES_MAX: Final = 8_192
 #: A large frame is received in steps of this size. One holds a request of the clients' default.
 _STEP_BYTES: Final = MIB + SMALL_FRAME_BYTES
 #: Other connections get a turn after so many requests or runs, which may all have arrived at once.
@@ -242,7 +244,7 @@ class Connection:
             self._start(schema, frame)
         except Exception as error:
             self._failure = error
-        if self._failure or not self._handler_waits:
+        if self._failure or self._rest or not self._handler_waits:
             self._finish_in_callback()
 
     async def _serve_one(self, schema: Schema, size: int) -> None:
@@ -336,7 +338,7 @@ class Connection:
             raise EOFError
         else:
             self._handler_waits = True
-            api.handler(self.session, frame, self._reply)
+            self._rest = api.handler(self.session, frame, self._reply)
 
     async def _call(self, api: Api, frame: Buffer) -> None:
         begun_ns = self._clock.monotonic_ns()
@@ -352,6 +354,10 @@ class Connection:
             response = await api.handler(call, request)
         finally:
             self._handler_waits = False
+        if not isinstance(response, dict):
+            self._written = header.schema
+            if len(frame) > _LATER_BYTES_MAX:
+                response = await response
         if isinstance(response, dict):
             parts = await paced(self._clock, self._encode(api, header, begun_ns, response))
             if api.waits:
@@ -361,7 +367,6 @@ class Connection:
                 await self._answer_all()
             self.stream.write(parts)
         else:
-            self._written = header.schema
             encode = partial(self._encode, api, header, begun_ns)
             self._outbox.add(_Later(response, encode, len(frame), self._outbox))
 

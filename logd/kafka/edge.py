@@ -189,10 +189,11 @@ class CallbackApi(NamedTuple):
     """An API whose handler gets one frame in the socket's callback, and replies then or later.
 
     No other request starts meanwhile. If the client leaves or the node stops, the connection closes
-    without the reply. The handler counts its outcomes in `KafkaEdge.requests`.
+    without the reply. The handler counts its outcomes in `KafkaEdge.requests`. It may return work
+    for the connection's task to await.
     """
 
-    handler: Callable[[Session, Buffer, Reply], None]
+    handler: Callable[[Session, Buffer, Reply], Rest | None]
 
 
 AnyApi = Api | FramesApi | CallbackApi

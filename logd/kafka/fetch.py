@@ -23,6 +23,8 @@ from logd.kafka.fetch_table import FetchTable, Listing, Row
 from logd.kafka.framing import Header, encode_response
 from logd.kafka.leaders import name_leader
 from logd.kafka.primitives import COPIED_BYTES_MAX, INT32, encoded_length
+from logd.node.writer import Rest
+from logd.runtime.pacing import Pausing, paced
 from logd.runtime.records.fetch_positions import News
 
 #: The epochs of a full request that asks for a session, and of one that does not.
@@ -61,21 +63,26 @@ class _Fetching:
         self._poller.clear()
         self._table, self._session_id = None, 0
 
-    def fetch(self, frame: Buffer, reply: Reply) -> None:
-        cache, clock = self._edge.fetch_cache, self._edge.clock
-        self._begun_ns, now_ms = self._now_ns(), clock.monotonic_ms()
-        self._correlation_id, session_id, epoch, body = self._requests.read(frame)
+    def fetch(self, frame: Buffer, reply: Reply) -> Pausing[None]:
+        cache = self._edge.fetch_cache
+        self._begun_ns = self._now_ns()
+        self._correlation_id, session_id, epoch, body = yield from self._requests.read(frame)
         self._session.count_request(self._requests.client_id)
-        listing: Listing | None = None
-        if epoch in (_INITIAL_EPOCH, _FINAL_EPOCH):
-            listing = self._begin(epoch, body)
+        if is_full := epoch in (_INITIAL_EPOCH, _FINAL_EPOCH):
+            self._begin(epoch, body)
         elif code := self._continue(session_id, epoch, body):
             self._meter.failed(code.name, self._now_ns() - self._begun_ns)
             reply(self._by_tables(body.form, {"error_code": code}))
             return
         table = self._table
         assert table is not None
-        size = len(table)
+        cache.hold(self)
+        listing: Listing | None = None
+        if is_full:
+            listing = yield from table.replace(body.topics)
+        else:
+            yield from table.update(body.topics, body.forgotten)
+        size, now_ms = len(table), self._edge.clock.monotonic_ms()
         is_kept = size > 0 and not table.has_long_name and cache.admit(self, size, now_ms)
         if not is_kept:
             cache.remove(self)
@@ -113,7 +120,7 @@ class _Fetching:
         header = Header(FETCH, form.version, self._correlation_id, "")
         return encode_response(header, response, fetch_codec.codec_of)
 
-    def _begin(self, epoch: int, body: Body) -> Listing:
+    def _begin(self, epoch: int, body: Body) -> None:
         """A full request ends the connection's session, and may open another."""
         if self._table is None or self._table.form is not body.form:
             self.clear()
@@ -121,10 +128,9 @@ class _Fetching:
         opens = epoch == _INITIAL_EPOCH
         self._session_id = self._edge.fetch_cache.new_session_id() if opens else 0
         self._next_epoch = 1
-        return self._table.replace(body.topics)
 
     def _continue(self, session_id: int, epoch: int, body: Body) -> Code:
-        """Follow an incremental request. After any error the client sends a full one."""
+        """Check an incremental request. After any error the client sends a full one."""
         table, form = self._table, body.form
         if table is None or not self._session_id or session_id != self._session_id:
             return Code.FETCH_SESSION_ID_NOT_FOUND
@@ -135,10 +141,6 @@ class _Fetching:
         if form is not table.form:
             return Code.FETCH_SESSION_ID_NOT_FOUND
         self._next_epoch = self._next_epoch % _EPOCH_MAX + 1
-        table.update(body.topics)
-        for topic, numbers in body.forgotten:
-            table.forget(topic, numbers)
-        self._poller.check_count(len(self._poller.positions))
         return Code.NONE
 
 
@@ -236,8 +238,12 @@ def _refusal(edge: KafkaEdge, form: Form, row: Row, error: LogdError, response: 
     return answer
 
 
-def fetch(session: Session, frame: Buffer, reply: Reply) -> None:
-    session.state(_Fetching).fetch(frame, reply)
+def fetch(session: Session, frame: Buffer, reply: Reply) -> Rest | None:
+    """Only a request that pauses needs the connection's task."""
+    work = session.state(_Fetching).fetch(frame, reply)
+    for _ in work:
+        return paced(session.edge.clock, work)
+    return None
 
 
 APIS: Final = {"Fetch": CallbackApi(fetch)}

@@ -33,6 +33,10 @@ class FetchCache:
         self._session_id = self._session_id % _SESSION_ID_MAX + 1
         return self._session_id
 
+    def hold(self, owner: Evictable) -> None:
+        """Do not evict `owner` until it rests: its request may pause before it is admitted."""
+        self._idle.pop(owner, None)
+
     def admit(self, owner: Evictable, size: int, now_ms: int) -> bool:
         """Whether `owner` may keep `size` entries after the request that it begins."""
         if self._sizes.get(owner) == size:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import lru_cache
+from operator import itemgetter
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -18,9 +19,10 @@ from logd.kafka.fetch_codec import (
     codec_of,
     form_of,
 )
-from logd.kafka.framing import decode_request
+from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
 from logd.node.poller import Poller
+from logd.runtime.pacing import Pausing
 from logd.runtime.records.fetch_positions import Terms
 
 #: Larger requests name many partitions, and are seldom equal.
@@ -52,7 +54,7 @@ class RequestReader:
         self._header_end = b""
         self._body_at = self._session_at = 0
 
-    def read(self, frame: Buffer) -> tuple[int, int, int, Body]:
+    def read(self, frame: Buffer) -> Pausing[tuple[int, int, int, Body]]:
         """Correlation id, session id, session epoch and body. Raises LogdError."""
         version, correlation_id, size = _HEADER.unpack_from(frame)
         body_at, at = self._body_at, self._session_at
@@ -67,7 +69,8 @@ class RequestReader:
             session_id, epoch = _SESSION.unpack_from(frame, at)
             data = frame[body_at:at] + _NO_SESSION + frame[at + _SESSION.size :]
             return correlation_id, session_id, epoch, _shared_body(version, data)
-        header, request = decode_request(frame, codec_of)
+        header, codec, at = decode_header(frame, codec_of)
+        request = yield from codec.read_pausing(frame, at)
         body = _body(version, request)
         self.client_id, self._kind = header.client_id, (version, size)
         self._header_end = header.client_id.encode() + body.form.tags
@@ -85,12 +88,10 @@ def _shared_body(version: int, data: bytes) -> Body:
 def _body(version: int, request: Fields) -> Body:
     committed = bool(request["isolation_level"])
     form = form_of(version, committed)
-    topics, count = [], 0
-    for topic in request["topics"]:
-        topics.append((topic[form.naming], topic["partitions"]))
-        count += len(topic["partitions"])
-    Poller.check_count(count)
+    named = itemgetter(form.naming, "partitions")
+    topics = list(map(named, request["topics"]))
+    Poller.check_count(sum(map(len, map(itemgetter(1), topics))))
     if forgotten := request["forgotten_topics_data"] or ():
-        forgotten = [(topic[form.naming], topic["partitions"]) for topic in forgotten]
+        forgotten = list(map(named, forgotten))
     terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)
     return Body(form, terms, topics, forgotten)

@@ -8,7 +8,7 @@ entries are single calls of the interpreter's built-ins; Python runs only for th
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import compress, count
+from itertools import compress, count, filterfalse
 from operator import not_
 from typing import Final, cast
 
@@ -16,6 +16,7 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.kafka.fetch_codec import Asked, Form
 from logd.node.poller import Poller
+from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.records.fetch_positions import Position
 
 
@@ -48,7 +49,7 @@ class FetchTable:
         """Its partitions and topics."""
         return len(self._poller.positions) + len(self._by_number)
 
-    def replace(self, topics: Sequence[Asked]) -> Listing:
+    def replace(self, topics: Sequence[Asked]) -> Pausing[Listing]:
         """Follow a full request. A partition that it names twice is listed once."""
         if len(topics) == 1 == len(topics[0][1]):
             only = self._put(topics[0][0], topics[0][1][0])
@@ -56,30 +57,38 @@ class FetchTable:
                 return [(only.topic, [only])]
         listing: Listing = []
         named: set[Row] = set()
-        entries_count = 0
+        entries_count, changes = 0, count(1)
         for topic, entries in topics:
             found = list(map(self._by_entry.get(topic, _NO_ROWS).get, entries))
             for at in compress(count(), map(not_, found)):
                 found[at] = self._put(topic, entries[at])
+                yield from pause_if_due(changes)
             rows = cast("list[Row]", found)
             listing.append((topic, rows))
             named.update(rows)
             entries_count += len(rows)
+            yield from pause_if_due(changes)
         if len(named) < len(self._poller.positions):
-            for row in [each for each in self._poller.positions if each not in named]:
+            for row in list(filterfalse(named.__contains__, self._poller.positions)):
                 self._drop(cast("Row", row))
+                yield from pause_if_due(changes)
         return listing if len(named) == entries_count else _without_repeats(listing)
 
-    def update(self, topics: Sequence[Asked]) -> None:
-        """Add or change the partitions of an incremental request."""
+    def update(
+        self, topics: Sequence[Asked], forgotten: Iterable[tuple[str | bytes, Iterable[int]]]
+    ) -> Pausing[None]:
+        """Follow an incremental request. Raises LogdError if the table grows too large."""
+        changes = count(1)
         for topic, entries in topics:
             for entry in entries:
                 self._put(topic, entry)
-
-    def forget(self, topic: str | bytes, numbers: Iterable[int]) -> None:
-        for number in numbers:
-            if row := self._by_number.get(topic, {}).get(number):
-                self._drop(row)
+                yield from pause_if_due(changes)
+        for topic, numbers in forgotten:
+            for number in numbers:
+                if row := self._by_number.get(topic, {}).get(number):
+                    self._drop(row)
+                yield from pause_if_due(changes)
+        self._poller.check_count(len(self._poller.positions))
 
     def _put(self, topic: str | bytes, entry: bytes) -> Row:
         number, leader_epoch, offset, bytes_max = self.form.read_entry(entry)

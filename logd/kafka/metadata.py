@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64encode
+from collections import deque
 from collections.abc import Container, Sequence
 from functools import cache
 from typing import Final, NamedTuple
@@ -20,7 +21,7 @@ from logd.model.access import Resource
 from logd.model.names import TRANSACTION_TOPIC, is_internal
 from logd.node.cluster import ClusterView
 from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
-from logd.runtime.pacing import Pacer
+from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 
 _BROKER_ENDPOINTS: Final = 1
 _METADATA: Final = SCHEMAS["Metadata"]
@@ -64,13 +65,16 @@ async def metadata(call: Call, request: Fields) -> Fields:
     auto_create = request["allow_auto_topic_creation"]
     all_topics = request["topics"] is None or (call.version == 0 and not asked)
     with_operations = request["include_topic_authorized_operations"]
-    # With an id, some clients send a null name and others an empty one.
+    names: dict[str, None] = {}
+    ids: dict[bytes, None] = {}
+    async for each in Pacer(call.edge.clock, SMALL_ITEMS_AT_ONCE).each(asked):
+        # With an id, some clients send a null name and others an empty one.
+        if each["topic_id"] == NO_UUID:
+            names[each["name"] or ""] = None
+        else:
+            ids[each["topic_id"]] = None
     view, found = await call.edge.services.topics.metadata(
-        call.caller,
-        list({each["name"] or "": None for each in asked if each["topic_id"] == NO_UUID}),
-        list({each["topic_id"]: None for each in asked if each["topic_id"] != NO_UUID}),
-        all_topics=all_topics,
-        auto_create=auto_create,
+        call.caller, list(names), list(ids), all_topics=all_topics, auto_create=auto_create
     )
     response = _cluster(call, request, view)
     encoded = _encoded_topics(call, frozenset(each["node_id"] for each in response["brokers"]))
@@ -78,7 +82,10 @@ async def metadata(call: Call, request: Fields) -> Fields:
     if all_topics and not with_operations:
         return response | {"topics": (len(found), [await encoded.listing(found, pacer)])}
     parts = []
-    for name_or_id, topic in found:
+    # Each refusal is freed as it is encoded: freeing thousands at the end would be a long step.
+    found = deque(found)
+    while found:
+        name_or_id, topic = found.popleft()
         if isinstance(topic, LogdError) or _is_second_name(call.edge, topic):
             refusal = _refusal(call.edge, name_or_id, topic, auto_create)
             parts.append(_codecs(call.version)[0].encode(refusal))
@@ -88,7 +95,7 @@ async def metadata(call: Call, request: Fields) -> Fields:
             await pacer.count(TOPIC_COST)
         else:
             parts.append(await encoded.topic(topic, pacer))
-    return response | {"topics": (len(found), [b"".join(parts)])}
+    return response | {"topics": (len(parts), [b"".join(parts)])}
 
 
 def _encoded_topics(call: Call, listed: frozenset[int]) -> EncodedTopics:

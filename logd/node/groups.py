@@ -89,16 +89,15 @@ class GroupService:
         """The id or a refusal for each topic whose offsets are to change. Waits a moment for
         topics that only other nodes may know yet."""
         found: dict[str, TopicId | LogdError] = {}
-        allowed = []
-        for name in names:
+        stored, pacer = {}, Pacer(self._clock)
+        async for name in pacer.each(names):
             try:
                 self._access.check_topic(caller, Operation.READ, name)
-                allowed.append(name)
+                stored[name] = self._broker.image.stored_name(name)
             except LogdError as error:
                 found[name] = error
-        stored = {name: self._broker.image.stored_name(name) for name in allowed}
         topics = await self._broker.groups.topics_with(list(stored.values()))
-        for name in allowed:
+        async for name in pacer.each(stored):
             view = topics.get(stored[name])
             found[name] = view.topic_id if view else UnknownTopicError(f"no topic is named {name}")
         return found

@@ -18,6 +18,8 @@ T = TypeVar("T")
 Pausing = Generator[None, None, T]
 #: For the usual item of a listing, which takes a few microseconds.
 ITEMS_AT_ONCE: Final = 100
+#: For an item that is only put into a table.
+SMALL_ITEMS_AT_ONCE: Final = 300
 
 
 class Pacer:
@@ -41,6 +43,11 @@ class Pacer:
         for item in items:
             yield item
             await self.count()
+
+
+def pause_if_due(done: Iterator[int]) -> tuple[None, ...]:
+    """What a `Pausing` yields from after each small item. `done` is its `itertools.count(1)`."""
+    return () if next(done) % SMALL_ITEMS_AT_ONCE else (None,)
 
 
 def slices(items: Iterable[T], size: int) -> Iterator[list[T]]:

@@ -20,6 +20,7 @@ from logd.metadata import ClusterImage, PartitionImage
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
 from logd.runtime.groups.lag import Lag, lags, positions
 from logd.runtime.groups.patterns import compile_pattern
+from logd.runtime.pacing import unpaced
 from logd.runtime.peers import Bounds
 
 T = TypeVar("T")
@@ -77,7 +78,7 @@ class FakeGroups:
 
     async def lag(self, group_id: str) -> list[Lag]:
         self._ready().describe(group_id, self.now_ms)
-        found = positions(self._groups, group_id)
+        found = unpaced(positions(self._groups, group_id))
         return lags(found, [Bounds(0, self.end, 400) for _ in found], 1_000)
 
     async def listing(self) -> list[GroupListing]:

@@ -25,7 +25,7 @@ from logd.kafka.edge import Api, Call, Pending
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import group_code
 from logd.model.ids import TopicId
-from logd.runtime.pacing import Pacer
+from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 
 _FIRST_FETCH_WITH_MANY_GROUPS: Final = 8
 
@@ -38,19 +38,21 @@ async def _topic_ids(call: Call, request: Fields) -> _Ids:
     return await groups.topic_ids(call.caller, (topic["name"] for topic in request["topics"]))
 
 
-def _outcomes(request: Fields, code_for: Callable[[str, int], Code]) -> Fields:
+async def _outcomes(call: Call, request: Fields, code_for: Callable[[str, int], Code]) -> Fields:
     def outcome(name: str, index: int) -> Fields:
         return {"partition_index": index, "error_code": code_for(name, index)}
 
+    pacer = Pacer(call.edge.clock, SMALL_ITEMS_AT_ONCE)
     return {
         "topics": [
             {
                 "name": topic["name"],
                 "partitions": [
-                    outcome(topic["name"], each["partition_index"]) for each in topic["partitions"]
+                    outcome(topic["name"], each["partition_index"])
+                    async for each in pacer.each(topic["partitions"])
                 ],
             }
-            for topic in request["topics"]
+            async for topic in pacer.each(request["topics"])
         ]
     }
 
@@ -66,12 +68,13 @@ async def commit(
 ) -> Fields | Pending:
     """OffsetCommit. TxnOffsetCommit adds its transaction, and has other codes for some errors."""
 
-    def refused(error: LogdError) -> Fields:
+    async def refused(error: LogdError) -> Fields:
         is_outsider = isinstance(error, GroupNotEmptyError)
         code = recode(Code.UNKNOWN_MEMBER_ID if is_outsider else group_code(call, error), error)
-        return _outcomes(request, lambda _name, _index: code)
+        return await _outcomes(call, request, lambda _name, _index: code)
 
     ids = await _topic_ids(call, request)
+    pacer = Pacer(call.edge.clock, SMALL_ITEMS_AT_ONCE)
     offsets = {
         (topic["name"], each["partition_index"]): OffsetToCommit(
             topic_id,
@@ -80,9 +83,9 @@ async def commit(
             max(each["committed_leader_epoch"], -1),
             each["committed_metadata"] or "",
         )
-        for topic in request["topics"]
+        async for topic in pacer.each(request["topics"])
         if not isinstance(topic_id := ids[topic["name"]], LogdError)
-        for each in topic["partitions"]
+        async for each in pacer.each(topic["partitions"])
     }
     asked = Commit(
         request["group_id"],
@@ -95,13 +98,13 @@ async def commit(
     try:
         stored = await call.edge.services.groups.begin_commit(call.caller, asked)
     except LogdError as error:
-        return refused(error)
+        return await refused(error)
 
     async def respond() -> Fields:
         try:
             outcomes = dict(zip(offsets, await stored, strict=True))
         except LogdError as error:
-            return refused(error)
+            return await refused(error)
 
         def code_for(name: str, index: int) -> Code:
             outcome = outcomes.get((name, index), ids[name])
@@ -109,7 +112,7 @@ async def commit(
                 recode(code_of(outcome), outcome) if isinstance(outcome, LogdError) else Code.NONE
             )
 
-        return _outcomes(request, code_for)
+        return await _outcomes(call, request, code_for)
 
     return asyncio.ensure_future(respond())
 
@@ -216,7 +219,7 @@ async def delete(call: Call, request: Fields) -> Fields:
             codes[name] = await _delete(call, request["group_id"], ids[name], topic["partitions"])
     except LogdError as error:
         return {"error_code": group_code(call, error)}
-    return _outcomes(request, lambda name, _index: codes[name])
+    return await _outcomes(call, request, lambda name, _index: codes[name])
 
 
 async def _delete(

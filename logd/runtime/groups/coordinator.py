@@ -49,7 +49,7 @@ from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
 from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
-from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, slices
+from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing, paced, slices
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -284,11 +284,12 @@ class GroupCoordinator:
     async def lag(self, group_id: str) -> list[Lag]:
         """How far a group is behind, by topic and partition; raises GroupNotFoundError."""
 
-        def look(groups: Groups) -> list[Position]:
-            groups.describe(group_id, self._clock.monotonic_ms())
+        def look(groups: Groups) -> Pausing[list[Position]]:
+            groups.check_exists(group_id)
             return positions(groups, group_id)
 
-        return (await self._lags_at({group_id: await self.read(group_id, look)}))[group_id]
+        found = await paced(self._clock, await self.read(group_id, look))
+        return (await self._lags_at({group_id: found}))[group_id]
 
     async def lags(self, group_ids: Iterable[str], partitions_max: int) -> dict[str, list[Lag]]:
         """As `lag`, with one question to each leader. Leaves out the groups that are not
@@ -302,11 +303,14 @@ class GroupCoordinator:
         for driver, its_groups in by_driver.items():
             with contextlib.suppress(LogdError):
                 for some in slices(its_groups, ITEMS_AT_ONCE):
-                    more = await driver.read(partial(positions_of_many, some, partitions_max))
-                    partitions = sum(map(len, more.values()))
-                    partitions_max -= partitions
-                    found |= more
-                    await pacer.count(len(some) + partitions)
+                    more = await driver.read(partial(positions_of_many, some))
+                    for group_id, work in more.items():
+                        of_group = await paced(self._clock, work)
+                        await pacer.count(1 + len(of_group))
+                        if len(of_group) > partitions_max:
+                            break
+                        partitions_max -= len(of_group)
+                        found[group_id] = of_group
         return await self._lags_at(found)
 
     async def _lags_at(self, found: dict[str, list[Position]]) -> dict[str, list[Lag]]:

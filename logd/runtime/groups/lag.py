@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import count
 
 from logd_wire.errors import LogdError
 
-from logd.groups import FetchOffsets, Groups
-from logd.model.ids import TopicPartitionId
+from logd.groups import Groups, OffsetCommitted
+from logd.model.ids import TopicId, TopicPartitionId
+from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
 
 
@@ -34,28 +37,39 @@ class Lag:
     error: LogdError | None
 
 
-def positions(groups: Groups, group_id: str) -> list[Position]:
-    """Every partition that has a committed offset or is assigned, by topic and number."""
-    stored = groups.fetch_offsets(FetchOffsets(group_id))
-    offsets = {TopicPartitionId(each.topic_id, each.partition): each.offset for each in stored}
-    owners = groups.assigned(group_id)
-    return [
-        Position(each, owners.get(each, ""), offsets.get(each, -1))
-        for each in sorted({**offsets, **owners})
-    ]
+def positions(groups: Groups, group_id: str) -> Pausing[list[Position]]:
+    """Every partition that has a committed offset or is assigned, by topic and number.
+
+    The result is as of this call, whatever the machine decides during the pauses.
+    """
+    return _positions(groups.stored_offsets(group_id), groups.owners(group_id))
 
 
 def positions_of_many(
-    group_ids: Iterable[str], partitions_max: int, groups: Groups
-) -> dict[str, list[Position]]:
-    """The positions of the first of these groups, as far as they fit into `partitions_max`."""
-    found = {}
-    for group_id in group_ids:
-        of_group = positions(groups, group_id)
-        partitions_max -= len(of_group)
-        if partitions_max < 0:
-            break
-        found[group_id] = of_group
+    group_ids: Iterable[str], groups: Groups
+) -> dict[str, Pausing[list[Position]]]:
+    return {group_id: positions(groups, group_id) for group_id in group_ids}
+
+
+def _positions(
+    stored: Iterable[OffsetCommitted], owners: Iterable[tuple[TopicPartitionId, str]]
+) -> Pausing[list[Position]]:
+    #: Member id and offset, by topic and number. Numbers sort much faster than pairs.
+    topics: defaultdict[TopicId, dict[int, tuple[str, int]]] = defaultdict(dict)
+    done = count(1)
+    for each in stored:
+        if each.offset >= 0:
+            topics[each.topic_id][each.partition] = "", each.offset
+        yield from pause_if_due(done)
+    for (topic_id, number), member_id in owners:
+        _, offset = topics[topic_id].get(number, ("", -1))
+        topics[topic_id][number] = member_id, offset
+        yield from pause_if_due(done)
+    found = []
+    for topic_id in sorted(topics):
+        for number in sorted(topics[topic_id]):
+            found.append(Position(TopicPartitionId(topic_id, number), *topics[topic_id][number]))
+            yield from pause_if_due(done)
     return found
 
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, repeat
 from typing import Final
 
 from logd.groups import GroupListing, Groups
 from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
 from logd.runtime.groups.driver import GroupDriver
-from logd.runtime.groups.lag import Lag, lags, positions, queries
-from logd.runtime.pacing import Pausing
+from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
+from logd.runtime.pacing import Pacer, Pausing, paced
 from logd.runtime.ports import Clock
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.steady_clock import SteadyClock
@@ -97,14 +97,15 @@ class GroupWatch:
 
     async def look(self) -> None:
         """One round: as many partitions as have series, asked of their leaders all at once."""
-        # No further than there are series: with very many groups the loop would stand still.
-        each_position = (
-            (each.group_id, position)
-            for machine in self._machines()
-            for each in machine.listing()
-            for position in positions(machine, each.group_id)
-        )
-        found = list(islice(each_position, self._series_max))
+        found: list[tuple[str, Position]] = []
+        pacer = Pacer(self._clock)
+        listed = ((machine, each) for machine in self._machines() for each in machine.listing())
+        for machine, each in listed:
+            if (room := self._series_max - len(found)) <= 0:
+                break
+            of_group = await paced(self._clock, positions(machine, each.group_id))
+            found += zip(repeat(each.group_id), of_group[:room])
+            await pacer.count(1 + len(of_group))
         answers = await self._bounds.of(queries(position for _, position in found))
         measured = lags((position for _, position in found), answers, self._steady.wall_ms())
         topics = self._image().topics

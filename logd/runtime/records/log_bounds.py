@@ -31,6 +31,8 @@ from logd.storage import LogView, PartitionLog
 
 #: Partitions in one call to a node.
 QUERIES_MAX: Final = 1_000
+#: Few, because the parts of a long request are answered side by side.
+_ANSWERED_AT_ONCE: Final = 25
 #: How long a node may take that leads partitions.
 TIMEOUT_MS: Final = 2_000
 
@@ -92,7 +94,7 @@ class LogBounds:
             for first in range(0, len(some), QUERIES_MAX)
         ]
         shares = [
-            self._ask(_Asked(node_id, tuple(queries[number] for number in some)), timeout_ms)
+            self._ask(_Asked(node_id, tuple(map(queries.__getitem__, some))), timeout_ms)
             for some, node_id in asked
         ]
         for (some, _), share in zip(asked, await asyncio.gather(*shares), strict=True):
@@ -128,7 +130,8 @@ class LogBounds:
 
     async def here(self, queries: Sequence[BoundsQuery]) -> tuple[BoundsAnswer, ...]:
         """Answers of this node alone, in the order of the queries."""
-        return tuple([await self._here(query) async for query in Pacer(self._clock).each(queries)])
+        pacer = Pacer(self._clock, _ANSWERED_AT_ONCE)
+        return tuple([await self._here(query) async for query in pacer.each(queries)])
 
     async def _here(self, query: BoundsQuery) -> BoundsAnswer:
         try:

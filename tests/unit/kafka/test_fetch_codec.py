@@ -13,6 +13,7 @@ from logd.kafka.fetch_requests import RequestReader
 from logd.kafka.framing import Header, decode_request, encode_response
 from logd.kafka.primitives import INT32, MalformedError, encoded_length
 from logd.kafka.schema import SCHEMAS
+from logd.runtime.pacing import unpaced
 from tests.support.kafka import fetching, frame
 
 VERSIONS = SCHEMAS["Fetch"].versions
@@ -105,14 +106,15 @@ def test_a_connection_reads_a_later_request_as_it_would_a_first(version):
             data[:at] + bytes([rng.choice([0, 1, 0x7F, 0xFF])]) * (at < len(data)) + data[at + 1 :]
         )
         first = RequestReader()
-        assert outcome_of(reader.read, data) == (expected := outcome_of(first.read, data))
+        expected = outcome_of(unpaced, first.read(data))
+        assert outcome_of(unpaced, reader.read(data)) == expected
         assert expected == "refused" or reader.client_id == first.client_id
 
 
 def test_sessions_share_a_decoded_body():
     readers = [RequestReader(), RequestReader()] * 2
     bodies = [
-        reader.read(frame("Fetch", 12, number, **fetching("t", 5, session_id=number)))[3]
+        unpaced(reader.read(frame("Fetch", 12, number, **fetching("t", 5, session_id=number))))[3]
         for number, reader in enumerate(readers)
     ]
     assert bodies[2] is bodies[3]
