@@ -95,6 +95,11 @@ class FairQueue(Generic[A]):
         if self.waiting and self._turn > self._short_until:
             self._left_ns += min(len(self.waiting) * _TURN_NS_PER_WAITING, ADDED_TURN_NS_MAX)
 
+    @property
+    def is_busy(self) -> bool:
+        """Whether this turn has used at least half of its time."""
+        return self._left_ns <= TURN_NS // 2
+
     def admit(self, account: A) -> bool:
         """Whether work of this connection may run at once. If not, the connection waits."""
         if self._left_ns > 0 and not self.waiting:

@@ -36,6 +36,9 @@ _REQUEST_NS: Final = 10_000
 #: A shorter read is charged its wall time, because asking for CPU time is a system call. During a
 #: longer one, another thread or process may have run.
 _UNINTERRUPTED_NS: Final = 100_000
+#: The bounds of the gap after a busy turn. The time keeps long work of others from adding up.
+_GAP_ITERATIONS: Final = 10
+_GAP_NS: Final = 2_000_000
 _LOAD_SPAN_NS: Final = 30_000_000
 _EVENTS: Final = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET
 _ONLY_INPUT: Final = select.EPOLLIN
@@ -238,13 +241,26 @@ class Scheduler:
                     share.serve()
         finally:
             # Only here is the next turn asked for, so it follows the callbacks of this one's work.
-            self._is_turn_due = False
-            if queue.waiting or self._unfinished:
-                self.ask_for_turn()
+            self._is_turn_due = bool(queue.waiting or self._unfinished)
+            if self._is_turn_due:
+                iterations = _GAP_ITERATIONS if queue.is_busy else 0
+                self._leave_gap(iterations, self.charged_until_ns + _GAP_NS)
             if self._is_turn_due or self._off_cpu_ns is not None:
                 self._count_stall()
             if self.charged_until_ns + self.stalled_ns - self._load_busy_ns > _LOAD_SPAN_NS:
                 self._report_load()
+
+    def _leave_gap(self, iterations: int, until_ns: int) -> None:
+        """Begin the next turn after so many iterations of the loop, or at this CPU time.
+
+        A replicated write passes a dozen callbacks on its leader and followers, one in each
+        iteration. Without the gap, it would wait for a turn of the busy clients before each.
+        """
+        loop = asyncio.get_running_loop()
+        if iterations and thread_time_ns() < until_ns:
+            loop.call_soon(self._leave_gap, iterations - 1, until_ns)
+        else:
+            loop.call_soon(self._turn)
 
     def _ready(self) -> dict[Share, None]:
         """The connections with new bytes, then those that the last turn left some."""

@@ -150,6 +150,30 @@ async def test_a_defect_ends_only_its_own_connection(rig):
     await until(lambda: broken.events == ["lost"] and other.received == REQUEST)
 
 
+@pytest.mark.parametrize(("callback_ns", "turns"), [(0, range(1, 3)), (TURN_NS, range(6, 11))])
+def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, monkeypatch):
+    cpu_ns = steps = 0
+    monkeypatch.setattr("logd.node.scheduler.thread_time_ns", lambda: cpu_ns)
+
+    async def busy_step():
+        nonlocal cpu_ns, steps
+        cpu_ns, steps = cpu_ns + 2 * TURN_NS, steps + 1
+
+    async def main():
+        nonlocal cpu_ns
+        share = Shares().share("ipv4:127.0.0.1:1", "kafka")
+        tasks = [asyncio.create_task(share.run(busy_step)) for _ in range(100)]
+        while steps < 20:
+            await asyncio.sleep(0)
+        for _ in range(22):
+            cpu_ns += callback_ns
+            await asyncio.sleep(0)
+        assert steps - 20 in turns
+        await asyncio.wait(tasks)
+
+    asyncio.run(main())
+
+
 @on_both_loops
 async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
     share, done = rig.connect().share, []
