@@ -138,11 +138,13 @@ async def test_a_large_fetch_request_is_followed_with_pauses(kafka, monkeypatch)
         many | {"session_epoch": 0},
         {"session_id": 1, "session_epoch": 1, "forgotten_topics_data": gone},
         {"session_id": 1, "session_epoch": 2, "topics": apart},
+        {"session_id": 1, "session_epoch": 3},
+        # A small request that follows a small one starts in the callback of the socket.
         fetching("t", 0),
     ):
         work = partial(exchange, client, frame("Fetch", 12, **fields))
         assert await most_calls_in_a_turn(work) <= CALLS_MAX
-    assert sizes == [4_000, 1, 4_000, 1]
+    assert sizes == [4_000, 1, 4_000, 4_000, 1]
 
 
 async def test_a_fetch_session_is_not_evicted_during_a_pause(kafka, monkeypatch):
