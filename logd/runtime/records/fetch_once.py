@@ -92,7 +92,7 @@ class OnceFetcher:
         position.leader_epoch = leader_epoch
         position.bytes_max = bytes_max
         if partition and same_epoch and 0 <= offset == position.high_watermark:
-            # It has caught up. If there is more by now, its listener has touched it.
+            # It has caught up. If there is more by now, its listener touches it.
             self._behind.pop(position, None)
         else:
             self.positions[position] = self._touched[position] = None
@@ -116,6 +116,11 @@ class OnceFetcher:
     def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
         """Call `done` once, now or later. The caller calls `sent` afterwards."""
         self._request, self._steps = (find, terms, done), None
+        if (listeners := self._readers.reads.listeners).due:
+            # A fetch must see what was acknowledged before it, also if it does not wait.
+            for position in self.positions:
+                if position.partition is not None:
+                    listeners.call_if_due(position.listener)
         if terms.max_wait_ms > 0:
             self._wait_ms = terms.max_wait_ms
             self._readers.set_deadline(self._expire, now_ms, terms.max_wait_ms)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from logd_wire.limits import MIB
 
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.reader_listeners import Listener, ReaderListeners
 from logd.storage import LogView, ReadResult
 
 KEPT_BYTES_MAX: Final = 4 * MIB
@@ -25,17 +25,15 @@ class SharedReads:
         #: By view, offset and end: the result, and the `bytes_max` that it was read with.
         self._kept: dict[tuple[LogView, int, int], tuple[ReadResult, int]] = {}
         self.kept_bytes = 0
-        self._readers: dict[Partition, int] = {}
+        self.listeners = ReaderListeners()
 
-    def join(self, partition: Partition, listener: Callable[[], None]) -> None:
+    def join(self, partition: Partition, listener: Listener) -> None:
         """Count a reader of `partition`, which calls `listener` when it may have news."""
-        self._readers[partition] = self._readers.get(partition, 0) + 1
-        partition.listen(listener)
+        self.listeners.add(partition, listener)
 
-    def leave(self, partition: Partition, listener: Callable[[], None]) -> None:
-        partition.unlisten(listener)
-        if left := self._readers.pop(partition) - 1:
-            self._readers[partition] = left
+    def leave(self, partition: Partition, listener: Listener) -> None:
+        self.listeners.remove(partition, listener)
+        left = self.listeners.count(partition)
         if left == 1:
             # Its views would keep the indexes of a deleted log in memory.
             self._clear()
@@ -51,7 +49,7 @@ class SharedReads:
             if is_all or bytes_max == read_with:
                 return result
         result = view.read(offset, bytes_max=bytes_max, limit_offset=end)
-        if self._readers.get(partition, 0) > 1 and (size := len(result.records)) <= KEPT_BYTES_MAX:
+        if self.listeners.count(partition) > 1 and (size := len(result.records)) <= KEPT_BYTES_MAX:
             if self.kept_bytes + size > KEPT_BYTES_MAX or len(self._kept) >= KEPT_READS_MAX:
                 self._clear()
             self.kept_bytes += size

@@ -10,6 +10,7 @@ from logd_wire.errors import LogdError
 
 from logd.runtime.records.fetch_once import STEP_POSITIONS, OnceFetcher
 from logd.runtime.records.fetch_positions import Position, Terms
+from logd.runtime.records.reader_listeners import STEP_LISTENERS
 from logd.runtime.records.shared_reads import KEPT_BYTES_MAX
 from tests.unit.runtime.test_fetch_session import TOPIC, Node, put, read
 
@@ -65,6 +66,38 @@ async def test_a_crowd_on_both_paths_gets_one_read_and_delays_no_other_partition
     assert (node.disk.recent, idle.done(), node.traffic.fetched_records) == ([], False, 1_001)
     session.close()
     assert await idle == []
+
+
+async def test_a_crowd_hears_in_steps_and_in_order_while_news_keeps_coming():
+    node, heard = Node(), []
+    partition, shared = node.partition(0), node.readers.reads
+    listeners = [partial(heard.append, number) for number in range(5 * STEP_LISTENERS)]
+    for listener in listeners:
+        shared.join(partition, listener)
+    put(partition)
+    assert len(heard) == STEP_LISTENERS
+    shared.leave(partition, listeners.pop())
+    while len(heard) < len(listeners):
+        before = len(heard)
+        put(partition)
+        await turn()
+        assert 0 < len(heard) - before <= 2 * STEP_LISTENERS, "`turn` spans two steps"
+    assert heard[: len(listeners)] == list(range(len(listeners)))
+    for listener in listeners:
+        shared.leave(partition, listener)
+    assert not partition._listeners and not shared.listeners.due
+
+
+async def test_a_fetch_that_does_not_wait_sees_a_record_before_its_crowd_has_heard():
+    node, got = Node(), []
+    partition = node.partition(0)
+    for _ in range(STEP_LISTENERS):
+        node.readers.reads.join(partition, partial(int))
+    fetcher = waiting(node, [partition], got.append)
+    fetcher.cancel()
+    put(partition)
+    fetcher.fetch(lambda _: partition, Terms(1, 0, 2**20), 0, got.append)
+    assert list(map(bool, got[0].values())) == [True]
 
 
 async def test_a_fetch_of_many_partitions_takes_several_turns():
