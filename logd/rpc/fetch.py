@@ -97,6 +97,8 @@ class FetchStream:
             await self._stream.write(response)
 
     def _offer(self, frames: list[tuple[int, FetchFrame]]) -> bool:
+        if len(frames) == 1:
+            return self._stream.offer(_sole_response(*frames[0]))
         parts: list[bytes] = []
         for subscription_id, frame in frames:
             shared = _shared_part(frame)
@@ -164,6 +166,13 @@ def _own_part(subscription_id: int, shared_bytes: int) -> bytes:
     """What precedes them: the tag and length of `partitions`, and `subscription_id`."""
     own = b"\x08" + varint(subscription_id)
     return b"\x0a" + varint(len(own) + shared_bytes) + own
+
+
+@lru_cache(maxsize=16)
+def _sole_response(subscription_id: int, frame: FetchFrame) -> bytes:
+    """A response of one frame. Clients number their subscriptions alike, so many share it."""
+    shared = _shared_part(frame)
+    return _own_part(subscription_id, len(shared)) + shared
 
 
 class FetchHandlers:

@@ -166,7 +166,8 @@ class Multiplexer(ABC, Generic[S]):
         """
         size = len(message) + PREFIX.size
         is_plain = not (self._control or self._sending or call.last_flags) and call.id in self._open
-        if not is_plain or size > min(VIEW_BYTES_MIN, self._send_window, call.send_window):
+        fits = size <= VIEW_BYTES_MIN and size <= self._send_window and size <= call.send_window
+        if not (is_plain and fits):
             return None
         self._send_window -= size
         call.send_window -= size
