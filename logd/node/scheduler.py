@@ -243,24 +243,22 @@ class Scheduler:
             # Only here is the next turn asked for, so it follows the callbacks of this one's work.
             self._is_turn_due = bool(queue.waiting or self._unfinished)
             if self._is_turn_due:
-                iterations = _GAP_ITERATIONS if queue.is_busy else 0
-                self._leave_gap(iterations, self.charged_until_ns + _GAP_NS)
+                asyncio.get_running_loop().call_soon(self._turn_after_gap, _GAP_ITERATIONS)
             if self._is_turn_due or self._off_cpu_ns is not None:
                 self._count_stall()
             if self.charged_until_ns + self.stalled_ns - self._load_busy_ns > _LOAD_SPAN_NS:
                 self._report_load()
 
-    def _leave_gap(self, iterations: int, until_ns: int) -> None:
-        """Begin the next turn after so many iterations of the loop, or at this CPU time.
+    def _turn_after_gap(self, iterations: int) -> None:
+        """Begin the next turn; after a busy one, let so many iterations of the loop pass first.
 
         A replicated write passes a dozen callbacks on its leader and followers, one in each
         iteration. Without the gap, it would wait for a turn of the busy clients before each.
         """
-        loop = asyncio.get_running_loop()
-        if iterations and thread_time_ns() < until_ns:
-            loop.call_soon(self._leave_gap, iterations - 1, until_ns)
+        if iterations and self.queue.is_busy and thread_time_ns() < self.charged_until_ns + _GAP_NS:
+            asyncio.get_running_loop().call_soon(self._turn_after_gap, iterations - 1)
         else:
-            loop.call_soon(self._turn)
+            self._turn()
 
     def _ready(self) -> dict[Share, None]:
         """The connections with new bytes, then those that the last turn left some."""

@@ -150,7 +150,7 @@ async def test_a_defect_ends_only_its_own_connection(rig):
     await until(lambda: broken.events == ["lost"] and other.received == REQUEST)
 
 
-@pytest.mark.parametrize(("callback_ns", "turns"), [(0, range(1, 3)), (TURN_NS, range(6, 11))])
+@pytest.mark.parametrize(("callback_ns", "turns"), [(0, 2), (TURN_NS, 11)])
 def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, monkeypatch):
     cpu_ns = steps = 0
     monkeypatch.setattr("logd.node.scheduler.thread_time_ns", lambda: cpu_ns)
@@ -168,7 +168,7 @@ def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, mo
         for _ in range(22):
             cpu_ns += callback_ns
             await asyncio.sleep(0)
-        assert steps - 20 in turns
+        assert steps - 20 == turns
         await asyncio.wait(tasks)
 
     asyncio.run(main())
