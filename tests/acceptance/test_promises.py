@@ -24,7 +24,7 @@ from logd_client import (
 from logd_wire import partition_for_key
 
 from tests.support.nodes import RealNode
-from tests.support.proxy import BreakingProxy
+from tests.support.proxy import Proxy
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(180)]
 
@@ -69,7 +69,7 @@ def test_s05_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
         return direction == "up" and pieces["up"] > 20 and pieces["up"] % 25 == 0
 
     node = RealNode(tmp_path / "data")
-    with BreakingProxy(node.port, break_when) as proxy:
+    with Proxy(node.port, break_when) as proxy:
         node.set("LOGD__LISTENERS__ADVERTISED", proxy.address)
         with node:
             _create(node, "at-most-once")
@@ -192,7 +192,7 @@ def test_s56_lost_answers_double_nothing(tmp_path: Path) -> None:
         return seen["down"] > 6 and rng.random() < 0.05
 
     through = RealNode(tmp_path / "data")
-    with BreakingProxy(through.port, break_when) as proxy:
+    with Proxy(through.port, break_when) as proxy:
         # The node tells its clients to connect to the proxy.
         through.set("LOGD__LISTENERS__ADVERTISED", proxy.address)
         with through:

@@ -1,39 +1,72 @@
-"""A TCP proxy that breaks connections at chosen moments, or passes nothing on."""
+"""A TCP proxy with the faults of a real link: delay, little bandwidth, cuts and silent drops."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
+from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 
 #: Between two looks at `held`.
 _LOOK_S = 0.01
+#: A connection has a limited link for so long before the next one has its turn.
+_TURN_S = 0.01
+#: A proxy that runs late makes up for at most this much time.
+_CATCH_UP_S = 0.1
+_PIECE_BYTES = 1 << 16
+#: Bounds what a delayed connection holds, so that a receiver that does not read stops its sender.
+_DELAYED_PIECES = 1024
+
+#: Pieces, each with the time of its arrival. An empty one is the end.
+_UnderWay = asyncio.Queue[tuple[float, bytes]]
 
 
-class BreakingProxy:
-    """Listens on the loopback interface and forwards to `target`.
+class Proxy:
+    """A link from a loopback port to `target_port`. Its attributes may change at any time.
 
-    `break_when(direction, total)` is asked for every piece of data, with "up" (to the node) or
-    "down" and the number of bytes seen in that direction on this connection; True cuts the
+    The directions are "up" (to the target) and "down". `rates` has the bytes a second of each,
+    which all connections share; None is no limit. `break_when(direction, total)` is asked for every
+    piece of data, with the bytes seen in that direction on this connection; True cuts the
     connection before the piece is passed on. While `held` is set nothing is passed on, and nobody
     is told: as with a target that is frozen.
     """
 
-    def __init__(self, target_port: int, break_when: Callable[[str, int], bool]) -> None:
+    def __init__(
+        self,
+        target_port: int,
+        break_when: Callable[[str, int], bool] = lambda _direction, _total: False,
+        *,
+        round_trip_s: float = 0.0,
+        up: float | None = None,
+        down: float | None = None,
+    ) -> None:
         self._target_port = target_port
         self._break_when = break_when
-        self.broken = 0
+        self.round_trip_s = round_trip_s
+        self.rates = {"up": up, "down": down}
         self.held = threading.Event()
+        #: Connections that were accepted, and that `break_when` has cut.
+        self.connections = self.broken = 0
+        #: Bytes delivered in each direction.
+        self.carried: Counter[str] = Counter()
         self.port = 0
+        self._forgotten = 0
+        self._free_at = {"up": 0.0, "down": 0.0}
         self._loop = asyncio.new_event_loop()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
+
+    def forget(self) -> None:
+        """Drop all that the present connections carry, even their ends, as a balancer or a NAT
+        does after an idle time. New connections work."""
+        self._forgotten = self.connections
 
     @property
     def address(self) -> str:
         return f"127.0.0.1:{self.port}"
 
-    def __enter__(self) -> BreakingProxy:
+    def __enter__(self) -> Proxy:
         self._thread.start()
         assert self._ready.wait(10)
         return self
@@ -51,53 +84,76 @@ class BreakingProxy:
         self._ready.set()
         self._loop.run_forever()
         server.close()
-        for task in asyncio.all_tasks(self._loop):
-            task.cancel()
-        self._loop.run_until_complete(asyncio.sleep(0))
+        while tasks := asyncio.all_tasks(self._loop):
+            for task in tasks:
+                task.cancel()
+            self._loop.run_until_complete(asyncio.wait(tasks))
         self._loop.run_until_complete(self._loop.shutdown_asyncgens())
         self._loop.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
-            up_reader, up_writer = await asyncio.open_connection("127.0.0.1", self._target_port)
-        except OSError:
-            writer.transport.abort()
-            return
+        self.connections += 1
+        number, writers = self.connections, [writer]
+        # A cancelled handler would be logged as an error.
+        with suppress(OSError, asyncio.CancelledError):
+            far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._target_port)
+            writers.append(far_writer)
+            ways = [
+                asyncio.create_task(self._carry(number, "up", reader, far_writer)),
+                asyncio.create_task(self._carry(number, "down", far_reader, writer)),
+            ]
+            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+            if number <= self._forgotten:
+                await asyncio.wait(ways)
+            for way in ways:
+                way.cancel()
+        for each in writers:
+            each.transport.abort()
 
-        def cut() -> None:
-            writer.transport.abort()
-            up_writer.transport.abort()
-
-        try:
-            await asyncio.gather(
-                self._forward("up", reader, up_writer, cut),
-                self._forward("down", up_reader, writer, cut),
-            )
-        except asyncio.CancelledError:
-            # The test is over; who started this task has no use for more.
-            pass
-        finally:
-            cut()
-
-    async def _forward(
-        self,
-        direction: str,
-        reader: asyncio.StreamReader,
-        writer: asyncio.StreamWriter,
-        cut: Callable[[], None],
+    async def _carry(
+        self, number: int, way: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        total = 0
+        under_way = _UnderWay(_DELAYED_PIECES)
+        taking = asyncio.create_task(self._take(way, reader, under_way))
         try:
-            while data := await reader.read(1 << 16):
+            while True:
+                arrival, data = await under_way.get()
+                await self._sleep_until(arrival)
+                if not data:
+                    return
+                if number > self._forgotten:
+                    writer.write(data)
+                    self.carried[way] += len(data)
+                    await writer.drain()
+                under_way.task_done()
+        except OSError:
+            return
+        finally:
+            taking.cancel()
+
+    async def _take(self, way: str, reader: asyncio.StreamReader, under_way: _UnderWay) -> None:
+        total, now = 0, self._loop.time
+        with suppress(OSError):
+            while data := await reader.read(self._piece_bytes(way)):
                 total += len(data)
                 while self.held.is_set():
                     await asyncio.sleep(_LOOK_S)
-                if self._break_when(direction, total):
+                if self._break_when(way, total):
                     self.broken += 1
                     break
-                writer.write(data)
-                await writer.drain()
-        except OSError:
-            return
-        finally:
-            cut()
+                if rate := self.rates[way]:
+                    begins = max(self._free_at[way], now() - _CATCH_UP_S)
+                    self._free_at[way] = begins + len(data) / rate
+                    await self._sleep_until(self._free_at[way])
+                await under_way.put((now() + self.round_trip_s / 2, data))
+                if not self.round_trip_s:
+                    await under_way.join()
+        await under_way.put((now() + self.round_trip_s / 2, b""))
+
+    def _piece_bytes(self, way: str) -> int:
+        rate = self.rates[way]
+        return max(1, int(rate * _TURN_S)) if rate else _PIECE_BYTES
+
+    async def _sleep_until(self, when: float) -> None:
+        if (left_s := when - self._loop.time()) > 0:
+            await asyncio.sleep(left_s)

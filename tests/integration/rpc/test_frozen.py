@@ -13,7 +13,7 @@ from logd_client._transport.connection import Patience
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError, TimeoutError
 
-from tests.support.proxy import BreakingProxy
+from tests.support.proxy import Proxy
 from tests.support.rpc_server import ClientStream, Serving
 
 #: The usual times would be waited for.
@@ -26,7 +26,7 @@ def test_a_frozen_node_is_given_up_within_five_seconds() -> None:
 
 
 async def test_a_stream_to_a_frozen_node_ends(edge: Serving) -> None:
-    with BreakingProxy(edge.port, lambda *_: False) as proxy:
+    with Proxy(edge.port, lambda *_: False) as proxy:
         channel = QUICK.connect(proxy.address)
         stream = await _open_stream(channel)
         proxy.held.set()
@@ -73,7 +73,7 @@ async def _open_stream(channel):
 
 
 async def test_a_call_to_a_frozen_node_ends_with_its_time(edge: Serving) -> None:
-    with BreakingProxy(edge.port, lambda *_: False) as proxy:
+    with Proxy(edge.port, lambda *_: False) as proxy:
         channel = QUICK.connect(proxy.address)
         proxy.held.set()
         begin = time.monotonic()
