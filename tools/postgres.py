@@ -1,4 +1,4 @@
-"""A private PostgreSQL server on loopback, for tests and benchmarks. It works as root too."""
+"""A private PostgreSQL and PgBouncer on loopback, for tests and benchmarks, also as root."""
 
 from __future__ import annotations
 
@@ -20,7 +20,21 @@ from typing import Any, Final
 import psycopg
 
 MISSING: Final = "PostgreSQL is not installed (Debian: apt-get install postgresql)"
+POOLER_MISSING: Final = "PgBouncer is not installed (Debian: apt-get install pgbouncer)"
 _START_SECONDS: Final = 60.0
+_POOLER: Final = """[databases]
+* = host=127.0.0.1 port={server}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = {port}
+unix_socket_dir =
+auth_type = plain
+auth_file = users
+pool_mode = transaction
+default_pool_size = 2
+server_round_robin = 1
+server_login_retry = 1
+"""
 
 
 def find() -> Path | None:
@@ -28,6 +42,10 @@ def find() -> Path | None:
     packaged = Path("/usr/lib/postgresql").glob("*/bin/initdb")
     found = max(packaged, key=lambda path: float(path.parts[-3]), default=shutil.which("initdb"))
     return None if found is None else Path(found).resolve().parent
+
+
+def find_pooler() -> str | None:
+    return shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer")
 
 
 class Server:
@@ -38,10 +56,7 @@ class Server:
         self._numbers = itertools.count()
         self._process: subprocess.Popen[bytes] | None = None
         self.password = secrets.token_hex(12)
-        # The bound socket keeps the port from others, also while the server is stopped.
-        self._reservation = socket.socket()
-        self._reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self._reservation.bind(("127.0.0.1", 0))
+        self._reservation = _reserved_port()
         self.port: int = self._reservation.getsockname()[1]
         self._as_user: dict[str, Any] = {"cwd": folder}
         if os.geteuid() == 0:
@@ -90,13 +105,36 @@ class Server:
         log = self._folder / "log"
         with log.open("ab") as output:
             self._process = subprocess.Popen(command, stdout=output, stderr=output, **self._as_user)
-        deadline = time.monotonic() + _START_SECONDS
-        while self._process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(psycopg.OperationalError):
-                self._execute("SELECT 1")
-                return
-            time.sleep(0.02)
-        raise RuntimeError(f"PostgreSQL has not started: {log.read_text()}")
+        _wait_until_served(self.url(), self._process, log)
+
+    @contextlib.contextmanager
+    def pooler(self) -> Iterator[int]:
+        """The port of a PgBouncer in transaction mode, with two sessions for each database."""
+        if (program := find_pooler()) is None:
+            raise RuntimeError(POOLER_MISSING)
+        version = subprocess.check_output([program, "--version"], text=True).split()[1]
+        # From 1.21 on it can track prepared statements, which other poolers cannot.
+        can_track = [int(part) for part in version.split(".")[:2]] >= [1, 21]
+        with _reserved_port() as reservation:
+            port = reservation.getsockname()[1]
+            settings, log = self._folder / f"{port}.ini", self._folder / f"{port}.log"
+            text = _POOLER.format(server=self.port, port=port)
+            for path, content in (
+                (settings, text + "max_prepared_statements = 0\n" * can_track),
+                (self._folder / "users", f'"logd" "{self.password}"\n'),
+            ):
+                path.write_text(content)
+                path.chmod(0o644)
+            with (
+                log.open("ab") as output,
+                subprocess.Popen([program, settings], stderr=output, **self._as_user) as process,
+            ):
+                try:
+                    url = self.url().replace(f":{self.port}/", f":{port}/")
+                    _wait_until_served(url, process, log)
+                    yield port
+                finally:
+                    process.kill()
 
     def stop(self) -> None:
         """End it as a crash would: the next start recovers from its log."""
@@ -122,6 +160,23 @@ def serve(*, durable: bool = False) -> Iterator[Server]:
         server.create()
         server.start()
         yield server
+
+
+def _reserved_port() -> socket.socket:
+    """A bound socket keeps its port from others, also while the port's server is stopped."""
+    reservation = socket.socket()
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind(("127.0.0.1", 0))
+    return reservation
+
+
+def _wait_until_served(url: str, process: subprocess.Popen[Any], log: Path) -> None:
+    deadline = time.monotonic() + _START_SECONDS
+    while process.poll() is None and time.monotonic() < deadline:
+        with contextlib.suppress(psycopg.OperationalError), psycopg.connect(url):
+            return
+        time.sleep(0.02)
+    raise RuntimeError(f"the server has not started: {log.read_text()}")
 
 
 def _open_folder() -> str:

@@ -10,7 +10,7 @@ from tests.architecture.sources import Source, product_files, python_files, repo
 
 #: What users import. `logd.testing` is for their tests as well as for ours.
 PUBLIC = ["logd_client", "logd_client.aio", "logd_wire", "logd.testing"]
-PUBLIC += ["logd_client.sql", "logd_client.aio.sql"]
+PUBLIC += ["logd_client.sql", "logd_client.aio.sql", "logd_client.migrations"]
 
 #: Where loading starts; every module must be reached from here.
 ENTRIES = ["logd", "logd.__main__", "logd_client", "logd_client.aio", "logd_wire", "logd_proto"]
@@ -18,6 +18,7 @@ ENTRIES += ["logd_client.sql", "logd_client.aio.sql"]
 #: Django and OpenTelemetry load these by name.
 ENTRIES += ["logd_client.otel", "logd_client.django.apps"]
 ENTRIES += ["logd_client.django.management.commands.logd_worker"]
+ENTRIES += ["logd_client.django.migrations.0001_initial"]
 
 
 @pytest.mark.slow

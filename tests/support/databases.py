@@ -1,4 +1,4 @@
-"""Fixtures with real databases. Import `postgres` and `database_url` into a conftest.py."""
+"""Fixtures with real databases. Import them into a conftest.py."""
 
 import os
 
@@ -16,6 +16,17 @@ def postgres():
         pytest.skip(f"{launcher.MISSING}: ONLY SQLITE IS TESTED")
     with launcher.serve() as server:
         yield server
+
+
+@pytest.fixture
+def pooler(postgres):
+    """Turns a URL of `postgres.new_database()` into one through PgBouncer in transaction mode."""
+    if launcher.find_pooler() is None:
+        if os.environ.get("CI"):
+            pytest.fail(launcher.POOLER_MISSING)
+        pytest.skip(f"{launcher.POOLER_MISSING}: NO POOLER IS TESTED")
+    with postgres.pooler() as port:
+        yield lambda url: url.replace(f":{postgres.port}/", f":{port}/")
 
 
 @pytest.fixture(params=["sqlite", "postgres"])

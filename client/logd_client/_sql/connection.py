@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final
@@ -35,6 +35,11 @@ class Connection(Link):
         self._source, self._mode = source, mode
         self._thread: ThreadPoolExecutor | None = None
         self._opened_by = threading.get_ident()
+        #: Whether a pooler may give each transaction another session of the server.
+        self.is_pooled = False
+        #: Whether the pool must replace it, even if it is still open.
+        self.is_spent = False
+        self._begin = "BEGIN"
 
     async def open(self) -> None:
         source, mode = self._source, self._mode
@@ -51,6 +56,8 @@ class Connection(Link):
             await self.call(made.commit)
             if not self.is_sqlite:
                 await self.call(made.set_autocommit, True)
+                self.schema = source.schema
+                await self._look_for_pooler()
             elif await self.call(getattr, made, "autocommit", None) is False:
                 await self.call(setattr, made, "autocommit", True)
         except Exception as error:
@@ -70,6 +77,29 @@ class Connection(Link):
                 hint="return one of sqlite3 or psycopg; for asyncio use logd_client.aio.sql",
             )
         self.native, self.is_sqlite = made, driver != "psycopg"
+
+    async def _look_for_pooler(self) -> None:
+        """A pooler makes up the process id that a client gets at its login."""
+        native = self.native
+        threshold, native.prepare_threshold = native.prepare_threshold, None
+        same = await self.run(f"SELECT 1 WHERE pg_backend_pid() = {native.pgconn.backend_pid:d}")
+        self.is_pooled = not same.rows
+        if not self.is_pooled:
+            native.prepare_threshold = threshold
+
+    async def configure(self, settings: Sequence[str], channel: str | None) -> None:
+        """Apply `settings` of PostgreSQL, and listen on `channel`.
+
+        Behind a pooler other clients share the session. There the settings hold only inside
+        transactions, and the connection does not listen.
+        """
+        if self.is_pooled:
+            self._begin = "; SET LOCAL ".join(["BEGIN", *settings])
+            return
+        for setting in settings:
+            await self.run(f"SET {setting}")
+        if channel is not None:
+            await self.run(f"LISTEN {channel}")
 
     async def _in_thread(self, function: Callable[..., Any], /, *arguments: Any) -> Any:
         assert self._thread is not None
@@ -109,6 +139,7 @@ class Connection(Link):
             raise errors.refused(self._source.where, error) from error
 
     def raise_if_outage(self, error: Exception) -> None:
+        self.is_spent |= errors.ends_connection(error)
         if errors.is_outage(error) or self.is_broken:
             raise errors.unavailable(self._source.where, error) from error
 
@@ -120,7 +151,7 @@ class Connection(Link):
 
     async def begin(self) -> None:
         # A reader of SQLite that starts to write later would fail at once if another has written.
-        await self.run("BEGIN IMMEDIATE" if self.is_sqlite else "BEGIN")
+        await self.run("BEGIN IMMEDIATE" if self.is_sqlite else self._begin)
 
     def check_transaction(self, *, may_have_failed: bool = False) -> None:
         """Raise if the transaction is over, or a commit would only roll it back."""

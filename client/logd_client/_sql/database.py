@@ -11,6 +11,7 @@ from logd_wire.errors import ConfigError
 from logd_client._config import integer, number
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.pool import Pool
+from logd_client._sql.schemas import named_schema
 from logd_client._sql.sources import source_of
 
 C = TypeVar("C", bound=BaseCursor)
@@ -22,17 +23,29 @@ class BaseDatabase(Generic[C]):
     _cursor_type: type[C]
 
     def __init__(
-        self, url: str | Callable[[], Any], *, max_connections: int = 10, timeout: float = 30.0
+        self,
+        url: str | Callable[[], Any],
+        *,
+        max_connections: int = 10,
+        timeout: float = 30.0,
+        schema: str | None = None,
+        create_tables: bool = True,
     ) -> None:
         """`url` is `postgresql://…`, `sqlite:///path`, `sqlite://` for memory, or a function that
         returns a new connection.
 
         A transaction waits up to `timeout` seconds for a connection, and as long for SQLite's lock.
+        On PostgreSQL the tables of logd are in `schema`, or else in `LOGD_DATABASE_SCHEMA`, or else
+        on the search path. Without `create_tables`, a missing table is a DatabaseError.
         """
         mode = self._cursor_type._mode
         size = integer("max_connections", max_connections, 1, 10_000)
         seconds = min(number("timeout", timeout, 0.001), 86_400)
-        self._pool = Pool(source_of(url, seconds, is_async=mode.is_async), mode, size, seconds)
+        if not isinstance(create_tables, bool):
+            raise ConfigError(f"create_tables is {create_tables!r:.80}", hint="True or False")
+        source = source_of(url, seconds, is_async=mode.is_async)
+        source = source._replace(schema=named_schema(schema), creates_tables=create_tables)
+        self._pool = Pool(source, mode, size, seconds)
 
     @contextlib.asynccontextmanager
     async def _transaction(self) -> AsyncIterator[C]:

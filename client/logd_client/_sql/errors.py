@@ -15,8 +15,9 @@ _SQLITE_UNAVAILABLE: Final = frozenset(
         sqlite3.SQLITE_IOERR,
     }
 )
-#: SQLSTATE: connection lost, disk full, server stopping, idle too long, a standby after a failover.
-_POSTGRES_UNAVAILABLE: Final = ("08", "53100", "57P", "25P03", "25006")
+#: SQLSTATE: a write to a standby, as after a failover.
+_READ_ONLY: Final = "25006"
+_DISK_FULL: Final = "53100"
 #: SQLSTATE: serialization failure and deadlock.
 _CONFLICTS: Final = ("40001", "40P01")
 #: SQLSTATE: the server's limits on resources, on statements and on waiting for locks.
@@ -35,18 +36,34 @@ class CommitUnknownError(DatabaseUnavailableError, OutcomeUnknownError):
     """The connection broke during a commit, which may have taken effect."""
 
 
+class TablesMissingError(DatabaseError):
+    """Tables of logd are missing, and it may not create them."""
+
+
 def is_outage(error: BaseException) -> bool:
-    """Whether a driver's error is about the database as a whole, and not about one statement."""
+    """Whether an error on an open connection is about the whole database, and not one statement.
+
+    The error's class does not tell: drivers raise OperationalError for both.
+    """
     if isinstance(error, sqlite3.Error):
-        return getattr(error, "sqlite_errorcode", 0) & 0xFF in _SQLITE_UNAVAILABLE
-    if state := _state_of(error):
-        return state.startswith(_POSTGRES_UNAVAILABLE)
-    return any(kind.__name__ == "OperationalError" for kind in type(error).__mro__)
+        # ATTACH names the file that it cannot open.
+        is_of_attach = str(error).startswith("unable to open database: ")
+        code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+        return code in _SQLITE_UNAVAILABLE and not is_of_attach
+    return ends_connection(error) or _state_of(error) == _DISK_FULL
+
+
+def ends_connection(error: BaseException) -> bool:
+    """Whether only a new connection to PostgreSQL can do better."""
+    severity = _diagnostic(error, "severity_nonlocalized") or _diagnostic(error, "severity")
+    return severity in ("FATAL", "PANIC") or _state_of(error) == _READ_ONLY
 
 
 def is_conflict(error: BaseException) -> bool:
     """Whether the transaction has lost against another one, and may be done again."""
-    return _state_of(error) in _CONFLICTS
+    # A migration has changed the columns of a prepared statement. The rollback drops that.
+    is_outdated = _diagnostic(error, "source_function") == "RevalidateCachedQuery"
+    return is_outdated or _state_of(error) in _CONFLICTS
 
 
 def unavailable(where: str, error: BaseException) -> DatabaseUnavailableError:
@@ -59,12 +76,16 @@ def refused(where: str, error: BaseException) -> DatabaseError:
         return unavailable(where, error)
     return DatabaseError(
         f"database {where} has refused a statement of logd: {_words(error)}",
-        hint="logd needs to read and write its tables logd_*, and to create them if missing",
+        hint="logd needs to use the schema of its tables logd_*, and to read and write them",
     )
 
 
 def _state_of(error: BaseException) -> str:
     return str(getattr(error, "sqlstate", None) or "")
+
+
+def _diagnostic(error: BaseException, field: str) -> object:
+    return getattr(getattr(error, "diag", None), field, None)
 
 
 def _words(error: BaseException) -> str:

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from logd_wire.errors import ConfigError, TransactionStateError
 
-from logd_client._sql import tables
 from logd_client._sql.connection import IN_ERROR, IN_TRANSACTION
 from logd_client._sql.cursor import BaseCursor
+from logd_client._sql.joined_tables import find_tables
 from logd_client._sql.link import Link, Parameters, Result, driver_of
 from logd_client._sql.modes import BLOCKING, Call, Mode
 from logd_client._sql.pool import Pool
@@ -33,23 +33,8 @@ async def join(tx: object, mode: Mode, pool: Pool | None = None) -> Link:
     Raises ConfigError, or TransactionStateError if no transaction is open.
     """
     link = await _link_of(tx, mode)
-    if link.has_tables:
-        return link
-    if link.is_sqlite:
-        try:
-            # A transaction that reads first does not wait for a relay's lock: it fails.
-            await link.run("DELETE FROM logd_outbox WHERE 0")
-        except Exception as error:
-            if "no such table" not in str(error):
-                raise
-            await tables.create(link)
-    elif not await tables.exist(link):
-        if pool is not None:
-            # Created in `tx`, the tables would make other transactions wait until it ends.
-            async with pool.connection():
-                pass
-        if not await tables.exist(link):
-            await tables.create(link)
+    if not link.has_tables:
+        await find_tables(link, pool)
     return link
 
 

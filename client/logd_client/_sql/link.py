@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from logd_client._sql.modes import Call
+from logd_client._sql.schemas import qualified
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 
@@ -35,6 +36,8 @@ class Link:
         self.is_sqlite = is_sqlite
         #: Whether the tables of logd are known to exist.
         self.has_tables = False
+        #: Where they are; None: on the search path.
+        self.schema: str | None = None
 
     async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
         if parameters is None:
@@ -52,7 +55,7 @@ class Link:
 
     async def run(self, statement: str, *parameters: Any) -> Result:
         """Execute a statement of logd's own. Its rows are tuples, whatever the row factory."""
-        result = await self.execute(statement, parameters or None)
+        result = await self.execute(qualified(statement, self.schema), parameters or None)
         if result.rows and isinstance(result.rows[0], Mapping):
             return result._replace(rows=[tuple(row.values()) for row in result.rows])
         return result

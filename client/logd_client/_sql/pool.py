@@ -17,21 +17,30 @@ from logd_client._sql.sources import Source
 
 #: A forked child must neither use nor close these.
 _OF_PARENT: Final[list[Connection]] = []
+#: The schemas that the Databases of this process have named.
+NAMED_SCHEMAS: Final[set[str]] = set()
 
 
 class Pool:
     """Up to `size` connections, each lent to one caller at a time.
 
-    `setup` are statements for each new connection to PostgreSQL.
+    `settings` and `channel` are for `Connection.configure`.
     """
 
     def __init__(
-        self, source: Source, mode: Mode, size: int, timeout_s: float, setup: Sequence[str] = ()
+        self,
+        source: Source,
+        mode: Mode,
+        size: int,
+        timeout_s: float,
+        settings: Sequence[str] = (),
+        *,
+        channel: str | None = None,
     ) -> None:
         self.source, self.mode, self.timeout_s = source, mode, timeout_s
         # SQLite has one writer at a time, and its own waiting is not fair.
         self._size = 1 if source.path else size
-        self._setup = setup
+        self._settings, self._channel = settings, channel
         self._room = mode.semaphore(self._size)
         self._idle: list[Connection] = []
         #: The connections that are lent, and to whom.
@@ -39,6 +48,10 @@ class Pool:
         self.closed = False
         #: None until the database has answered for the first time.
         self.is_sqlite: bool | None = None
+        #: Whether the latest connection goes through a pooler.
+        self.is_pooled = False
+        if source.schema is not None:
+            NAMED_SCHEMAS.add(source.schema)
         _fork.watch(self)
 
     def forked(self) -> None:
@@ -139,19 +152,19 @@ class Pool:
             await connection.open()
             if not await tables.exist(connection):
                 await connection.begin()
-                await tables.create(connection)
+                await tables.create(connection, is_allowed=self.source.creates_tables)
                 await connection.commit()
-            for statement in self._setup:
-                await connection.run(statement)
+            await connection.configure(self._settings, self._channel)
         except BaseException:
             connection.close()
             raise
         connection.has_tables, self.is_sqlite = True, connection.is_sqlite
+        self.is_pooled = connection.is_pooled
         return connection
 
     def _give_back(self, connection: Connection, *, keep: bool = True) -> None:
         del self._lent[connection]
-        if keep:
+        if keep and not connection.is_spent:
             self._idle.append(connection)
         else:
             connection.close()

@@ -101,6 +101,7 @@ class Relay:
         lanes = [self._lane(name) for name in await self._store.waiting() if self._serves(name)]
         if time.monotonic() >= self._check_at_s:
             self._check_at_s = time.monotonic() + _CHECK_S
+            await self._store.tell_of_other_schemas()
             lanes = list(self._lanes.values())
         is_busy = False
         for lane in lanes:

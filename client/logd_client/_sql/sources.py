@@ -27,13 +27,16 @@ _POSTGRES_DEFAULTS: Final = {
 
 
 class Source(NamedTuple):
-    """How to connect to a database, and what messages call it."""
+    """How to connect to a database and find logd's tables, and what messages call it."""
 
     connect: Callable[[], Any]
     where: str
     #: Of a URL of SQLite.
     path: str | None = None
     is_function: bool = False
+    #: Of logd's tables in PostgreSQL; None: the search path decides.
+    schema: str | None = None
+    creates_tables: bool = True
 
 
 def source_of(target: object, timeout_s: float, *, is_async: bool) -> Source:

@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import LogdError
 
+from logd_client._sql import tables
+from logd_client._sql.joined_tables import SQLITE_ADVICE
 from logd_client._sql.pool import Pool
 from logd_client._sql.rows import CHANNEL, COLUMNS, Row
 
@@ -20,10 +22,14 @@ ROUND_BYTES: Final = 4 * 2**20
 _VACUUM_IDLE_ROWS: Final = 10_000
 _VACUUM_BUSY_ROWS: Final = 500_000
 #: The statistics of a table that is emptied all the time mislead the planner into sorting it.
-_RELAY_SETUP: Final = (
-    "SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off",
-    f"LISTEN {CHANNEL}",
+_RELAY_SETTINGS: Final = (
+    "enable_seqscan = off",
+    "enable_bitmapscan = off",
+    "enable_sort = off",
+    "jit = off",
 )
+#: Notifications do not pass a pooler, so a relay behind one looks so often.
+_POOLED_POLL_S: Final = 0.05
 #: One step in the index for each name.
 _WAITING: Final = """
     WITH RECURSIVE names(name) AS (
@@ -78,23 +84,32 @@ class Store:
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self._deleted = 0
+        self._note = ""
 
     async def for_relay(self) -> Store:
         """With PostgreSQL, a store with a connection of its own that listens."""
         pool = self.pool
         async with pool.transaction() as connection:
             if connection.is_sqlite:
+                logger.info(SQLITE_ADVICE)
                 return self
-        return Store(Pool(pool.source, pool.mode, 1, pool.timeout_s, _RELAY_SETUP))
+        return Store(
+            Pool(pool.source, pool.mode, 1, pool.timeout_s, _RELAY_SETTINGS, channel=CHANNEL)
+        )
 
     async def _read(self, statement: str, *parameters: Any) -> Sequence[Any]:
-        async with self.pool.connection() as connection:
+        # Behind a pooler only transactions have the relay's settings.
+        borrow = self.pool.transaction if self.pool.is_pooled else self.pool.connection
+        async with borrow() as connection:
             return (await connection.run(statement, *parameters)).rows
 
     # ---- for relays --------------------------------------------------------------------------
 
     async def heard(self, seconds: float) -> bool:
-        """Whether PostgreSQL tells of a new row within `seconds`."""
+        """Whether PostgreSQL may have a new row. It waits up to `seconds` for one."""
+        if self.pool.is_pooled:
+            await self.pool.mode.sleep(min(seconds, _POOLED_POLL_S))
+            return True
         async with self.pool.connection() as connection:
             news = connection.native.notifies(timeout=seconds, stop_after=1)
             try:
@@ -110,7 +125,17 @@ class Store:
         if self._deleted >= (_VACUUM_IDLE_ROWS if is_idle else _VACUUM_BUSY_ROWS):
             self._deleted = 0
             # For a role that does not own the table this only gives a notice.
-            await self._read("VACUUM (SKIP_LOCKED, TRUNCATE false) logd_outbox")
+            async with self.pool.connection() as connection:
+                await connection.run("VACUUM (SKIP_LOCKED, TRUNCATE false) logd_outbox")
+
+    async def tell_of_other_schemas(self) -> None:
+        """Log the outboxes that this relay does not see, whenever they have changed."""
+        async with self.pool.connection() as connection:
+            note = await tables.note_on_others(connection)
+            if note and note != self._note:
+                is_meant = await tables.has_own_search_path(connection)
+                logger.log(logging.INFO if is_meant else logging.WARNING, "%s", note)
+            self._note = note
 
     async def waiting(self) -> list[str]:
         """The outboxes that have rows to send."""
@@ -215,6 +240,10 @@ class Store:
             outbox,
         )
         return list(map(FailedRow._make, found))
+
+    async def note_on_other_schemas(self) -> str:
+        async with self.pool.connection() as connection:
+            return await tables.note_on_others(connection)
 
     async def retry(self, outbox: str | None) -> int:
         async with self.pool.transaction() as connection:

@@ -1,4 +1,4 @@
-"""The entry of `INSTALLED_APPS` that provides the command `logd_worker`."""
+"""The entry of `INSTALLED_APPS` that provides the command `logd_worker`, and the migration."""
 
 from __future__ import annotations
 

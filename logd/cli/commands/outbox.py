@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from logd.cli.exits import NotFound, UsageProblem
-from logd.cli.options import Command, group, invocation_of
+from logd.cli.options import Command, Format, group, invocation_of
 
 if TYPE_CHECKING:
     from logd_client.sql import Database
@@ -25,6 +27,15 @@ Url = Annotated[
 OneOutbox = Annotated[
     str | None,
     typer.Option("--outbox", metavar="NAME", help="Only this outbox; for jobs, queue:QUEUE."),
+]
+Schema = Annotated[
+    str | None,
+    typer.Option(
+        "--schema",
+        metavar="NAME",
+        help="The schema of the tables in PostgreSQL. "
+        "Default: LOGD_DATABASE_SCHEMA, or else the search path.",
+    ),
 ]
 
 _FAILED_SHOWN = 100
@@ -56,6 +67,7 @@ def relay(
             "--outbox", metavar="NAME", help="Only this outbox, and all jobs; may be repeated."
         ),
     ] = None,
+    schema: Schema = None,
 ) -> None:
     import logging
 
@@ -73,7 +85,7 @@ def relay(
     names = list(dict.fromkeys(map(checked_outbox, outboxes))) if outboxes else None
     with (
         stop_requests(20) as is_stopped,
-        Database(url) as db,
+        Database(url, schema=schema) as db,
         open_producer(invocation) as producer,
     ):
         if producer._options["transactional_id"] is not None and len(names or ()) != 1:
@@ -101,7 +113,7 @@ Examples:
 
 
 @app.command("status", cls=Command, help=STATUS_HELP)
-def status(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
+def status(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schema = None) -> None:
     import time
 
     from logd_client._sql.modes import finish
@@ -109,7 +121,8 @@ def status(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
 
     from logd.cli.terminal.output import emit
 
-    with _existing(ctx, url) as db:
+    backlog, failed = [], []
+    with _existing(ctx, url, schema) as db:
         backlog = finish(Store(db._pool).backlog(outbox))
         failed = finish(Store(db._pool).failed(outbox, _FAILED_SHOWN))
     rows = [(*each[:4], f"{max(0, time.time() - each.oldest_ms / 1000):.0f}s") for each in backlog]
@@ -135,13 +148,14 @@ Examples:
 
 
 @app.command("retry", cls=Command, help=RETRY_HELP)
-def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
+def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schema = None) -> None:
     from logd_client._sql.modes import finish
     from logd_client._sql.store import Store
 
     from logd.cli.terminal.output import emit
 
-    with _existing(ctx, url) as db:
+    count = 0
+    with _existing(ctx, url, schema) as db:
         count = finish(Store(db._pool).retry(outbox))
     emit(
         invocation_of(ctx),
@@ -151,6 +165,38 @@ def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None) -> None:
     )
 
 
+SQL_HELP = """Print the SQL that creates the tables of logd, for your own migrations.
+
+The statements leave existing tables alone. The command needs neither a database nor a cluster.
+
+\b
+Examples:
+  logd outbox sql postgresql --schema logd
+  logd outbox sql sqlite
+"""
+
+
+@app.command("sql", cls=Command, help=SQL_HELP)
+def sql(
+    ctx: typer.Context,
+    dialect: Annotated[
+        str, typer.Argument(metavar="DIALECT", help="postgresql or sqlite.")
+    ] = "postgresql",
+    schema: Schema = None,
+) -> None:
+    from logd_client.migrations import statements
+
+    from logd.cli.terminal.output import json_text, refuse_list_formats
+
+    invocation = invocation_of(ctx)
+    refuse_list_formats(invocation, "this command prints SQL, or JSON with -F json")
+    found = statements(dialect, schema)
+    if invocation.format is Format.JSON:
+        print(json_text({"statements": found}, indent=2))
+    else:
+        print("\n\n".join(f"{statement};" for statement in found))
+
+
 def _is_missing(db: Database) -> bool:
     import os
 
@@ -158,12 +204,24 @@ def _is_missing(db: Database) -> bool:
     return path is not None and not os.path.exists(path)
 
 
-def _existing(ctx: typer.Context, url: str) -> Database:
+@contextlib.contextmanager
+def _existing(ctx: typer.Context, url: str, schema: str | None) -> Iterator[Database]:
+    """The database, in which nothing is created. Missing tables end the block with a note."""
+    from logd_client._sql.errors import TablesMissingError
+    from logd_client._sql.modes import finish
+    from logd_client._sql.store import Store
     from logd_client.sql import Database
 
     from logd.cli.connection.connect import start_time_limit
 
     start_time_limit(invocation_of(ctx))
-    if _is_missing(db := Database(url)):
+    if _is_missing(db := Database(url, schema=schema, create_tables=False)):
         raise NotFound(f"database {db._pool.source.where} does not exist")
-    return db
+    with db:
+        try:
+            yield db
+            note = finish(Store(db._pool).note_on_other_schemas())
+        except TablesMissingError as error:
+            note = error.message
+    if note:
+        invocation_of(ctx).say(note)

@@ -3,7 +3,7 @@ from logd_client import Admin, Producer
 from logd_client.sql import Database
 
 from logd.testing import serve
-from tests.support.databases import database_url, postgres  # noqa: F401
+from tests.support.databases import database_url, pooler, postgres  # noqa: F401
 
 
 @pytest.fixture

@@ -1,0 +1,41 @@
+"""The schema of PostgreSQL that holds logd's tables, and how it gets into statements."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import Final
+
+from logd_wire.errors import ConfigError
+
+VARIABLE: Final = "LOGD_DATABASE_SCHEMA"
+HOW_TO_NAME: Final = f"Database(schema=...), --schema or {VARIABLE}"
+#: PostgreSQL cuts longer names short.
+_BYTES_MAX: Final = 63
+#: A name in quotes or after LISTEN is a channel, and one before a dot belongs to a column.
+_TABLE: Final = re.compile(r"(?<![\w'\".])(?<!LISTEN )(?<!NOTIFY )logd_\w+(?![\w.])")
+
+
+def named_schema(given: object = None) -> str | None:
+    """`given`, or else the environment's; None: the search path decides. Raises ConfigError."""
+    name = (os.environ.get(VARIABLE) or None) if given is None else given
+    if name is None:
+        return None
+    # Drivers and migration tools read % : $ and ? as placeholders, even between quotes.
+    if isinstance(name, str) and re.fullmatch(r"[\w-]+", name) and len(name.encode()) <= _BYTES_MAX:
+        return name
+    raise ConfigError(
+        f"{VARIABLE if given is None else 'the schema'} is {name!r:.80}",
+        hint=f"up to {_BYTES_MAX} bytes of letters, digits, _ and -, without quotes",
+    )
+
+
+def quoted(schema: str) -> str:
+    return '"' + schema.replace('"', '""') + '"'
+
+
+def qualified(statement: str, schema: str | None) -> str:
+    """A statement of logd's own, with `schema` before each of its tables."""
+    if schema is None:
+        return statement
+    return _TABLE.sub(lambda table: f"{quoted(schema)}.{table[0]}", statement)
