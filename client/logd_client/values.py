@@ -229,6 +229,8 @@ class QuorumInfo:
     certificate_end_ms: int | None = None
     #: The part of the last seconds in which its event loop was busy; None: it does not say.
     busy_share: float | None = None
+    #: How far its wall clock is ahead of the caller's; None: it does not say.
+    clock_ahead_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

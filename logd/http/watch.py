@@ -138,6 +138,7 @@ class NodeWatch:
             facts.free_bytes_min,
             round(tls.current.expires_s * 1000) if tls else None,
             self._node.shares.busy_share,
+            self.clock.wall_ms(),
         )
 
     async def snapshot(self) -> Snapshot:

@@ -80,6 +80,7 @@ class NodeCondition:
     free_bytes_min: int | None = None
     certificate_end_ms: int | None = None
     busy_share: float | None = None
+    wall_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

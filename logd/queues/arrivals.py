@@ -141,7 +141,7 @@ class _Batch(NamedTuple):
         schedules = self.state.schedules
         for offset, (name, digest, tick_after) in found.items():
             before = schedules.by_offset.get(schedules.names.get(name, -1))
-            since_ms = self.at_ms
+            since_ms = self.at_ms + schedules.calendar_offset_ms
             if before:
                 # A replacement loses no tick that is due, and repeats none. A new leader may find
                 # a record that is older than the last tick, or have a clock that is behind.

@@ -72,6 +72,14 @@ class JobDescription:
     ticks: int = 0
     cancelled: bool = False
 
+    def to_calendar(self, offset_ms: int) -> None:
+        """Turn the times of the clock of jobs into calendar times. A tick is one already."""
+        self.first_failure_ms = self.first_failure_ms and self.first_failure_ms + offset_ms
+        self.ended_ms = self.ended_ms and self.ended_ms + offset_ms
+        if self.due_ms and self.state is not JobState.SCHEDULED:
+            self.due_ms += offset_ms
+        self.history = tuple(each._replace(at_ms=each.at_ms + offset_ms) for each in self.history)
+
 
 def counts(queue: Queue) -> Counts:
     state = queue.state

@@ -71,6 +71,7 @@ class Queue(Changes):
     def lead(self, now_ms: int, wall_ms: int) -> None:
         """The log is replayed: each holder gets its whole timeout to attach."""
         self._arrived_ms = None
+        self.state.schedules.doubt_future_ticks(wall_ms)
         for session_id, holder in self.state.holders.items():
             timeout_ms = holder.timeout_ms
             self.sessions.add(Session(session_id, holder.attempt, timeout_ms, now_ms + timeout_ms))
@@ -345,7 +346,7 @@ class Queue(Changes):
     def owes(self, wall_ms: int) -> bool:
         """Whether something is to be moved, or a schedule's tick has come."""
         state = self.state
-        is_due = state.schedules.names and 0 < state.schedules.next_ms <= wall_ms
+        is_due = state.schedules.names and state.schedules.has_work(wall_ms)
         return bool(state.pending_dead_letters or state.forwards or is_due)
 
     def _next_expiry_ms(self) -> int:
@@ -379,8 +380,8 @@ class Queue(Changes):
             monotonic += self._limiter.deadlines_ms()
         wall = [state.timers.next_due_ms, state.throttled_until_ms or None]
         # A tick that has come is its forwarder's, which asks for the next turn.
-        if state.schedules.names and state.schedules.next_ms > wall_ms:
-            wall.append(state.schedules.next_ms)
+        if state.schedules.names and state.schedules.due_ms > wall_ms:
+            wall.append(state.schedules.due_ms)
         if state.expiries.offsets:
             wall.append(self._next_expiry_ms() or None)
         for _, ended, keep in self._kept():

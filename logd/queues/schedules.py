@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
+from typing import Final
+
+_SET_BACK_MS: Final = 1_000
+_LEADERS_APART_MS: Final = 3_600_000
 
 
 @dataclass(slots=True)
@@ -33,6 +37,20 @@ class Schedules:
         self._heap: list[tuple[int, int]] = []
         #: Those that this leader cannot run. That is not logged, so the next one tries again.
         self.suspended: set[int] = set()
+        #: Ticks are calendar times. This leader's calendar is so far ahead of the clock of jobs.
+        self.calendar_offset_ms = 0
+        #: Those whose next tick was computed before the calendar went back.
+        self.doubted: list[int] = []
+
+    def follow_calendar(self, offset_ms: int) -> None:
+        if offset_ms < self.calendar_offset_ms - _SET_BACK_MS:
+            self.doubted = list(self.by_offset)
+        self.calendar_offset_ms = offset_ms
+
+    def doubt_future_ticks(self, wall_ms: int) -> None:
+        """At a new leader: the calendar of an earlier one may have been far ahead."""
+        bound_ms = wall_ms + self.calendar_offset_ms + _LEADERS_APART_MS
+        self.doubted += [at for at, each in self.by_offset.items() if each.last_ms > bound_ms]
 
     def add(self, offset: int, schedule: Schedule) -> None:
         if schedule.name in self.names:
@@ -67,10 +85,19 @@ class Schedules:
             heappop(heap)
         return heap[0][0] if heap else 0
 
+    @property
+    def due_ms(self) -> int:
+        """The soonest tick by the clock of jobs; 0: none."""
+        next_ms = self.next_ms
+        return next_ms and max(next_ms - self.calendar_offset_ms, 1)
+
+    def has_work(self, wall_ms: int) -> bool:
+        return bool(self.doubted) or 0 < self.due_ms <= wall_ms
+
     def due(self, wall_ms: int, at_most: int) -> list[int]:
         """The schedules whose tick has come, soonest first."""
         found: list[tuple[int, int]] = []
-        while len(found) < at_most and 0 < self.next_ms <= wall_ms:
+        while len(found) < at_most and 0 < self.due_ms <= wall_ms:
             found.append(heappop(self._heap))
         for entry in found:
             heappush(self._heap, entry)

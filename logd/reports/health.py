@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 _NAMED_MAX = 20
 #: Twice the clients' default timeout, which ends the transaction of a dead producer by itself.
 _TRANSACTION_MS_MAX = 120_000
+_CLOCKS_APART_MS_MAX = 60_000
 TRANSACTION_OPEN = "transaction_open"
 
 
@@ -87,13 +88,20 @@ def cluster_health(
 
 def node_problems(node: QuorumInfo) -> Problems:
     """What a node contributes to the health of its cluster."""
+    problems = node.problems
+    if abs(ahead_ms := node.clock_ahead_ms or 0) > _CLOCKS_APART_MS_MAX:
+        words = (
+            f"its clock is {abs(ahead_ms) // 1000} s {'ahead of' if ahead_ms > 0 else 'behind'}"
+            " this machine's, and schedules tick by it; set both clocks by NTP"
+        )
+        problems = (*problems, ("clock_differs", words))
     if node.oldest_transaction_ms <= _TRANSACTION_MS_MAX:
-        return node.problems
+        return problems
     words = (
         f"a transaction has held readers back for {node.oldest_transaction_ms // 60_000} min; see"
         " `logd transaction list --open`, and docs/operations.md if that lacks it"
     )
-    return (*node.problems, (TRANSACTION_OPEN, words))
+    return (*problems, (TRANSACTION_OPEN, words))
 
 
 def is_hanging(transaction: TransactionInfo, now_ms: int) -> bool:

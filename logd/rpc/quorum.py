@@ -98,6 +98,7 @@ class QuorumHandlers:
             free_bytes_min=condition.free_bytes_min,
             certificate_end_ms=condition.certificate_end_ms,
             busy_share=condition.busy_share,
+            wall_ms=condition.wall_ms,
             oldest_transaction_ms=await self._cluster.oldest_transaction_ms(caller),
         )
 

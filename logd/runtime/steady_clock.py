@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import logging
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from logd.model.units import rough_duration
 from logd.runtime.ports import Clock
 from logd.storage import ClockGuard, Files, Moment, load_clock, store_clock
 
 _logger = logging.getLogger("logd.clock")
+
+#: A smaller change of the offset is no step: the clocks are read one after the other.
+_STEP_MS: Final = 250
 
 
 class _Span(NamedTuple):
@@ -30,12 +33,28 @@ class SteadyClock:
         self._guard = ClockGuard(
             wall_ms=clock.wall_ms(), boot_ms=boot.ms, boot_id=boot.boot_id, saved=load_clock(files)
         )
+        self._offset_ms = 0
         if self._guard.braked:
             self._report_brake()
 
     def wall_ms(self) -> int:
         """Return the wall-clock time without its jumps. Any thread."""
         return self._guard.steady_ms(self._clock.boot_time().ms)
+
+    def calendar_offset_ms(self) -> int:
+        """How far the wall clock is ahead of this one. Calendar times follow the wall clock."""
+        before_ms, wall_ms, after_ms = self.wall_ms(), self._clock.wall_ms(), self.wall_ms()
+        if not before_ms - _STEP_MS <= wall_ms - self._offset_ms <= after_ms + _STEP_MS:
+            step_ms, self._offset_ms = wall_ms - after_ms - self._offset_ms, wall_ms - after_ms
+            # Smaller steps also come from the guard, which leads this clock to the wall clock.
+            if abs(step_ms) >= 4 * _STEP_MS:
+                _logger.warning(
+                    "the wall clock was set %s by %s: schedules follow it, and delays and"
+                    " retention keep their lengths",
+                    "forward" if step_ms > 0 else "back",
+                    rough_duration(abs(step_ms)),
+                )
+        return self._offset_ms
 
     def trusted_since_ms(self) -> int:
         """Nothing counts as older than this; while the clocks are apart, nothing as old at all."""
@@ -46,6 +65,7 @@ class SteadyClock:
         guard = self._guard
         before, since = guard.braked, guard.trusted_since_ms
         guard.observe(self._clock.wall_ms(), self._clock.boot_time().ms)
+        self.calendar_offset_ms()
         if guard.braked and not before:
             self._report_brake()
         elif before and not guard.braked:

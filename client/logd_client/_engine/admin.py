@@ -359,7 +359,8 @@ class AdminEngine:
     async def describe_quorum(self, node_id: int | None = None) -> QuorumInfo:
         """One node's part in the quorum; None: of a node that answers."""
         request = admin_pb2.DescribeQuorumRequest()
-        return quorum_info(await self._read_at(node_id, methods.DESCRIBE_QUORUM, request))
+        answer = await self._read_at(node_id, methods.DESCRIBE_QUORUM, request)
+        return quorum_info(answer, self.clock.wall_ms())
 
     async def read_raft_log(
         self, start: int, max_entries: int, node_id: int | None = None

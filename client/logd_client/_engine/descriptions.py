@@ -190,7 +190,7 @@ def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
     )
 
 
-def quorum_info(answer: admin_pb2.DescribeQuorumResponse) -> QuorumInfo:
+def quorum_info(answer: admin_pb2.DescribeQuorumResponse, now_ms: int) -> QuorumInfo:
     return QuorumInfo(
         cluster_id=answer.cluster_id,
         node_id=answer.node_id,
@@ -224,6 +224,7 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse) -> QuorumInfo:
         free_bytes_min=answer.free_bytes_min if answer.HasField("free_bytes_min") else None,
         certificate_end_ms=answer.certificate_end_ms or None,
         busy_share=answer.busy_share if answer.HasField("busy_share") else None,
+        clock_ahead_ms=answer.wall_ms - now_ms if answer.wall_ms else None,
     )
 
 

@@ -406,7 +406,7 @@ class DescribeQuorumRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeQuorumResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "role", "term", "vote", "leader_id", "commit_index", "applied_index", "end_index", "snapshot_index", "snapshot_term", "voters", "progress", "problems", "oldest_transaction_ms", "free_bytes", "free_bytes_min", "certificate_end_ms", "busy_share")
+    __slots__ = ("cluster_id", "node_id", "role", "term", "vote", "leader_id", "commit_index", "applied_index", "end_index", "snapshot_index", "snapshot_term", "voters", "progress", "problems", "oldest_transaction_ms", "free_bytes", "free_bytes_min", "certificate_end_ms", "busy_share", "wall_ms")
     class ProblemsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -433,6 +433,7 @@ class DescribeQuorumResponse(_message.Message):
     FREE_BYTES_MIN_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_END_MS_FIELD_NUMBER: _ClassVar[int]
     BUSY_SHARE_FIELD_NUMBER: _ClassVar[int]
+    WALL_MS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: int
     role: QuorumRole
@@ -452,7 +453,8 @@ class DescribeQuorumResponse(_message.Message):
     free_bytes_min: int
     certificate_end_ms: int
     busy_share: float
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[QuorumRole, str]] = ..., term: _Optional[int] = ..., vote: _Optional[int] = ..., leader_id: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., end_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_term: _Optional[int] = ..., voters: _Optional[_Iterable[_Union[QuorumVoter, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[QuorumProgress, _Mapping]]] = ..., problems: _Optional[_Mapping[str, str]] = ..., oldest_transaction_ms: _Optional[int] = ..., free_bytes: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., certificate_end_ms: _Optional[int] = ..., busy_share: _Optional[float] = ...) -> None: ...
+    wall_ms: int
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[QuorumRole, str]] = ..., term: _Optional[int] = ..., vote: _Optional[int] = ..., leader_id: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., end_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_term: _Optional[int] = ..., voters: _Optional[_Iterable[_Union[QuorumVoter, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[QuorumProgress, _Mapping]]] = ..., problems: _Optional[_Mapping[str, str]] = ..., oldest_transaction_ms: _Optional[int] = ..., free_bytes: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., certificate_end_ms: _Optional[int] = ..., busy_share: _Optional[float] = ..., wall_ms: _Optional[int] = ...) -> None: ...
 
 class QuorumVoter(_message.Message):
     __slots__ = ("node_id", "directory_id", "address")

@@ -23,13 +23,13 @@ _TICKS_AT_ONCE: Final = 64
 class Drivers(Generic[D]):
     """Runs drivers, and ticks those that do not rest. `start` comes first.
 
-    `name` is that of their tasks. No driver rests while `serving` says no.
+    `name` is that of their tasks. No driver rests while `may_rest` says no.
     """
 
     def __init__(
-        self, name: str, clock: Clock, spawn: Spawn, serving: Callable[[], bool] = lambda: True
+        self, name: str, clock: Clock, spawn: Spawn, may_rest: Callable[[], bool] = lambda: True
     ) -> None:
-        self._serving = serving
+        self._may_rest = may_rest
         self._name = name
         self._clock = clock
         self._spawn = spawn
@@ -77,7 +77,7 @@ class Drivers(Generic[D]):
             late_ms = self._clock.monotonic_ms() + _PAUSE_MS_MAX
             await self._clock.sleep_ms(TICK_MS)
             now_ms = self._clock.monotonic_ms()
-            if self._all_are_stirred or now_ms > late_ms or not self._serving():
+            if self._all_are_stirred or now_ms > late_ms or not self._may_rest():
                 self._all_are_stirred = False
                 self._awake.update(dict.fromkeys(self.running))
             keys = list(self._awake)

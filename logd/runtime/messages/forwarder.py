@@ -102,7 +102,7 @@ class Forwarder:
 
     def _has_work(self, kind: Kind) -> bool:
         forwards = self._state.forwards
-        is_due = kind is Kind.TICK and 0 < self._state.schedules.next_ms <= self._wall_ms()
+        is_due = kind is Kind.TICK and self._state.schedules.has_work(self._wall_ms())
         return is_due or kind in forwards.owed or kind in forwards.moves
 
     async def _run(self, kind: Kind) -> None:
@@ -129,9 +129,12 @@ class Forwarder:
         """No tick is owed at this point, so none is overwritten."""
         self._dispatcher.check_writable()
         known = self._state.schedules
-        due = known.due(self._wall_ms(), FORWARDS_MAX)
+        doubted = known.doubted
+        some = doubted[-FORWARDS_MAX:]
+        due = sorted(known.by_offset.keys() & some) or known.due(self._wall_ms(), FORWARDS_MAX)
         records = await read_records(self._dispatcher, due) if due else {}
-        now_ms, ticks = self._wall_ms(), []
+        at_ms, ticks = self._wall_ms(), []
+        now_ms, led_ms = at_ms + known.calendar_offset_ms, self._led_ms + known.calendar_offset_ms
         async for offset, record in Pacer(self._relay.clock, TICKS_AT_ONCE).each(records.items()):
             if (schedule := known.by_offset.get(offset)) is None:
                 continue
@@ -139,14 +142,19 @@ class Forwarder:
                 if record is None:
                     raise InvalidRecordError("its record is unreadable")
                 timing = schedules.timing_of(Fields(record))
-                ticks.append(schedules.next_tick(offset, schedule, timing, self._led_ms, now_ms))
+                if 0 < schedule.next_ms <= now_ms:
+                    ticks.append(schedules.next_tick(offset, schedule, timing, led_ms, now_ms))
+                elif earlier := schedules.earlier_tick(offset, schedule, timing, now_ms):
+                    ticks.append(earlier)
             except InvalidRecordError as error:
                 name = self._partition.name
                 _logger.error("%s: schedule %a cannot tick here: %s", name, schedule.name, error)
                 known.suspended.add(offset)
+        # A large page may be read in part. The list is a new one if the calendar went back again.
+        doubted[-FORWARDS_MAX:] = [at for at in some if at in known.by_offset and at not in records]
         # A schedule may be replaced or removed between the steps.
         if ticks := [tick for tick in ticks if tick.offset in known.by_offset]:
-            self._dispatcher.queue.forward(Ticked(now_ms, tuple(ticks)))
+            self._dispatcher.queue.forward(Ticked(at_ms, tuple(ticks)))
 
     # --- records -----------------------------------------------------------------------------
 

@@ -66,8 +66,9 @@ class QueueCoordinator:
         self._image = image
         self._spawn = spawn
         self._drivers: Drivers[QueueDriver] = Drivers(
-            "queues", context.clock, spawn, self._context.serving
+            "queues", context.clock, spawn, self._may_rest
         )
+        self._calendar_offset_ms = 0
         self._stopped = self._is_behind = self._is_following = False
         self._load_listeners: list[LoadListener] = []
         self._intake = Intake(context.clock, spawn)
@@ -79,6 +80,12 @@ class QueueCoordinator:
             exists=lambda name: name in image().topic_ids,
             oldest_waiting_ms=self._oldest_waiting_ms,
         )
+
+    def _may_rest(self) -> bool:
+        """A resting queue would not notice that the node is fenced, or that its clock was set."""
+        before_ms = self._calendar_offset_ms
+        self._calendar_offset_ms = self._context.steady.calendar_offset_ms()
+        return self._context.serving() and before_ms == self._calendar_offset_ms
 
     def start(self) -> None:
         self._drivers.start()
@@ -232,7 +239,7 @@ class QueueCoordinator:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")
         elif has_many_schedules(records):
             admit({})
-            return check_schedules(records, options, place, self._context.steady.wall_ms)
+            return check_schedules(records, options, place, self._context.clock.wall_ms)
         else:
             options.roles = produced_roles(records, place, admit)
         return ()

@@ -155,6 +155,7 @@ class QueueDriver(Leadership[Dispatcher]):
             if not await self._read(partial(loading.replay, state), state.seen_end, end_offset):
                 return None
             queue = Queue(self.config, state)
+            state.schedules.follow_calendar(steady.calendar_offset_ms())
             early = self._early = list[_Written]()
             written_end = partition.view.written_end_offset
             catch_up = partial(loading.catch_up, queue, steady.wall_ms(), place=self._place)
@@ -227,6 +228,8 @@ class QueueDriver(Leadership[Dispatcher]):
         if self.partition.config.queue is not queue.config:
             queue.configure(self.config, self._context.clock.monotonic_ms())
         options = options or stored_options(batch, queue.config, self._place)
+        if options.roles and self._follow_calendar(queue) and self._machine is not None:
+            self._machine.wake()
         queue.arrive(appended.base_offset, options, self._context.steady.wall_ms())
 
     def _on_unloaded(self) -> None:
@@ -317,6 +320,8 @@ class QueueDriver(Leadership[Dispatcher]):
             return
         self.reader.tick()
         machine.tick()
+        if self._follow_calendar(machine.queue):
+            machine.wake()
         if machine.queue.state.flows.queues:
             self._notice_deleted_queues(machine)
         self._watch.changed(machine.queue)
@@ -328,6 +333,13 @@ class QueueDriver(Leadership[Dispatcher]):
                 self._checkpoint(machine, now_ms)
             except Exception as error:
                 self.on_failure(error)
+
+    def _follow_calendar(self, queue: Queue) -> bool:
+        """Whether the wall clock was set since the queue has heard of it."""
+        schedules, offset_ms = queue.state.schedules, self._context.steady.calendar_offset_ms()
+        before_ms = schedules.calendar_offset_ms
+        schedules.follow_calendar(offset_ms)
+        return before_ms != offset_ms
 
     def _notice_deleted_queues(self, dispatcher: Dispatcher) -> None:
         """Every change of the metadata causes a tick."""

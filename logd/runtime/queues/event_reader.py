@@ -92,6 +92,7 @@ class EventReader:
         view, end = partition.view, partition.high_watermark
         # Below it, the cleaner has left only some turns.
         whole_from = max(view.start_offset, partition.log.cleaning.state.first_dirty)
+        since_ms = since_ms and max(since_ms - self._state.schedules.calendar_offset_ms, 0)
         find = partial(event_scan.cursor_at, view, min(whole_from, end), end, since_ms)
         return await self._disk.read(find)
 
@@ -121,4 +122,10 @@ class EventReader:
         return found
 
     def _page(self, events: list[Found], cursor: EventCursor, end: int) -> EventPage:
-        return EventPage(events, cursor, cursor.offset >= end, self._dispatcher.clock.wall_ms())
+        if offset_ms := self._state.schedules.calendar_offset_ms:
+            events = [
+                each._replace(event=each.event._replace(at_ms=each.event.at_ms + offset_ms))
+                for each in events
+            ]
+        now_ms = self._dispatcher.clock.wall_ms() + offset_ms
+        return EventPage(events, cursor, cursor.offset >= end, now_ms)

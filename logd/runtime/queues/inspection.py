@@ -77,7 +77,7 @@ class Inspection:
         skip = min(skip, SKIPPED_AT_ONCE)
         found = listing.page(self._state, which, cursor, limit + 1, skip)
         jobs = await self._completed(list(found.values())[:limit], records=True)
-        return jobs, list(found)[len(jobs) - 1] if len(jobs) < len(found) else None
+        return self._dated(jobs), list(found)[len(jobs) - 1] if len(jobs) < len(found) else None
 
     async def schedule(self, name: bytes) -> list[JobDescription]:
         found = listing.schedule_named(self._state, name)
@@ -118,7 +118,7 @@ class Inspection:
             unreported.put_back({job.offset: reasons[job.offset] for job in jobs[len(page) :]})
         for job in page:
             job.state, job.reason = JobState.FAILED, reasons[job.offset]
-        return page
+        return self._dated(page)
 
     async def job(
         self, id_or_offset: bytes | int, *, traced: bool, until_end: bool = False
@@ -146,7 +146,7 @@ class Inspection:
             if job.history and (distance := state.duplicates.get(offset)):
                 detail = f"offset {offset - distance} has its id"
                 job.history = (JobEvent(job.history[0].at_ms, "deduplicated", detail),)
-        return job
+        return self._dated([job])[0]
 
     async def ended(self, offsets: Sequence[int], wait_ms: int) -> list[JobDescription]:
         """Wait until one of the jobs has ended; returns all that have."""
@@ -171,7 +171,13 @@ class Inspection:
             for job in gone.values():
                 job.state = _OUTCOMES.get(_last_decision(job), job.state)
                 job.history = ()
-        return _one_page(jobs)
+        return self._dated(_one_page(jobs))
+
+    def _dated(self, jobs: list[JobDescription]) -> list[JobDescription]:
+        if offset_ms := self._state.schedules.calendar_offset_ms:
+            for job in jobs:
+                job.to_calendar(offset_ms)
+        return jobs
 
     async def _completed(
         self, jobs: list[JobDescription], *, records: bool

@@ -155,6 +155,17 @@ def next_tick(offset: int, schedule: Schedule, timing: Timing, led_ms: int, now_
     return Tick(offset, tick_ms, 0 if is_last else timing.after(passed_ms))
 
 
+def earlier_tick(offset: int, schedule: Schedule, timing: Timing, now_ms: int) -> Tick | None:
+    """Move the next tick back with the calendar, if the schedule would stand still otherwise.
+
+    A daily job that ran ten minutes early does not run again. One of every minute goes on.
+    """
+    first_ms, last_ms = timing.after(now_ms), schedule.last_ms
+    repeats_little = first_ms == last_ms or first_ms < last_ms <= now_ms + LATE_MS
+    is_earlier = 0 < first_ms < schedule.next_ms
+    return Tick(offset, 0, first_ms) if is_earlier and not repeats_little else None
+
+
 def job_of_tick(schedule: Fields, tick_ms: int) -> WireRecord:
     name, tick = schedule.get("logd-id"), b"%d" % tick_ms
     added = ("logd-id", b"%s@%s" % (name, tick)), ("logd-schedule", name), ("logd-tick", tick)

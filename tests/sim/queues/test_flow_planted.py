@@ -79,7 +79,7 @@ BUGS = (
     Bug(
         "a tick that had a leader counts as missed",
         FORWARDER,
-        "timing, self._led_ms, now_ms",
+        "timing, led_ms, now_ms",
         "timing, now_ms, now_ms",
         "wrong-tick",
     ),
