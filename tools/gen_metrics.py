@@ -21,6 +21,8 @@ A node answers over HTTP on its admin port, `listeners.admin` (127.0.0.1:7180):
 | `/healthz`, `/livez` | 200 while the process responds. Restart the node if it does not. |
 | `/readyz` | 200 when the node can serve, else 503; the JSON body lists the `reasons`, \
 each with a `name` for programs and a `message` for people. Send clients elsewhere meanwhile. |
+| `/readyz?exclude=disk_full` | The same without that reason, for load balancers. Replicas fill \
+together, and clients must still connect to read and delete. `exclude` can be repeated. |
 | `/metrics` | The metrics below, in Prometheus's format, or OpenMetrics if `Accept` asks for it. |
 
 The port also answers during start and stop, so a long recovery does not look like a dead process.

@@ -39,7 +39,7 @@ spec:
           image: logd
           args:
             - console
-            - --host=0.0.0.0
+            - "--host=::"
             - --port=7188
             # Add one for each further name, such as that of an Ingress.
             - --allow-host=logd-console.$(NAMESPACE).svc

@@ -101,13 +101,13 @@ spec:
               value: 1@logd-1.$(DOMAIN):7172,2@logd-2.$(DOMAIN):7172,3@logd-3.$(DOMAIN):7172
             # The volume's root belongs to root, and may hold lost+found.
             - {name: LOGD__NODE__DATA_DIR, value: /var/lib/logd/data}
-            - {name: LOGD__LISTENERS__GRPC, value: "0.0.0.0:7171"}
+            - {name: LOGD__LISTENERS__GRPC, value: "[::]:7171"}
             - {name: LOGD__LISTENERS__ADVERTISED, value: "$(POD).$(DOMAIN):7171"}
-            - {name: LOGD__LISTENERS__PEER, value: "0.0.0.0:7172"}
-            - {name: LOGD__LISTENERS__ADMIN, value: "0.0.0.0:7180"}
-            - {name: LOGD__LISTENERS__KAFKA, value: "0.0.0.0:9092"}
+            - {name: LOGD__LISTENERS__PEER, value: "[::]:7172"}
+            - {name: LOGD__LISTENERS__ADMIN, value: "[::]:7180"}
+            - {name: LOGD__LISTENERS__KAFKA, value: "[::]:9092"}
             - {name: LOGD__LISTENERS__KAFKA_ADVERTISED, value: "$(POD).$(DOMAIN):9092"}
-            - {name: LOGD__LISTENERS__AMQP, value: "0.0.0.0:5671"}
+            - {name: LOGD__LISTENERS__AMQP, value: "[::]:5671"}
             - {name: LOGD__TLS__LISTENERS, value: "grpc,peer,admin,kafka,amqp"}
             - {name: LOGD__TLS__CERT, value: /etc/logd/logd.pem}
             - {name: LOGD__TLS__KEY, value: /etc/logd/logd.key}
@@ -131,8 +131,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Disks fill together, and somebody must connect to make room.
           readinessProbe:
-            httpGet: {scheme: HTTPS, port: admin, path: /readyz}
+            httpGet: {scheme: HTTPS, port: admin, path: "/readyz?exclude=disk_full"}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2

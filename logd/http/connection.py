@@ -199,13 +199,15 @@ class HttpConnection:
 def _request_of(event: h11.Request, origin: Origin) -> Request:
     headers = {name: value.decode("latin-1") for name, value in event.headers}
     accept = b",".join(value for name, value in event.headers if name == b"accept")
+    path, _, query = event.target.decode("ascii").partition("?")
     return Request(
         event.method.decode("ascii"),
-        event.target.partition(b"?")[0].decode("ascii"),
+        path,
         accept.decode("latin-1"),
         headers.get(b"host", ""),
         headers.get(b"authorization"),
         origin,
+        query,
     )
 
 

@@ -1,7 +1,7 @@
 """What the admin port answers.
 
 /healthz  /livez    200 while the process answers at all
-/readyz             200, or 503 with the reasons
+/readyz             200, or 503 with the reasons; `?exclude=NAME` leaves one out
 /metrics            for Prometheus
 """
 
@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
+from urllib.parse import parse_qs
 
 from logd.http.exposition import process_metrics, render
 from logd.http.guard import Guard
@@ -62,8 +63,9 @@ class Endpoints:
     async def _alive(self, _request: Request) -> Response:
         return json_response(200, {"status": "alive"})
 
-    async def _ready(self, _request: Request) -> Response:
-        reasons = await self._watch.reasons()
+    async def _ready(self, request: Request) -> Response:
+        excluded = parse_qs(request.query).get("exclude", [])
+        reasons = [each for each in await self._watch.reasons() if each.name not in excluded]
         if self._guard.hides_details:
             reasons = [reason._replace(message="") for reason in reasons]
         document = {"ready": not reasons, "reasons": [reason._asdict() for reason in reasons]}

@@ -21,6 +21,7 @@ class Request(NamedTuple):
     host: str = ""
     authorization: str | None = None
     origin: Origin = Origin("")
+    query: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,8 @@ from logd_wire.errors import (
     ConfigError,
 )
 
+from logd.node.sockets import socket_for
+
 _logger = logging.getLogger("logd.node")
 
 #: Without a file descriptor for one more connection, the next attempt is so much later.
@@ -95,8 +97,8 @@ class Acceptor:
 async def _bind(host: str, port: int, backlog: int) -> socket.socket:
     loop = asyncio.get_running_loop()
     found = await loop.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM)
-    family, kind, protocol, _, address = found[0]
-    return listen_on(socket.socket(family, kind, protocol), address, backlog)
+    family, _, _, _, place = found[0]
+    return listen_on(*socket_for(family, place), backlog)
 
 
 def listen_on(

@@ -11,7 +11,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from logd_wire.errors import ConfigError
 
@@ -99,11 +99,12 @@ class Reserved:
     def _bind(self, address: str, *, listen: bool) -> socket.socket:
         port = int(address.rpartition(":")[2])
         # IPv4 first, for a name that has both.
-        family, kind, _, _, place = min(
+        family, _, _, _, place = min(
             socket.getaddrinfo(host_of(address).encode(), port, type=socket.SOCK_STREAM),
             key=lambda found: found[0],
         )
-        bound = self._held.enter_context(socket.socket(family, kind))
+        bound, place = socket_for(family, place)
+        self._held.enter_context(bound)
         bound.setblocking(False)
         # Connections that have ended do not hold the port.
         bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -111,6 +112,17 @@ class Reserved:
         if listen:
             bound.listen(_BACKLOG)
         return bound
+
+
+def socket_for(family: int, place: tuple[Any, ...]) -> tuple[socket.socket, tuple[Any, ...]]:
+    """A new socket, and where to bind it. `::` is both families, or IPv4 where that is all."""
+    if place[0] != "::":
+        return socket.socket(family), place
+    if not socket.has_dualstack_ipv6():
+        return socket.socket(), ("0.0.0.0", place[1])
+    made = socket.socket(family)
+    made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    return made, place
 
 
 @contextmanager

@@ -150,7 +150,7 @@ def _reachable(address: str) -> tuple[str, int]:
     host = host.strip("[]")
     if not host or not port.isascii() or not port.isdigit() or not 0 < int(port) < 2**16:
         raise UsageProblem(f"--admin: {address!a} is no host:port to connect to")
-    return {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host), int(port)
+    return "127.0.0.1" if host in ("0.0.0.0", "::") else host, int(port)
 
 
 def report(

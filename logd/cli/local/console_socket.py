@@ -23,6 +23,8 @@ Say = Callable[[str], None]
 
 def listen(host: str, port: int) -> socket.socket:
     """A socket that takes connections. Raises OSError."""
+    if host == "::" and not socket.has_dualstack_ipv6():
+        host = "0.0.0.0"
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     listener = socket.create_server((host, port), family=family, dualstack_ipv6=host == "::")
     # Connections inherit it. Without it the body of each answer waits for an acknowledgement.

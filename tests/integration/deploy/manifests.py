@@ -107,7 +107,7 @@ class Pod:
         return re.sub(r"\$\((\w+)\)", lambda found: self.variables[found[1]], text)
 
     def _local(self, text):
-        text = self.machine.local(text.replace("0.0.0.0", self.address))
+        text = self.machine.local(re.sub(r"0\.0\.0\.0|\[::\]|(?<==)::$", self.address, text))
         text = re.sub(r"(?<=--port=)\d+", lambda at: str(self.machine.ports[int(at[0])]), text)
         return re.sub(r"/(etc|var/lib)/logd", lambda at: f"{self.folder}{at[0]}", text)
 

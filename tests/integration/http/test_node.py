@@ -334,6 +334,7 @@ async def test_a_disk_that_is_full_silent_or_stuck_is_no_ready_node(tmp_path: Pa
         tell = files.free_bytes
         files.free_bytes = lambda: 1_000
         assert await reasons(node) == ["disk_full"]
+        assert (await get(node, "/readyz?exclude=fenced&exclude=disk_full")).status == 200
         assert value(await scrape(node), "logd_node_up") == 0
         assert value(await scrape(node), "logd_disk_free_bytes") == 1_000
 
@@ -342,6 +343,7 @@ async def test_a_disk_that_is_full_silent_or_stuck_is_no_ready_node(tmp_path: Pa
 
         files.free_bytes = fail
         assert await reasons(node) == ["disk_silent"]
+        assert (await get(node, "/readyz?exclude=disk_full")).status == 503
         assert value(await scrape(node), "logd_node_up") == 0
         files.free_bytes = tell
         assert await reasons(node) == []
