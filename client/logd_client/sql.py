@@ -22,6 +22,7 @@ from logd_client._core.job_policy import Duration
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.errors import CommitUnknownError, DatabaseError, DatabaseUnavailableError
+from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
 from logd_client._sql.modes import BLOCKING, finish
@@ -29,6 +30,7 @@ from logd_client._sql.offsets import Offsets
 from logd_client._sql.outbox import BaseOutbox
 from logd_client._sql.rows import record_row
 from logd_client._sql.store import FailedRow
+from logd_client._sql.unsent import UnsentRow, read
 from logd_client.producer import Producer
 from logd_client.values import HeadersLike, TopicPartition
 
@@ -40,7 +42,9 @@ __all__ = [
     "DatabaseUnavailableError",
     "FailedRow",
     "Outbox",
+    "UnsentRow",
     "idempotent",
+    "unsent",
 ]
 
 R = TypeVar("R")
@@ -159,6 +163,15 @@ def idempotent(
     return lambda function: Once(database, function, key, name, keep).wrapper()
 
 
+def unsent(tx: object, database: Database | None = None) -> list[UnsentRow]:
+    """For tests: the records and jobs of all outboxes, in order, as the open `tx` sees them.
+
+    Pass `database` if it names a schema.
+    """
+    pool = None if database is None else checked_database(database, Database)._pool
+    return finish(read(finish(join(tx, BLOCKING, pool))))
+
+
 class Outbox(BaseOutbox):
     """Records that are stored with the application's rows, and that a relay sends in order."""
 
@@ -177,7 +190,7 @@ class Outbox(BaseOutbox):
     ) -> str:
         """Store a record in the open transaction `tx`, and return its header `logd-id`.
 
-        `tx` is a Cursor, or belongs to sqlite3, psycopg, SQLAlchemy or Django. A key or value that
+        `tx` is a Cursor, or belongs to a driver, to SQLAlchemy or to Django. A key or value that
         is neither bytes nor str becomes JSON. Raises TransactionStateError if `tx` is not open.
         """
         return finish(self._add(tx, record_row(topic, value, key, headers, partition)))

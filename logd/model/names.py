@@ -2,29 +2,27 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
-from logd_wire.errors import InvalidGroupError, InvalidRequestError, InvalidTopicNameError
-from logd_wire.limits import GROUP_ID_BYTES_MAX, NAME_CHARACTERS_MAX, TOPIC_NAME_CHARACTERS_MAX
+from logd_wire import names
+from logd_wire.errors import InvalidGroupError, InvalidRequestError
+from logd_wire.limits import GROUP_ID_BYTES_MAX, NAME_CHARACTERS_MAX
+from logd_wire.names import shown
 
 from logd.model.ids import TopicId
 
-_NAME: Final = re.compile(r"[a-zA-Z0-9._-]+", re.ASCII)
+GROUP_TOPIC: Final = names.GROUP_TOPIC
+RESTORE_TOPIC: Final = names.RESTORE_TOPIC
+INTERNAL_TOPICS: Final = names.INTERNAL_TOPICS
+check_topic_name: Final = names.check_topic_name
 #: Topics of the system itself begin so. Users' topics may too.
 INTERNAL_PREFIX: Final = "__"
-#: What consumer groups keep: members, assignments, committed offsets.
-GROUP_TOPIC: Final = "__consumer_offsets"
 #: The state of each transactional id.
 TRANSACTION_TOPIC: Final = "__transaction_state"
 #: Its id in every cluster. A user's topic of that name, from an earlier release, has another one.
 TRANSACTION_TOPIC_ID: Final = TopicId(b"logd.txn.state\0\1")
-#: Exists while a backup is being restored.
-RESTORE_TOPIC: Final = "__restore"
-INTERNAL_TOPICS: Final = (GROUP_TOPIC, RESTORE_TOPIC)
 TRANSACTIONAL_ID_BYTES_MAX: Final = GROUP_ID_BYTES_MAX
 _AMQP_NAME_BYTES_MAX: Final = 255
-_RULE: Final = f"use 1 to {TOPIC_NAME_CHARACTERS_MAX} characters of a-z A-Z 0-9 . _ -"
 
 
 def is_internal(name: str, topic_id: bytes | None = None) -> bool:
@@ -32,27 +30,11 @@ def is_internal(name: str, topic_id: bytes | None = None) -> bool:
     return name in INTERNAL_TOPICS or topic_id == TRANSACTION_TOPIC_ID
 
 
-def check_topic_name(name: str) -> None:
-    """Raise InvalidTopicNameError unless a user may name a topic so."""
-    if not name:
-        raise InvalidTopicNameError("a topic name is empty", hint=_RULE)
-    if len(name) > TOPIC_NAME_CHARACTERS_MAX:
-        raise InvalidTopicNameError(
-            f"topic name {_shown(name)} has {len(name)} characters", hint=_RULE
-        )
-    if name in {".", ".."} or _NAME.fullmatch(name) is None:
-        raise InvalidTopicNameError(f"{_shown(name)} cannot name a topic", hint=_RULE)
-    if is_internal(name):
-        raise InvalidTopicNameError(
-            f"topic name {_shown(name)} is reserved for the system itself", hint="choose another"
-        )
-
-
 def check_not_internal(name: str, topic_id: bytes | None, what: str) -> None:
     """Raise InvalidRequestError for a topic of the system itself; `what` is not done to it."""
     if is_internal(name, topic_id):
         raise InvalidRequestError(
-            f"topic {_shown(name)} is the system's own and cannot be {what}",
+            f"topic {shown(name)} is the system's own and cannot be {what}",
             hint="only the nodes write and shape it; it can be described and consumed",
         )
 
@@ -88,7 +70,7 @@ def check_amqp_name(name: str) -> str:
     """Return the name of a queue or an exchange, which may be empty; raises InvalidRequestError."""
     if not name.isprintable() or len(name.encode()) > _AMQP_NAME_BYTES_MAX:
         raise InvalidRequestError(
-            f"{_shown(name)} is not a valid name",
+            f"{shown(name)} is not a valid name",
             hint=f"use at most {_AMQP_NAME_BYTES_MAX} bytes of printable UTF-8",
         )
     return name
@@ -100,8 +82,3 @@ def collision_key(name: str) -> str:
     They would fall together where a name becomes part of a metric's name.
     """
     return name.replace(".", "_")
-
-
-def _shown(name: str) -> str:
-    """Return the name for a message: escaped, and cut when long."""
-    return ascii(name if len(name) <= 64 else name[:61] + "...")

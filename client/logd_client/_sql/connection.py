@@ -30,6 +30,8 @@ class Connection(Link):
     For asyncio a blocking driver gets a thread of its own.
     """
 
+    _prepare = None
+
     def __init__(self, source: Source, mode: Mode) -> None:
         super().__init__(None, mode.call, is_sqlite=False)
         self._source, self._mode = source, mode

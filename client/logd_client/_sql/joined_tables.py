@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
-from typing import Final
+from typing import Any, Final
 
 from logd_wire.errors import ConfigError
 
@@ -23,13 +23,13 @@ SQLITE_ADVICE: Final = (
 
 
 async def find_tables(link: Link, pool: Pool | None) -> None:
-    """`pool` is of the same database; a job has none. Raises DatabaseError."""
+    """A job has no `pool`. Under a test runner it is of another database. Raises DatabaseError."""
     if link.is_sqlite:
         exist = await _exist_in_sqlite(link)
     else:
-        link.schema = await _schema_of_job(link) if pool is None else pool.source.schema
+        link.schema = await schema_of_job(link) if pool is None else pool.source.schema
         exist = await tables.exist(link)
-        if not exist and pool is not None:
+        if not exist and pool is not None and pool.source.is_at(*_address(link.native)):
             # Created by `link`, the tables would make other transactions wait until its own ends.
             async with pool.connection():
                 exist = await tables.exist(link)
@@ -37,7 +37,22 @@ async def find_tables(link: Link, pool: Pool | None) -> None:
         await tables.create(link, is_allowed=pool is None or pool.source.creates_tables)
 
 
-async def _schema_of_job(link: Link) -> str | None:
+def _address(native: Any) -> tuple[str | None, int | None, str | None]:
+    """The host, port and database of a connection to PostgreSQL."""
+    match driver_of(native):
+        case "sqlalchemy":
+            url = native.engine.url
+            return url.host, url.port, url.database
+        case "asyncpg":
+            host, port = native._addr if isinstance(native._addr, tuple) else (native._addr, None)
+            return host, port, native._params.database
+        case "django":
+            return _address(native.connection)
+        case _:
+            return native.info.host, native.info.port, native.info.dbname
+
+
+async def schema_of_job(link: Link) -> str | None:
     """The environment's, or else the one that a Database has named. A connection that finds the
     tables by a search path of its own keeps those."""
     if (schema := named_schema()) or not NAMED_SCHEMAS:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import re
+import sys
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, Final, NamedTuple
 
 from logd_client._sql.modes import Call
@@ -16,6 +18,13 @@ Parameters = Sequence[Any] | Mapping[str, Any]
 _TOKENS: Final = re.compile(
     r"""('[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/)|%%|%(?:\((\w+)\))?s""", re.DOTALL
 )
+_DRIVERS: Final = ("sqlite3", "aiosqlite", "psycopg", "psycopg2", "asyncpg", "sqlalchemy", "django")
+
+
+class _OwnStatement(str):
+    """A statement of logd, to which a connection's factories of rows and cursors do not apply."""
+
+    __slots__ = ()
 
 
 class Result(NamedTuple):
@@ -30,6 +39,9 @@ class Result(NamedTuple):
 class Link:
     """A connection of sqlite3, aiosqlite or psycopg, with `%s` as the placeholder of each."""
 
+    #: psycopg's `prepare` for logd's statements. The application may have connected to a pooler.
+    _prepare: bool | None = False
+
     def __init__(self, native: Any, call: Call, *, is_sqlite: bool) -> None:
         self.native = native
         self.call = call
@@ -40,13 +52,28 @@ class Link:
         self.schema: str | None = None
 
     async def execute(self, statement: Any, parameters: Parameters | None = None) -> Result:
-        if parameters is None:
+        if isinstance(statement, _OwnStatement):
+            cursor = await self._execute_own(str(statement), parameters)
+        elif parameters is None:
             cursor = await self.call(self.native.execute, statement)
         else:
             cursor = await self.call(self.native.execute, self._spelled(statement), parameters)
         description = cursor.description
         rows = await self.call(cursor.fetchall) if description else ()
         return Result(rows, cursor.rowcount, description, getattr(cursor, "lastrowid", None))
+
+    async def _execute_own(self, statement: str, parameters: Parameters | None) -> Any:
+        if self.is_sqlite:
+            spelled = _for_sqlite(statement) if parameters else statement
+            cursor = await self.call(self.native.execute, spelled, parameters or ())
+            cursor.row_factory = None
+            return cursor
+        psycopg = sys.modules["psycopg"]
+        cursor = self.native.cursor(row_factory=psycopg.rows.tuple_row)
+        if parameters and isinstance(cursor, psycopg.RawCursor | psycopg.AsyncRawCursor):
+            statement = numbered(statement, "$")
+        await self.call(partial(cursor.execute, prepare=self._prepare), statement, parameters)
+        return cursor
 
     async def execute_many(self, statement: Any, rows: Iterable[Parameters]) -> Result:
         cursor = await self.call(self.native.cursor)
@@ -55,10 +82,8 @@ class Link:
 
     async def run(self, statement: str, *parameters: Any) -> Result:
         """Execute a statement of logd's own. Its rows are tuples, whatever the row factory."""
-        result = await self.execute(qualified(statement, self.schema), parameters or None)
-        if result.rows and isinstance(result.rows[0], Mapping):
-            return result._replace(rows=[tuple(row.values()) for row in result.rows])
-        return result
+        own = _OwnStatement(qualified(statement, self.schema))
+        return await self.execute(own, parameters or None)
 
     @contextlib.asynccontextmanager
     async def savepoint(self) -> AsyncIterator[None]:
@@ -81,9 +106,15 @@ def driver_of(value: object) -> str:
     """The package of a known driver or framework that `value` is from; empty: of none."""
     for kind in type(value).__mro__:
         package = kind.__module__.partition(".")[0]
-        if package in ("sqlite3", "aiosqlite", "psycopg", "sqlalchemy", "django"):
+        if package in _DRIVERS:
             return package
     return ""
+
+
+def numbered(statement: str, prefix: str) -> str:
+    """A statement of logd with placeholders such as `$1` and `$2`."""
+    numbers = itertools.count(1)
+    return re.sub("%s", lambda _: f"{prefix}{next(numbers)}", str(statement))
 
 
 @lru_cache(maxsize=512)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import time
 import uuid
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from logd_wire import Headers
 from logd_wire.errors import ConfigError, InvalidRecordError, RecordTooLargeError
@@ -16,14 +17,18 @@ from logd_wire.limits import (
     PARTITIONS_PER_TOPIC_MAX,
     RECORD_BYTES_MAX,
 )
+from logd_wire.names import check_topic_name
 
 from logd_client._config import integer
 from logd_client._core import job_format
+from logd_client._core.job_types import ANY, NEVER, Codecs
 from logd_client._engine.envelope import Envelope, Outgoing
 from logd_client._engine.queue_setup import Declaration
+from logd_client._sql.alchemy import AlchemyLink
+from logd_client._sql.connection import Connection
 from logd_client._sql.link import Link
 from logd_client._sql.tables import checked_name
-from logd_client.serializers import json_serializer, serialized, wire_headers
+from logd_client.serializers import serialized, wire_headers
 from logd_client.values import HeadersLike
 
 #: The jobs of a queue are in the outbox that is named by this and the queue.
@@ -33,7 +38,15 @@ COLUMNS: Final = "topic, partition, key, value, headers, job, created_ms"
 _INSERT: Final = (
     f"INSERT INTO logd_outbox (outbox, size, {COLUMNS}) VALUES ({', '.join(['%s'] * 9)})"
 )
-_INSERT_AND_NOTIFY: Final = f"WITH added AS ({_INSERT}) SELECT 1 FROM pg_notify('{CHANNEL}', '')"
+_SETTING: Final = "CAST(nullif(current_setting('logd.notify', true), '') AS boolean)"
+#: Whether joined transactions notify the relay. PostgreSQL cannot prepare one that has, and nothing
+#: tells beforehand whether the application will commit in two phases.
+NOTIFIES: Final = f"coalesce({_SETTING}, current_setting('max_prepared_transactions') = '0')"
+_OWN_NOTIFIES: Final = f"coalesce({_SETTING}, true)"
+_INSERT_AND_NOTIFY: Final = (
+    f"WITH added AS ({_INSERT} RETURNING {{id}}) "
+    f"SELECT *, CASE WHEN {{notifies}} THEN pg_notify('{CHANNEL}', '') IS NULL END FROM added"
+)
 
 
 class Row(NamedTuple):
@@ -66,15 +79,13 @@ def record_row(
     topic: str, value: object, key: object, headers: HeadersLike | None, partition: int | None
 ) -> tuple[str, Row]:
     """A record's id and row. Raises LogdError for what no topic would take."""
-    checked_name("the topic", topic)
+    check_topic_name(checked_name("the topic", topic))
     if partition is not None:
         integer("partition", partition, 0, PARTITIONS_PER_TOPIC_MAX - 1)
     own = wire_headers(headers or ())
     if not (record_id := dict(own).get(job_format.ID)):
         record_id = uuid.uuid4().hex.encode()
         own = (*own, (job_format.ID, record_id))
-    if isinstance(key, uuid.UUID):
-        key = str(key)
     row = _row(topic, _bytes_of("key", key), _bytes_of("value", value), own)
     return record_id.decode(errors="replace"), row._replace(partition=partition)
 
@@ -97,7 +108,16 @@ def job_row(job: Outgoing) -> Row:
 
 async def insert(link: Link, outbox: str, row: Row) -> None:
     size = len(row.key or b"") + len(row.value or b"") + len(row.headers) + len(row.job or "")
-    await link.run(_INSERT if link.is_sqlite else _INSERT_AND_NOTIFY, outbox, size, *row[1:])
+    values = (outbox, size, *row[1:])
+    if link.is_sqlite:
+        await link.run(_INSERT, *values)
+    elif isinstance(link, AlchemyLink) and (session := await link.unflushed_session()):
+        added = await link.run(_INSERT_AND_NOTIFY.format(id="id", notifies=NOTIFIES), *values)
+        link.renumber_after_flush(session, outbox, added.rows[0][0])
+    else:
+        # Returning the id would take the privilege to read the table.
+        notifies = _OWN_NOTIFIES if isinstance(link, Connection) else NOTIFIES
+        await link.run(_INSERT_AND_NOTIFY.format(id="0", notifies=notifies), *values)
 
 
 def checked_outbox(name: object) -> str:
@@ -130,7 +150,33 @@ def _bytes_of(what: str, value: object) -> bytes | None:
         return value
     if isinstance(value, bytearray | memoryview):
         return bytes(value)
-    return serialized(what, str.encode if isinstance(value, str) else json_serializer, value)
+    if isinstance(value, str):
+        return serialized(what, str.encode, value)
+    return serialized(what, _key_text if what == "key" else _json, value)
+
+
+def _key_text(key: object) -> bytes:
+    """A key that is a string in JSON, such as a UUID, has no quotes: it equals the `str` of it."""
+    data = _json(key)
+    return str(json.loads(data)).encode() if data.startswith(b'"') else data
+
+
+def _json(value: object) -> bytes:
+    text = json.dumps(
+        value, separators=(",", ":"), ensure_ascii=False, allow_nan=False, default=_plain
+    )
+    return text.encode()
+
+
+def _plain(value: object) -> object:
+    """What JSON has no type for is written as it is in the arguments of a task."""
+    if dataclasses.is_dataclass(type(value)):
+        return {it.name: getattr(value, it.name) for it in dataclasses.fields(cast("Any", value))}
+    # A driver may return a subclass, as asyncpg does for UUID.
+    for kind in type(value).__mro__[:-1]:
+        if (codec := Codecs().of(kind)) not in (NEVER, ANY):
+            return codec.write(value)
+    raise TypeError(f"a {type(value).__name__} has no form in JSON; convert it first")
 
 
 def _now_ms() -> int:
@@ -158,6 +204,9 @@ def _headers_from(plain: list[list[Any]]) -> Headers:
 
 def _plain_job(envelope: Envelope) -> dict[str, Any]:
     queue = envelope.declaration or Declaration(envelope.queue, {})
+    # A queue that an AMQP client has declared may have any other name.
+    if not queue.name.isprintable():
+        check_topic_name(queue.name)
     children = [
         {
             "headers": _plain_headers(child.headers),

@@ -38,6 +38,13 @@ class Source(NamedTuple):
     schema: str | None = None
     creates_tables: bool = True
 
+    def is_at(self, host: str | None, port: int | None, name: str | None) -> bool:
+        """Whether its URL names this database. With SQLite, `name` is a path."""
+        if self.path is not None:
+            return self.path == os.path.abspath(name or "")
+        ports = ("", ":5432") if port in (None, 5432) else (f":{port}",)
+        return any(self.where == f"postgresql://{host or ''}{each}/{name}" for each in ports)
+
 
 def source_of(target: object, timeout_s: float, *, is_async: bool) -> Source:
     """Raises ConfigError."""

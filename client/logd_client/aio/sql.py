@@ -10,6 +10,7 @@ from logd_client._core.job_policy import Duration
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.errors import CommitUnknownError, DatabaseError, DatabaseUnavailableError
+from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
 from logd_client._sql.modes import AWAITING
@@ -17,6 +18,7 @@ from logd_client._sql.offsets import Offsets
 from logd_client._sql.outbox import BaseOutbox
 from logd_client._sql.rows import record_row
 from logd_client._sql.store import FailedRow
+from logd_client._sql.unsent import UnsentRow, read
 from logd_client.aio._consumer.units import Unit
 from logd_client.aio.producer import Producer
 from logd_client.values import HeadersLike
@@ -29,7 +31,9 @@ __all__ = [
     "DatabaseUnavailableError",
     "FailedRow",
     "Outbox",
+    "UnsentRow",
     "idempotent",
+    "unsent",
 ]
 
 
@@ -113,6 +117,15 @@ def idempotent(
     return lambda function: Once(database, function, key, name, keep).wrapper()
 
 
+async def unsent(tx: object, database: Database | None = None) -> list[UnsentRow]:
+    """For tests: the records and jobs of all outboxes, in order, as the open `tx` sees them.
+
+    Pass `database` if it names a schema.
+    """
+    pool = None if database is None else checked_database(database, Database)._pool
+    return await read(await join(tx, AWAITING, pool))
+
+
 class Outbox(BaseOutbox):
     """Records that are stored with the application's rows, and that a relay sends in order."""
 
@@ -131,7 +144,7 @@ class Outbox(BaseOutbox):
     ) -> str:
         """Store a record in the open transaction `tx`, and return its header `logd-id`.
 
-        `tx` is a Cursor, or belongs to sqlite3, psycopg, SQLAlchemy or Django. A key or value that
+        `tx` is a Cursor, or belongs to a driver, to SQLAlchemy or to Django. A key or value that
         is neither bytes nor str becomes JSON. Raises TransactionStateError if `tx` is not open.
         """
         return await self._add(tx, record_row(topic, value, key, headers, partition))

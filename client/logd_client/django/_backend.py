@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import uuid
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
+from logd_wire import Headers
 from logd_wire.errors import (
     ConfigError,
     InvalidRequestError,
@@ -20,9 +22,10 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
+from logd_client._core.job_format import NAME
 from logd_client._engine.admin import AdminEngine
 from logd_client.app import App
-from logd_client.django import _declared, _results
+from logd_client.django import _declared, _outbox, _results
 from logd_client.django._api import (
     BaseTaskBackend,
     Task,
@@ -62,7 +65,8 @@ class Backend(BaseTaskBackend):
         _declared.note(task)
 
     def enqueue(self, task: Task[Any, Any], args: Any, kwargs: Any) -> TaskResult[Any]:
-        """Return when the job is stored, whatever becomes of a transaction. Raises LogdError."""
+        """Return when the job is stored: in the cluster, or with the option `database` in that
+        database's transaction. Raises LogdError, or the database's error."""
         self.validate_task(task)
         # A result id may end up in a URL, so nobody must be able to guess another.
         job_id = uuid.uuid4().hex
@@ -79,30 +83,50 @@ class Backend(BaseTaskBackend):
             headers = (*job.envelope.headers, (_results.RUN_AFTER, due.isoformat().encode()))
             job = job._replace(envelope=job.envelope._replace(headers=headers))
         _results.update(result, enqueued_at=timezone.now())
-        queue._add(job)
+        if (database := self._shared.database) is None:
+            queue._add(job)
+        else:
+            with _outbox.open_transaction(database) as tx:
+                queue._add(job._replace(envelope=job.envelope._replace(tx=tx)))
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
     def get_result(self, result_id: str) -> TaskResult[Any]:
         """Raises TaskResultDoesNotExist, or LogdError if the cluster cannot tell."""
-        job = self._job(str(result_id))
-        if job.name not in _declared.TASKS:
-            _declared.discover(self._shared.imports)
-        task = _declared.TASKS.get(job.name)
-        if task is None or job.record is None or not _has_arguments(job):
-            raise TaskResultDoesNotExist(f"{result_id!r} is no job of a task of this project")
-        task = _results.sent_as(task, self.alias, job.queue, dict(job.record.headers))
-        result = _results.new_result(task, job.id, job.data or {})
-        _results.update(result, enqueued_at=_results.time_of(job.record.timestamp_ms))
+        queue, _, job_id = str(result_id).partition("/")
+        is_queue = queue in self.queues if self.queues else _QUEUE_NAME.fullmatch(queue)
+        if not (is_queue and job_id.isprintable()):
+            raise TaskResultDoesNotExist(f"there is no result {result_id!r:.300}")
+        # A relay deletes a row after it has added the job, so in this order no job is missed.
+        database = self._shared.database
+        if database is not None and (row := _outbox.find(database, queue, job_id)):
+            data = json.loads(row.value or b"{}")
+            result = self._result(queue, job_id, row.headers, data, row.created_ms)
+            if row.error is not None:
+                _results.note_refusal(result, row.error)
+            return result
+        job = self._job(queue, job_id)
+        if job.record is None or not _has_arguments(job):
+            raise _foreign(queue, job_id)
+        result = self._result(queue, job_id, job.record.headers, job.data, job.record.timestamp_ms)
         _results.note_history(result, job)
         return result
 
-    def _job(self, result_id: str) -> JobInfo:
-        queue, _, job_id = result_id.partition("/")
-        missing = TaskResultDoesNotExist(f"there is no result {result_id!r:.300}")
-        is_queue = queue in self.queues if self.queues else _QUEUE_NAME.fullmatch(queue)
-        if not (is_queue and job_id.isprintable()):
-            raise missing
+    def _result(
+        self, queue: str, job_id: str, headers: Headers, data: object, added_ms: int
+    ) -> TaskResult[Any]:
+        name = (dict(headers).get(NAME) or b"").decode(errors="replace")
+        if name not in _declared.TASKS:
+            _declared.discover(self._shared.imports)
+        if name not in _declared.TASKS or not isinstance(data, dict | None):
+            raise _foreign(queue, job_id)
+        task = _results.sent_as(_declared.TASKS[name], self.alias, queue, dict(headers))
+        result = _results.new_result(task, job_id, data or {})
+        _results.update(result, enqueued_at=_results.time_of(added_ms))
+        return result
+
+    def _job(self, queue: str, job_id: str) -> JobInfo:
+        missing = TaskResultDoesNotExist(f"there is no result {f'{queue}/{job_id}'!r:.300}")
         reader = _Reader(self._shared.app._connection, queue)
         try:
             job = reader.get(job_id)
@@ -140,6 +164,10 @@ class _Reader(QueueAdmin):
     def _engine(self) -> AdminEngine:
         engine: AdminEngine = self._life.use().admin
         return engine
+
+
+def _foreign(queue: str, job_id: str) -> Exception:
+    return TaskResultDoesNotExist(f"'{queue}/{job_id}' is no job of a task of this project")
 
 
 def _has_arguments(job: JobInfo) -> bool:

@@ -6,13 +6,14 @@ import inspect
 from collections.abc import Mapping
 from typing import Any, Final
 
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from logd_wire.errors import ConfigError
 
 from logd_client._securing import SecurityOptions
 from logd_client.app import App, Queue
 
-_OWN: Final = ("imports", "queues", "tasks")
+_OWN: Final = ("database", "imports", "queues", "tasks")
 _OF_APP: Final = (*list(inspect.signature(App).parameters)[:-1], *SecurityOptions.__annotations__)
 
 
@@ -27,6 +28,10 @@ class Options:
         self.imports = options.get("imports", ())
         if not isinstance(self.imports, list | tuple):
             raise self.error("'imports' is not a list of the names of modules")
+        #: The alias of the database whose outbox takes the tasks; None: they go to the cluster.
+        self.database: str | None = options.get("database")
+        if self.database not in (None, *settings.DATABASES):
+            raise self.error(f"'database' is {self.database!r:.80}, and not a key of DATABASES")
         self.tasks = self._by_name(options, "tasks")
         self._queues = self._by_name(options, "queues")
         try:

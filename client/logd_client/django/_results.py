@@ -101,6 +101,12 @@ def note_history(result: TaskResult[Any], job: JobInfo) -> None:
     )
 
 
+def note_refusal(result: TaskResult[Any], error: str) -> None:
+    """Add that a relay has set the job aside."""
+    set_state(result, "failed")
+    update(result, errors=[TaskError(exception_class_path=_NO_CLASS, traceback=error)])
+
+
 def _error(summary: str, traceback: str) -> TaskError:
     """The worker begins a summary with the path of the exception's class."""
     path = summary.partition(" ")[0].removesuffix(":")

@@ -113,7 +113,9 @@ def test_a_refused_row_is_set_aside_aloud_and_can_be_retried(db, address, admin,
     with App(address) as app:
         app.queue(f"{topic}-q").counts()
     add(db, outbox, f"{topic}-q", "a queue takes no transaction")
-    add(db, outbox, "no name", "c")
+    add(db, outbox, "old", "c")
+    # An earlier release has stored such rows.
+    query(db, "UPDATE logd_outbox SET topic = 'no name' WHERE topic = 'old'")
     drain(db, outbox, address)
     assert [(row.id, row.topic) for row in outbox.failed()] == [
         (2, topic),
