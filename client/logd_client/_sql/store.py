@@ -13,7 +13,7 @@ from logd_wire.errors import LogdError
 from logd_client._sql import tables
 from logd_client._sql.joined_tables import SQLITE_ADVICE
 from logd_client._sql.pool import Pool
-from logd_client._sql.rows import CHANNEL, COLUMNS, Row
+from logd_client._sql.rows import CHANNEL, COLUMNS, NOTIFIES, Row
 
 logger = logging.getLogger("logd.client.outbox")
 
@@ -29,7 +29,7 @@ _RELAY_SETTINGS: Final = (
     "jit = off",
 )
 #: Notifications do not pass a pooler, so a relay behind one looks so often.
-_POOLED_POLL_S: Final = 0.05
+_POLL_S: Final = 0.05
 #: One step in the index for each name.
 _WAITING: Final = """
     WITH RECURSIVE names(name) AS (
@@ -85,6 +85,9 @@ class Store:
         self.pool = pool
         self._deleted = 0
         self._note = ""
+        #: The connection that listens, and whether every writer notifies it.
+        self._listener: object = None
+        self._hears_all = True
 
     async def for_relay(self) -> Store:
         """With PostgreSQL, a store with a connection of its own that listens."""
@@ -108,14 +111,19 @@ class Store:
     async def heard(self, seconds: float) -> bool:
         """Whether PostgreSQL may have a new row. It waits up to `seconds` for one."""
         if self.pool.is_pooled:
-            await self.pool.mode.sleep(min(seconds, _POOLED_POLL_S))
+            await self.pool.mode.sleep(min(seconds, _POLL_S))
             return True
         async with self.pool.connection() as connection:
+            if connection is not self._listener:
+                [(self._hears_all,)] = (await connection.run(f"SELECT {NOTIFIES}")).rows
+                self._listener = connection
+            if polls := not self._hears_all:
+                seconds = min(seconds, _POLL_S)
             news = connection.native.notifies(timeout=seconds, stop_after=1)
             try:
                 if hasattr(news, "__aiter__"):
-                    return bool([each async for each in news])
-                return bool(await connection.call(list, news))
+                    return bool([each async for each in news]) or polls
+                return bool(await connection.call(list, news)) or polls
             except Exception as error:
                 connection.raise_if_outage(error)
                 raise

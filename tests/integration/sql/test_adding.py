@@ -15,6 +15,8 @@ import psycopg2.extras
 import pydantic
 import pytest
 from logd_client import App, ConfigError
+from logd_client._sql.modes import finish
+from logd_client._sql.store import Store
 from logd_client.aio import sql as aio
 from logd_client.sql import Database, Outbox, idempotent, unsent
 from logd_wire.errors import InvalidTopicNameError, SerializationError, TransactionStateError
@@ -117,9 +119,12 @@ def test_notifications_can_be_turned_off(postgres, setting, heard):
 @pytest.mark.usefixtures("postgres")
 def test_a_joined_transaction_commits_in_two_phases():
     with launcher.serve() as server, Database(server.url()) as db:
+        assert not finish(Store(db._pool).heard(0))
         server._execute("ALTER SYSTEM SET max_prepared_transactions = 2")
         server.stop()
         server.start()
+        assert query(db, "SHOW max_prepared_transactions") == [("2",)]
+        assert finish(Store(db._pool).heard(0)), "the relay must look without a notification"
         for driver in (psycopg, psycopg2):
             with contextlib.closing(driver.connect(server.url())) as connection:
                 connection.tpc_begin("order-7")

@@ -83,13 +83,20 @@ async def test_rows_of_an_async_session_follow_its_flush(postgres, driver):
     engine = create_async_engine(url.replace("postgresql:", f"postgresql+{driver}:"))
     async with engine.begin() as connection:
         await connection.run_sync(Base.metadata.create_all)
-    async with aio.Database(url) as db, AsyncSession(binds={Order: engine}) as session:
+        await connection.exec_driver_sql("CREATE SCHEMA apart")
+    async with (
+        aio.Database(url, schema="apart") as db,
+        AsyncSession(binds={Order: engine}) as session,
+    ):
         session.add(Order(id=7, status="new"))
         await aio.Outbox(db).add(session, "t", "flushed later")
         async with db.transaction() as tx:
             await aio.Outbox(db).add(tx, "t", "meanwhile")
         await session.flush()
-        assert [row.value for row in await aio.unsent(session)] == [b"meanwhile", b"flushed later"]
+        assert [row.value for row in await aio.unsent(session, db)] == [
+            b"meanwhile",
+            b"flushed later",
+        ]
     await engine.dispose()
 
 
