@@ -21,7 +21,12 @@ from logd_client._core.group_member import Held
 from logd_client._core.job_policy import Duration
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
-from logd_client._sql.errors import CommitUnknownError, DatabaseError, DatabaseUnavailableError
+from logd_client._sql.errors import (
+    CommitUnknownError,
+    DatabaseError,
+    DatabaseUnavailableError,
+    OutboxDivergedError,
+)
 from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
@@ -42,6 +47,7 @@ __all__ = [
     "DatabaseUnavailableError",
     "FailedRow",
     "Outbox",
+    "OutboxDivergedError",
     "UnsentRow",
     "idempotent",
     "unsent",
@@ -195,13 +201,14 @@ class Outbox(BaseOutbox):
         """
         return finish(self._add(tx, record_row(topic, value, key, headers, partition)))
 
-    def relay(self, producer: Producer[Any, Any]) -> None:
+    def relay(self, producer: Producer[Any, Any], *, standby: bool = False) -> None:
         """Send each record once, and the database's jobs, until `producer`, the outbox or the
         database is closed. It connects with the options of `producer`.
 
-        Raises FencedError when a second relay takes over. Once started, it waits out outages.
+        A `standby` sends records only while no other relay does. Any other raises FencedError when
+        a second relay takes over. Once started, it waits out outages. Raises OutboxDivergedError.
         """
-        finish(self._relay(producer))
+        finish(self._relay(producer, standby=standby))
 
     def pending(self) -> int:
         """How many records wait for the relay."""

@@ -61,9 +61,19 @@ class JobSender:
         #: By topic id and partition: producer id, epoch and the next sequence.
         self._next: dict[tuple[str, int], tuple[int, int, int]] = {}
 
-    async def reach(self) -> None:
-        """Raise unless a node answers."""
+    async def reach(self) -> str:
+        """The cluster's id. Raises unless a node answers."""
         await self._cluster.refresh([])
+        return self._cluster.metadata.cluster_id
+
+    async def leaderless(self, names: list[str]) -> list[str]:
+        """The topics among `names` with a partition that has no leader."""
+        await self._cluster.refresh(names)
+        return [
+            topic.name
+            for topic in map(self._cluster.metadata.topic, names)
+            if topic and any(each.leader_id < 0 for each in topic.partitions.values())
+        ]
 
     async def plan(self, jobs: Mapping[int, Outgoing]) -> list[Planned]:
         """Batches for the first of `jobs`: a flow, or as many plain ones as fit."""

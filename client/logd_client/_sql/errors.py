@@ -40,6 +40,10 @@ class TablesMissingError(DatabaseError):
     """Tables of logd are missing, and it may not create them."""
 
 
+class OutboxDivergedError(LogdError):
+    """The database or the cluster went back in time, and a relay cannot go on exactly."""
+
+
 def is_outage(error: BaseException) -> bool:
     """Whether an error on an open connection is about the whole database, and not one statement.
 

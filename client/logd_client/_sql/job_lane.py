@@ -13,7 +13,7 @@ from logd_client._engine.envelope import Outgoing
 from logd_client._engine.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
 from logd_client._sql.lane import Lane, is_about_row
-from logd_client._sql.store import Overtaken, State, Store
+from logd_client._sql.store import Checkpoint, Overtaken, State, Store, logger
 
 
 class JobLane(Lane):
@@ -22,12 +22,19 @@ class JobLane(Lane):
     def __init__(self, store: Store, outbox: str, life: Lifecycle[JobSender]) -> None:
         super().__init__(store, outbox)
         self._life, self._run = life, store.pool.mode.run
+        self._cluster_id = ""
 
     async def step(self) -> bool:
         store, outbox = self._store, self._outbox
+        self._cluster_id = self._cluster_id or await self._run(self._life, self._life.use().reach())
         state = await store.state(outbox)
         if state is None:
             await store.take(outbox, "", "")
+        elif state.checkpoint.cluster not in ("", self._cluster_id):
+            # In this cluster a noted producer id may be another producer's, and the leader would
+            # drop the batch as a repeat.
+            logger.warning("outbox %r has sent its earlier jobs to another cluster", outbox)
+            await store.change(state._replace(checkpoint=Checkpoint()), None)
         elif state.pending is not None:
             plan = [Planned(**each) for each in state.pending]
             rows = await store.rows(outbox, [each for batch in plan for each in batch.rows])
@@ -54,6 +61,7 @@ class JobLane(Lane):
         if (planned := sum(len(batch.rows) for batch in plan)) < len(jobs):
             # Reading far more than a round takes would cost most of the time.
             self._count = planned
+        state = state._replace(checkpoint=Checkpoint(cluster=self._cluster_id))
         try:
             state = await self._store.change(state, [batch._asdict() for batch in plan])
         except Overtaken:

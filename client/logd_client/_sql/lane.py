@@ -15,7 +15,7 @@ from logd_wire.errors import (
     TransactionStateError,
 )
 
-from logd_client._sql.store import Store, logger
+from logd_client._sql.store import State, Store, logger
 
 ROUND_ROWS: Final = 2_000
 _PAUSE_MIN_S: Final = 0.05
@@ -34,6 +34,11 @@ class Trouble:
     @property
     def left_s(self) -> float:
         return max(0.0, self._until_s - time.monotonic())
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the last try has failed."""
+        return self._pause_s > 0
 
     def note(self, error: LogdError) -> None:
         now_s = time.monotonic()
@@ -58,6 +63,20 @@ class Lane(ABC):
         #: Rows of the next round. It halves when a round is refused, until one row is to blame.
         self._count = ROUND_ROWS
         self.sent = 0
+
+    @property
+    def is_active(self) -> bool:
+        """Whether this relay sends the outbox's rows."""
+        return True
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether rows wait after a failure."""
+        return self.trouble.is_open
+
+    def needs_step(self, state: State | None) -> bool:
+        """Whether there is something to do even without rows."""
+        return self.trouble.is_open
 
     @abstractmethod
     async def step(self) -> bool:

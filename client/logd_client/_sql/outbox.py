@@ -37,13 +37,13 @@ class BaseOutbox:
         await rows.insert(await join(tx, self._pool.mode, self._pool), self.name, row)
         return record_id
 
-    async def _relay(self, producer: object) -> None:
+    async def _relay(self, producer: object, *, standby: bool) -> None:
         if not isinstance(producer, self._producer_type):
             raise ConfigError(
                 f"the producer is a {type(producer).__module__}.{type(producer).__name__}",
                 hint=f"pass a {self._pool.mode.package}.Producer",
             )
-        await Relay(self._pool, [self.name], producer, lambda: self._closed).run()
+        await Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby).run()
 
     async def _pending(self) -> int:
         return sum(each.waiting for each in await self._store.backlog(self.name))

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import time
 from collections.abc import Callable, Collection
+from functools import partial
 from typing import Any, Final
 
 from logd_wire.errors import ClosedError, ErrorCode, FencedError, LogdError
 
 from logd_client._core.refusals import is_refusal
-from logd_client._engine.admin import AdminEngine
-from logd_client._engine.planned_jobs import JobSender
-from logd_client._runtime import Lifecycle
-from logd_client._securing import SecurityOptions
-from logd_client._sql.errors import DatabaseError, DatabaseUnavailableError, is_conflict
+from logd_client._sql.background import Background
+from logd_client._sql.destination import Destination
+from logd_client._sql.errors import (
+    DatabaseError,
+    DatabaseUnavailableError,
+    OutboxDivergedError,
+    is_conflict,
+)
 from logd_client._sql.job_lane import JobLane
 from logd_client._sql.lane import Lane, Trouble, is_about_row
 from logd_client._sql.pool import Pool
@@ -25,17 +31,17 @@ from logd_client._sql.store import Overtaken, Store, logger
 _POLL_S: Final = 0.01
 #: An idle relay notices a stop within so long.
 _STOP_S: Final = 0.1
-#: An idle relay looks so often whether another has taken over.
+#: So often a relay looks whether another has taken over, and whether the cluster answers.
 _CHECK_S: Final = 1.0
-#: The timeout of a round's transaction. A relay that dies holds readers back for so long.
-_ROUND_MS: Final = 15_000
+#: A database or cluster that has not answered for so long counts as unreachable.
+_SILENT_S: Final = 5.0
 
 
 class Relay:
     """One run of a relay, for the jobs and for the records of `outboxes` (None: of all).
 
-    `producer` only lends its options. Each outbox gets a producer that nothing else uses, because
-    the last transaction of its id tells what is sent.
+    Its loop finds the outboxes that have rows, and each of those is sent in the background, so
+    that none waits for another. `producer` only lends its options.
     """
 
     def __init__(
@@ -44,23 +50,51 @@ class Relay:
         outboxes: Collection[str] | None,
         producer: Any,
         is_stopped: Callable[[], bool],
+        *,
+        standby: bool = False,
     ) -> None:
-        self._pool, self._mode, self._store = pool, pool.mode, Store(pool)
+        self._pool, self._mode = pool, pool.mode
+        #: The store of the lanes, and that of the loop, which waits on its connection.
+        self._store = self._listener = Store(pool)
         self._outboxes, self._model, self._is_stopped = outboxes, producer, is_stopped
-        self._lanes: dict[str, Lane] = {}
+        self._is_standby = standby
+        self._destination = Destination(producer, self._mode, self._check_running)
+        self._jobs = self._destination.jobs
+        self.lanes: dict[str, Lane] = {}
+        self._senders: dict[str, Background] = {}
+        self._errors: list[Exception] = []
+        self._heart = Background(self._mode, self._beat, self._errors)
+        self._waiting: list[str] = []
+        self._answered_s = dict.fromkeys(("database", "cluster"), float("-inf"))
         self._check_at_s = 0.0
-        self._jobs = _job_sender(producer)
+        self._is_ending = False
 
     @property
     def sent(self) -> int:
         """The rows that it has moved."""
-        return sum(lane.sent for lane in self._lanes.values())
+        return sum(lane.sent for lane in self.lanes.values())
+
+    def unreachable(self) -> list[str]:
+        """Which of "database" and "cluster" do not answer. Any thread may ask."""
+        since_s = time.monotonic() - _SILENT_S
+        return [what for what, at_s in self._answered_s.items() if at_s < since_s]
+
+    def serves(self, name: str) -> bool:
+        return self._outboxes is None or name in self._outboxes or name.startswith(JOBS)
+
+    def _is_closed(self) -> bool:
+        return bool(self._pool.closed or self._model._life.closed)
 
     def _goes_on(self) -> bool:
-        return not (self._is_stopped() or self._pool.closed or self._model._life.closed)
+        return not (self._is_ending or self._errors or self._is_closed() or self._is_stopped())
+
+    def _check_running(self) -> None:
+        if not self._goes_on():
+            raise ClosedError("the relay is stopped")
 
     async def run(self) -> None:
-        """Raises FencedError, and what keeps it from the database or the cluster at its start."""
+        """Raises FencedError, OutboxDivergedError, and what keeps it from the database or the
+        cluster at its start."""
         try:
             if self._goes_on():
                 await self._start()
@@ -68,65 +102,153 @@ class Relay:
         except ClosedError:
             if self._goes_on():
                 raise
+        except asyncio.CancelledError:
+            for sender in self._senders.values():
+                sender.cancel()
+            raise
         finally:
-            if self._store.pool is not self._pool:
-                self._store.pool.close()
-            self._jobs.close_later()
-            for lane in self._lanes.values():
-                await lane.close()
-            await self._mode.until_closed(self._jobs)
+            await self._end()
+        if self._errors:
+            raise self._errors[0]
 
     async def _start(self) -> None:
-        self._store = await self._store.for_relay()
-        await self._mode.run(self._jobs, self._jobs.use().reach())
-        for name in self._outboxes or await self._store.known():
-            self._lane(name)
-        logger.info("relaying from database %s", self._pool.source.where)
+        self._listener = await self._store.for_relay()
+        self._store = self._store.for_lanes()
+        await self._destination.reach()
+        for name in self._outboxes or ():
+            self._add_lane(name)
+        what = "standing by for" if self._is_standby else "relaying from"
+        logger.info("%s database %s", what, self._pool.source.where)
+
+    async def _end(self) -> None:
+        self._is_ending = True
+        try:
+            for sender in self._senders.values():
+                await sender.join()
+            if "database" not in self.unreachable():
+                with contextlib.suppress(LogdError):
+                    for lane in self.lanes.values():
+                        if isinstance(lane, RecordLane):
+                            await lane.claim.release()
+        finally:
+            for pool in {self._store.pool, self._listener.pool} - {self._pool}:
+                pool.close()
+            self._jobs.close_later()
+            for lane in self.lanes.values():
+                await lane.close()
+            await self._mode.until_closed(self._jobs)
+            await self._heart.join()
+
+    # ---- the loop ----------------------------------------------------------------------------
 
     async def _work(self) -> None:
         trouble = Trouble("the relay")
         while self._goes_on():
             if trouble.left_s:
+                if self._is_check_due():
+                    self._heart.wake()
                 await self._mode.sleep(min(trouble.left_s, _STOP_S))
                 continue
             try:
                 began_s = time.monotonic()
-                await self._wait(None if await self._pass() else time.monotonic() - began_s)
+                self._waiting = list(filter(self.serves, await self._listener.waiting()))
+                self._answered_s["database"] = now_s = time.monotonic()
+                if self._is_check_due():
+                    await self._check()
+                await self._wait(now_s - began_s, has_woken=self._wake_senders())
                 trouble.end()
             except DatabaseUnavailableError as error:
+                self._waiting = []
                 trouble.note(error)
 
-    async def _pass(self) -> bool:
-        """Give each outbox with rows one round; return whether any had something to do."""
-        lanes = [self._lane(name) for name in await self._store.waiting() if self._serves(name)]
-        if time.monotonic() >= self._check_at_s:
+    def _is_check_due(self) -> bool:
+        if is_due := time.monotonic() >= self._check_at_s:
             self._check_at_s = time.monotonic() + _CHECK_S
-            await self._store.tell_of_other_schemas()
-            lanes = list(self._lanes.values())
-        is_busy = False
-        for lane in lanes:
-            if self._goes_on() and not lane.trouble.left_s:
-                is_busy |= await self._step(lane)
-        return is_busy
+        return is_due
+
+    async def _check(self) -> None:
+        self._heart.wake()
+        await self._listener.tell_of_other_schemas()
+        states = await self._listener.states()
+        for name in filter(self.serves, states):
+            self._add_lane(name)
+        for name, lane in self.lanes.items():
+            # A standby that is cut off from the cluster would take over in vain.
+            may_act = lane.is_active or not self._is_standby or not self.unreachable()
+            if may_act and lane.needs_step(states.get(name)):
+                self._senders[name].wake()
+
+    def _wake_senders(self) -> bool:
+        """Return whether one of them was idle."""
+        has_woken = False
+        for name in self._waiting:
+            self._add_lane(name)
+            if self.lanes[name].is_active or not self._is_standby:
+                has_woken |= self._senders[name].wake()
+        return has_woken
+
+    async def _wait(self, look_s: float, *, has_woken: bool) -> None:
+        """Wait for new rows. `look_s`: the time that the last look has taken."""
+        if self._pool.is_sqlite:
+            # With many outboxes a look is slow, and it keeps writers from their commits.
+            await self._mode.sleep(_POLL_S + min(_STOP_S, look_s))
+            return
+        await self._store.vacuum(is_idle=not self._waiting)
+        if self._waiting and not has_woken:
+            # A busy sender finds its rows itself, so a look for each commit would be wasted.
+            await self._mode.sleep(_POLL_S)
+        while self._goes_on() and (left_s := self._check_at_s - time.monotonic()) > 0:
+            if await self._listener.heard(min(left_s, _STOP_S)):
+                return
+
+    def _add_lane(self, name: str) -> None:
+        if name not in self.lanes:
+            self.lanes[name] = lane = (
+                JobLane(self._store, name, self._jobs)
+                if name.startswith(JOBS)
+                else RecordLane(self._store, name, self._destination, standby=self._is_standby)
+            )
+            self._senders[name] = Background(self._mode, partial(self._send, lane), self._errors)
+
+    # ---- in the background -------------------------------------------------------------------
+
+    async def _beat(self) -> None:
+        """While the cluster answers, tell standbys that the waiting rows are looked after."""
+        # The lanes and the loop warn of these failures.
+        with contextlib.suppress(LogdError):
+            await self._destination.reach()
+            self._answered_s["cluster"] = time.monotonic()
+            for lane in map(self.lanes.get, self._waiting):
+                if isinstance(lane, RecordLane):
+                    await lane.claim.renew()
+
+    async def _send(self, lane: Lane) -> None:
+        """Give the lane rounds until it has nothing to do."""
+        with contextlib.suppress(ClosedError):
+            while self._goes_on():
+                began_s = time.monotonic()
+                if lane.trouble.left_s:
+                    await self._mode.sleep(min(lane.trouble.left_s, _STOP_S))
+                elif not await self._step(lane):
+                    if lane.is_blocked:
+                        # Rows that are held make looking slow, and wake the lane again and again.
+                        await self._mode.sleep(min(_CHECK_S, 10 * (time.monotonic() - began_s)))
+                    return
+                elif self._pool.is_sqlite:
+                    # Writers get a turn at the lock.
+                    await self._mode.sleep(_POLL_S)
 
     async def _step(self, lane: Lane) -> bool:
+        """Return whether another step is due."""
         try:
             is_busy = await lane.step()
         except Overtaken:
             return True
-        except (DatabaseError, FencedError, ClosedError):
-            raise
         except LogdError as error:
-            # These are about the transactional id or the cluster, and no row can go.
-            is_final = (
-                is_refusal(error)
-                or is_about_row(error)
-                or error.code is ErrorCode.UNSUPPORTED_VERSION
-            )
-            if is_final and isinstance(lane, RecordLane):
+            if _ends_relay(error, lane):
                 raise
             lane.trouble.note(error)
-            return False
+            return True
         except Exception as error:
             if not is_conflict(error):
                 raise
@@ -134,64 +256,11 @@ class Relay:
         lane.trouble.end()
         return is_busy
 
-    async def _wait(self, idle_pass_s: float | None) -> None:
-        """Wait for new rows. `idle_pass_s`: the time spent finding none; None: there were some."""
-        if self._pool.is_sqlite:
-            # Rows that are held make looking slow. After a round, writers get a turn at the lock.
-            await self._mode.sleep(min(_CHECK_S, _POLL_S + 10 * (idle_pass_s or 0)))
-            return
-        await self._store.vacuum(is_idle=idle_pass_s is not None)
-        if idle_pass_s is None:
-            await self._store.heard(0)
-        else:
-            pauses = [left for lane in self._lanes.values() if (left := lane.trouble.left_s)]
-            until_s = min([self._check_at_s, *(time.monotonic() + left for left in pauses)])
-            while self._goes_on() and (left_s := until_s - time.monotonic()) > 0:
-                if await self._store.heard(min(left_s, _STOP_S)):
-                    return
 
-    def _serves(self, name: str) -> bool:
-        return self._outboxes is None or name in self._outboxes or name.startswith(JOBS)
-
-    def _lane(self, name: str) -> Lane:
-        if name not in self._lanes:
-            chosen_id = self._model._options.get("transactional_id")
-            self._lanes[name] = (
-                JobLane(self._store, name, self._jobs)
-                if name.startswith(JOBS)
-                else RecordLane(self._store, name, self._new_producer, chosen_id)
-            )
-        return self._lanes[name]
-
-    def _new_producer(self, transactional_id: str) -> Any:
-        model = self._model
-        kind = next(
-            each for each in type(model).__mro__ if each.__module__.startswith("logd_client.")
-        )
-        made: Any = object.__new__(kind)
-        made._environment = model._environment
-        own = {
-            "transactional_id": transactional_id,
-            "transaction_timeout_ms": min(model._options["transaction_timeout_ms"], _ROUND_MS),
-            "acks": "all",
-            "enable_idempotence": True,
-            "key_serializer": None,
-            "value_serializer": None,
-        }
-        made.__init__(**model._options | own)
-        return made
-
-
-def _job_sender(producer: Any) -> Lifecycle[JobSender]:
-    environment, cluster = producer._environment, producer._appender.config.cluster
-    names = SecurityOptions.__annotations__.keys() & producer._options.keys()
-    security = {name: producer._options[name] for name in names}
-    transport = environment.secured_transport(security, cluster.bootstrap_servers)
-
-    def make(_call_soon: object) -> JobSender:
-        clock, rng = environment.clock, environment.rng()
-        return JobSender(AdminEngine(transport(), clock, rng, cluster), clock, rng)
-
-    life: Lifecycle[JobSender] = environment.life("relay", make)
-    life.needs_close = False
-    return life
+def _ends_relay(error: LogdError, lane: Lane) -> bool:
+    if isinstance(error, DatabaseError | FencedError | ClosedError | OutboxDivergedError):
+        return not isinstance(error, DatabaseUnavailableError)
+    # These are about the transactional id or the cluster, and no row can go.
+    return isinstance(lane, RecordLane) and (
+        is_refusal(error) or is_about_row(error) or error.code is ErrorCode.UNSUPPORTED_VERSION
+    )

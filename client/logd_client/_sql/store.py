@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
-from collections.abc import Collection, Mapping, Sequence
+import os
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
@@ -12,6 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd_client._sql import tables
 from logd_client._sql.joined_tables import SQLITE_ADVICE
+from logd_client._sql.link import Link
 from logd_client._sql.pool import Pool
 from logd_client._sql.rows import CHANNEL, COLUMNS, NOTIFIES, Row
 
@@ -19,6 +22,7 @@ logger = logging.getLogger("logd.client.outbox")
 
 #: A relay reads so much at a time, and at least one row.
 ROUND_BYTES: Final = 4 * 2**20
+_LANE_CONNECTIONS: Final = 4
 _VACUUM_IDLE_ROWS: Final = 10_000
 _VACUUM_BUSY_ROWS: Final = 500_000
 #: The statistics of a table that is emptied all the time mislead the planner into sorting it.
@@ -40,18 +44,54 @@ _WAITING: Final = """
     SELECT name FROM names
     WHERE (SELECT min(id) FROM logd_outbox WHERE outbox = name AND failed = 0) IS NOT NULL"""
 _OF_OUTBOX: Final = "outbox = %s AND failed = 0"
+#: A relay that freezes inside a transaction must not keep its standby from the outbox's state.
+_BOUND_LOCKS: Final = "SET LOCAL idle_in_transaction_session_timeout = '8s'"
+#: A copy of the server's files differs in its start, and any other copy in one of the oids.
+_POSTGRES_PLACE: Final = """
+    SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), oid,
+                     (SELECT tableoid FROM logd_relays LIMIT 1))
+    FROM pg_database WHERE datname = current_database()"""
+_STATE: Final = "outbox, version, relay, transactional_id, pending"
+
+
+class Checkpoint(NamedTuple):
+    """What tells a relay that the database or the cluster was copied or went back in time.
+
+    It shares the column `relay`, as JSON. A release that does not keep it up to date erases it by
+    taking the outbox.
+    """
+
+    #: Where the database was. A copy is in another place.
+    place: str = ""
+    cluster: str = ""
+    #: For each recent producer id of the transactional id, the highest epoch that was noted.
+    epochs: Mapping[str, int] = {}
+    #: The id of the last transaction that was committed under the transactional id.
+    committed: Sequence[int] = ()
+    #: Topic, topic id, digest and time of the record that was sent last.
+    record: Mapping[str, Any] = {}
+    #: The relay has stopped with OutboxDivergedError, and an operator has let it go on.
+    is_stopped: bool = False
+    is_resumed: bool = False
+    #: Counts the signs of life of a relay whose rows wait.
+    beats: int = 0
 
 
 class State(NamedTuple):
-    """The row of one outbox in `logd_relays`. Every change raises its version."""
+    """The row of one outbox in `logd_relays`. Every change but a beat raises its version."""
 
     outbox: str
     version: int
-    #: The relay that has taken the outbox last.
+    #: The relay that has taken the outbox last; empty: it has let go.
     relay: str
     transactional_id: str
     #: Which rows are being sent, and under which identity; None: none are.
     pending: Any
+    checkpoint: Checkpoint
+
+    def noting(self, **fields: Any) -> State:
+        """A copy with these fields of the checkpoint changed."""
+        return self._replace(checkpoint=self.checkpoint._replace(**fields))
 
 
 class Backlog(NamedTuple):
@@ -98,6 +138,15 @@ class Store:
                 return self
         return Store(
             Pool(pool.source, pool.mode, 1, pool.timeout_s, _RELAY_SETTINGS, channel=CHANNEL)
+        )
+
+    def for_lanes(self) -> Store:
+        """With PostgreSQL, a store with a few connections of its own."""
+        pool = self.pool
+        if pool.is_sqlite:
+            return self
+        return Store(
+            Pool(pool.source, pool.mode, _LANE_CONNECTIONS, pool.timeout_s, _RELAY_SETTINGS)
         )
 
     async def _read(self, statement: str, *parameters: Any) -> Sequence[Any]:
@@ -149,34 +198,71 @@ class Store:
         """The outboxes that have rows to send."""
         return [name for (name,) in await self._read(_WAITING)]
 
-    async def known(self) -> list[str]:
-        """The outboxes that have had a relay."""
-        return [name for (name,) in await self._read("SELECT outbox FROM logd_relays")]
+    async def topics(self, outbox: str) -> Sequence[tuple[str, int]]:
+        """The topics for which rows wait, each with the time of its oldest."""
+        statement = f"SELECT topic, min(created_ms) FROM logd_outbox WHERE {_OF_OUTBOX} GROUP BY 1"
+        return await self._read(statement, outbox)
 
-    async def take(self, outbox: str, relay: str, transactional_id: str) -> None:
-        """Make `relay` the outbox's relay. `transactional_id` counts only for a new outbox."""
+    async def place(self) -> str:
+        """Text that differs between a database and its copy. A move or restart may change it."""
+        if not self.pool.is_sqlite:
+            return str((await self._read(_POSTGRES_PLACE))[0][0])
+        [(path,)] = await self._read("SELECT file FROM pragma_database_list WHERE name = 'main'")
+        try:
+            return f"{path}/{os.stat(path).st_ino}"
+        except OSError:
+            return "memory"
+
+    @contextlib.asynccontextmanager
+    async def _transaction(self) -> AsyncIterator[Link]:
         async with self.pool.transaction() as connection:
-            await connection.run(
+            if not connection.is_sqlite:
+                await connection.run(_BOUND_LOCKS)
+            yield connection
+
+    async def take(
+        self, outbox: str, relay: str, transactional_id: str, version: int | None = None
+    ) -> State:
+        """Make `relay` the outbox's relay. `transactional_id` counts only for a new outbox.
+
+        Raises Overtaken if `version` is given and is not the state's, which is -1 without one.
+        """
+        async with self._transaction() as connection:
+            taken = await connection.run(
                 "INSERT INTO logd_relays (outbox, version, relay, transactional_id) "
-                "VALUES (%s, 0, %s, %s) ON CONFLICT (outbox) "
-                "DO UPDATE SET relay = excluded.relay, version = logd_relays.version + 1",
+                "VALUES (%s, 0, '', %s) ON CONFLICT (outbox) "
+                f"DO UPDATE SET version = logd_relays.version + 1 RETURNING {_STATE}",
                 outbox,
-                relay,
                 transactional_id,
             )
+            state = _state_from(taken.rows[0])._replace(relay=relay)
+            if version not in (None, state.version - 1):
+                raise Overtaken
+            await _write_relay(connection, state)
+        return state
+
+    async def beat(self, state: State) -> None:
+        """Change the state but not its version, so that a round under way stays valid."""
+        async with self._transaction() as connection:
+            await _write_relay(connection, state.noting(beats=state.checkpoint.beats + 1))
 
     async def state(self, outbox: str) -> State | None:
-        for version, relay, transactional_id, pending in await self._read(
-            "SELECT version, relay, transactional_id, pending FROM logd_relays WHERE outbox = %s",
-            outbox,
-        ):
-            return State(outbox, version, relay, transactional_id, json.loads(pending or "null"))
-        return None
+        found = await self._read(f"SELECT {_STATE} FROM logd_relays WHERE outbox = %s", outbox)
+        return _state_from(found[0]) if found else None
 
-    async def oldest(self, outbox: str, count: int, without: Collection[str] = ()) -> list[Row]:
-        """Up to `count` rows, in order, except those for the topics `without`."""
+    async def states(self) -> dict[str, State]:
+        """Those of all outboxes that have had a relay."""
+        found = await self._read(f"SELECT {_STATE} FROM logd_relays")
+        return {row[0]: _state_from(row) for row in found}
+
+    async def oldest(
+        self, outbox: str, count: int, without: Collection[str] = (), after: int = -1
+    ) -> list[Row]:
+        """The first `count` rows above the id `after`, but none for the topics `without`."""
         others = f" AND topic NOT IN ({', '.join(['%s'] * len(without))})" if without else ""
-        statement = f"SELECT id, size FROM logd_outbox WHERE {_OF_OUTBOX}{others}"
+        statement = (
+            f"SELECT id, size FROM logd_outbox WHERE {_OF_OUTBOX} AND id > {after:d}{others}"
+        )
         sizes = await self._read(f"{statement} ORDER BY id LIMIT {count:d}", outbox, *without)
         if not sizes:
             return []
@@ -200,10 +286,11 @@ class Store:
         All of it happens or nothing. Raises Overtaken.
         """
         outbox = state.outbox
-        async with self.pool.transaction() as connection:
+        async with self._transaction() as connection:
             changed = await connection.run(
-                "UPDATE logd_relays SET version = version + 1, transactional_id = %s, pending = %s "
-                "WHERE outbox = %s AND version = %s",
+                "UPDATE logd_relays SET version = version + 1, relay = %s, transactional_id = %s, "
+                "pending = %s WHERE outbox = %s AND version = %s",
+                _relay_column(state),
                 state.transactional_id,
                 None if pending is None else json.dumps(pending, separators=(",", ":")),
                 outbox,
@@ -261,6 +348,35 @@ class Store:
                 outbox,
             )
         return changed.rowcount
+
+    async def resume(self, outbox: str | None) -> list[str]:
+        """Let the outboxes go on whose relay has raised OutboxDivergedError; return their names."""
+        names = [name for name in sorted(await self.states()) if outbox in (None, name)]
+        return [name for name in names if await self._resume(name)]
+
+    async def _resume(self, outbox: str) -> bool:
+        while (state := await self.state(outbox)) and state.checkpoint.is_stopped:
+            with contextlib.suppress(Overtaken):
+                await self.change(state.noting(is_resumed=True), state.pending)
+                return True
+        return False
+
+
+def _state_from(row: Sequence[Any]) -> State:
+    outbox, version, relay, transactional_id, pending = row
+    plain = json.loads(relay) if relay.startswith("{") else {"relay": relay}
+    checkpoint = Checkpoint(**{name: plain[name] for name in Checkpoint._fields if name in plain})
+    pending = json.loads(pending or "null")
+    return State(outbox, version, plain["relay"], transactional_id, pending, checkpoint)
+
+
+def _relay_column(state: State) -> str:
+    return json.dumps({"relay": state.relay, **state.checkpoint._asdict()}, separators=(",", ":"))
+
+
+async def _write_relay(connection: Link, state: State) -> None:
+    statement = "UPDATE logd_relays SET relay = %s WHERE outbox = %s AND version = %s"
+    await connection.run(statement, _relay_column(state), state.outbox, state.version)
 
 
 def _among(ids: Sequence[int]) -> str:

@@ -9,7 +9,12 @@ from typing import Any, Self
 from logd_client._core.job_policy import Duration
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
-from logd_client._sql.errors import CommitUnknownError, DatabaseError, DatabaseUnavailableError
+from logd_client._sql.errors import (
+    CommitUnknownError,
+    DatabaseError,
+    DatabaseUnavailableError,
+    OutboxDivergedError,
+)
 from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
@@ -31,6 +36,7 @@ __all__ = [
     "DatabaseUnavailableError",
     "FailedRow",
     "Outbox",
+    "OutboxDivergedError",
     "UnsentRow",
     "idempotent",
     "unsent",
@@ -149,13 +155,14 @@ class Outbox(BaseOutbox):
         """
         return await self._add(tx, record_row(topic, value, key, headers, partition))
 
-    async def relay(self, producer: Producer[Any, Any]) -> None:
+    async def relay(self, producer: Producer[Any, Any], *, standby: bool = False) -> None:
         """Send each record once, and the database's jobs, until `producer`, the outbox or the
         database is closed. It connects with the options of `producer`.
 
-        Raises FencedError when a second relay takes over. Once started, it waits out outages.
+        A `standby` sends records only while no other relay does. Any other raises FencedError when
+        a second relay takes over. Once started, it waits out outages. Raises OutboxDivergedError.
         """
-        await self._relay(producer)
+        await self._relay(producer, standby=standby)
 
     async def pending(self) -> int:
         """How many records wait for the relay."""

@@ -45,7 +45,8 @@ RELAY_HELP = """Send the rows of a database's outbox to their topics and queues,
 It runs until Ctrl-C or SIGTERM, and then finishes the rows in hand. A second signal, or a wait of
 20 s, ends it at once with exit code 1. That loses nothing either.
 
-A second relay takes over from the first, which exits with 1. A database or cluster that is down
+A second relay takes over from the first, which exits with 1. With --standby it waits until the
+first stops, or leaves rows waiting for 10 s. A database or cluster that is down
 ends a relay only at its start, with exit code 3. Later the relay waits for it.
 
 Other users of the machine can see a password in the arguments. Set DATABASE_URL or PGPASSWORD.
@@ -54,6 +55,7 @@ Other users of the machine can see a password in the arguments. Set DATABASE_URL
 Examples:
   logd outbox relay postgresql://shop@localhost/shop
   logd outbox relay sqlite:///shop.db --outbox orders
+  logd outbox relay sqlite:///shop.db --standby --admin 127.0.0.1:7180
 """
 
 
@@ -68,25 +70,36 @@ def relay(
         ),
     ] = None,
     schema: Schema = None,
+    standby: Annotated[
+        bool, typer.Option("--standby", help="Take an outbox only if no other relay sends it.")
+    ] = False,
+    admin: Annotated[
+        str,
+        typer.Option("--admin", metavar="HOST:PORT", help="Serve /healthz, /readyz and /metrics."),
+    ] = "",
 ) -> None:
     import logging
 
     from logd_client._sql.modes import finish
     from logd_client._sql.relay import Relay
     from logd_client._sql.rows import checked_outbox
+    from logd_client._sql.store import Store
     from logd_client.sql import Database
 
     from logd.cli.connection.connect import open_producer
     from logd.cli.process.signals import stop_requests
+    from logd.model.addresses import parse_address
 
     invocation = invocation_of(ctx)
     if invocation.timeout_seconds is not None:
         raise UsageProblem("a relay runs until a signal stops it; leave out --timeout")
+    admin = parse_address(admin)
     names = list(dict.fromkeys(map(checked_outbox, outboxes))) if outboxes else None
     with (
         stop_requests(20) as is_stopped,
         Database(url, schema=schema) as db,
         open_producer(invocation) as producer,
+        contextlib.ExitStack() as stack,
     ):
         if producer._options["transactional_id"] is not None and len(names or ()) != 1:
             raise UsageProblem("a transactional id serves one outbox; name that with --outbox")
@@ -96,7 +109,12 @@ def relay(
         logger.setLevel(level)
         if _is_missing(db):
             logger.warning("database %s does not exist, and is created", db._pool.source.where)
-        running = Relay(db._pool, names, producer, is_stopped)
+        running = Relay(db._pool, names, producer, is_stopped, standby=standby)
+        if admin:
+            from logd.cli.actions.relay_port import RelayEndpoints, serving
+
+            bound = stack.enter_context(serving(RelayEndpoints(running, Store(db._pool)), admin))
+            logger.info("health and metrics at http://%s", bound)
         finish(running.run())
         logger.info("stopped; rows sent: %d", running.sent)
 
@@ -162,6 +180,38 @@ def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schema
         document={"retried": count},
         tables=[("", ("RETRIED",), [(count,)])],
         names=[str(count)],
+    )
+
+
+RESUME_HELP = """Let a relay go on that has stopped after a restore of the database or the cluster.
+
+You accept what its error has named: records that the cluster has lost stay lost, and rows in doubt
+are sent again with the same logd-id. Start the relay afterwards.
+
+\b
+Examples:
+  logd outbox resume postgresql://shop@localhost/shop
+  logd outbox resume sqlite:///shop.db --outbox orders
+"""
+
+
+@app.command("resume", cls=Command, help=RESUME_HELP)
+def resume(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schema = None) -> None:
+    from logd_client._sql.modes import finish
+    from logd_client._sql.store import Store
+
+    from logd.cli.terminal.output import emit
+
+    names = []
+    with _existing(ctx, url, schema) as db:
+        names = finish(Store(db._pool).resume(outbox))
+    if not names:
+        invocation_of(ctx).say("no relay has stopped for a restore")
+    emit(
+        invocation_of(ctx),
+        document={"resumed": names},
+        tables=[("", ("RESUMED",), [(name,) for name in names])],
+        names=names,
     )
 
 

@@ -48,11 +48,11 @@ def values(address, topic):
 
 
 @contextlib.contextmanager
-def relaying(outbox, address, **options):
+def relaying(outbox, address, *, standby=False, **options):
     """A relay in a thread. Yields its future; what it raises is raised unless that was asked."""
     with ThreadPoolExecutor(1) as threads:
         with Producer(address, **options) as producer:
-            running = threads.submit(outbox.relay, producer)
+            running = threads.submit(outbox.relay, producer, standby=standby)
             running.expects_error = False
             yield running
         if not running.expects_error:

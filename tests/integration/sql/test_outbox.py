@@ -209,7 +209,8 @@ def test_a_relay_goes_on_after_a_commit_without_an_answer(
 
     async def lose_answer(self, statement, parameters=None):
         result = await execute(self, statement, parameters)
-        if not doomed and statement.startswith("UPDATE" if "note" in pending else "DELETE"):
+        is_note = '"rows"' in str(parameters)
+        if not doomed and (is_note if "note" in pending else statement.startswith("DELETE")):
             doomed.append(self)
         if statement == "COMMIT" and self in doomed:
             self.native.close()
