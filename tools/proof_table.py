@@ -358,6 +358,12 @@ PROOFS: tuple[Proof, ...] = (
         "rebalance; a member of each library follows a failover",
         "test_kafka_failover.py",
     ),
+    of_nodes(
+        "kafka-migration",
+        "eager, static and transactional members change their group protocol and back under load, "
+        "and the coordinator is killed: each record is read once",
+        "test_kafka_migration.py",
+    ),
     Proof(
         "kafka-clients",
         "Java, franz-go, Sarama, kcat and Kafka's tools work on logd; Kafka 4.3.1 gives the same "

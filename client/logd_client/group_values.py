@@ -27,7 +27,7 @@ class GroupInfo:
 class GroupMemberInfo:
     """One member. It may hold what is `assigned`, has to give up what is `revoking`, and shall hold
     `target` in the end. `silent_ms`: since it was last heard; None: not since its coordinator took
-    over."""
+    over. `protocol`: `classic` or `consumer`; None from an older node."""
 
     member_id: str
     instance_id: str | None
@@ -44,6 +44,7 @@ class GroupMemberInfo:
     session_timeout_ms: int
     rebalance_timeout_ms: int
     silent_ms: int | None
+    protocol: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

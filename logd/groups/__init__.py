@@ -31,7 +31,7 @@ Transactions. A commit in a transaction is checked like any other, but one that 
 taken though the group has members. Its offsets are pending (`pending`) until a marker makes them
 offsets or forgets them. Of the commits of a partition that take effect, the last one made counts.
 
-A group has either such members or those of Kafka's classic protocol, which `classic` describes.
+`classic` describes members of Kafka's classic protocol, alone and in a *mixed* group with these.
 """
 
 from __future__ import annotations

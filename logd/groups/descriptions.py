@@ -76,6 +76,7 @@ def _member(group: Group, member: MemberKept, watches: Watches, now_ms: int) -> 
         session_timeout_ms=member.session_timeout_ms,
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         silent_ms=-1 if watch is None or not watch.heard else now_ms - watch.heard_ms,
+        is_classic=bool(member.protocols),
     )
 
 
@@ -105,13 +106,7 @@ def classic_owners(group: ClassicGroup, topics: Topics) -> Iterator[tuple[TopicP
 
 
 def _held(protocol_type: str, assignment: bytes, topics: Topics) -> Iterator[TopicPartitionId]:
-    return (
-        TopicPartitionId(topics[name].topic_id, number)
-        for name, numbers in consumers.assigned(protocol_type, assignment).items()
-        if name in topics
-        for number in numbers
-        if 0 <= number < topics[name].partitions
-    )
+    return consumers.existing(consumers.assigned(protocol_type, assignment), topics)
 
 
 def _classic_member(
@@ -138,4 +133,5 @@ def _classic_member(
         silent_ms=max(now_ms - seat.heard_ms, 0),
         metadata=member.metadata_for(group.protocol),
         assignment=member.assignment,
+        is_classic=True,
     )

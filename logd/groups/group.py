@@ -73,6 +73,10 @@ class Group:
         """Whether no record is left."""
         return not (self.epoch or self.target_epoch or self.kept or self.targets or self.current)
 
+    def is_classic(self, member_id: str) -> bool:
+        """Whether this is a member, and one of the classic protocol."""
+        return member_id in self.kept and bool(self.kept[member_id].protocols)
+
     def copy(self) -> Group:
         """Another group object with the same state."""
         twin = Group(self.group_id)

@@ -8,6 +8,8 @@ from logd_wire.errors import (
     InvalidRequestError,
 )
 
+from logd.groups.classic.conversion import to_mixed
+from logd.groups.classic.group import ClassicGroup
 from logd.groups.classic.groups import ClassicGroups
 from logd.groups.group import Group
 from logd.groups.heartbeats import (
@@ -26,7 +28,9 @@ from logd.groups.membership import (
 )
 from logd.groups.reconcile import NOTHING, advanced, gone_for_now
 from logd.groups.records import (
+    ClassicKey,
     CurrentMember,
+    Forgotten,
     MemberKept,
     MemberState,
 )
@@ -104,12 +108,39 @@ class HeartbeatHandler:
         return Decision((step,), self._reply(request, member, step))
 
     def _join(self, request: Heartbeat, now_ms: int) -> Decision[HeartbeatReply]:
-        self._classic.check_empty(request.group_id)
         group, before, current = self._find(request, joining=True)
         group = group or Group(request.group_id)
         member = joining_member(request, self._settings)
         if before is not None and current is not None and current.epoch != LEAVING_STATIC:
             return self._join_again(request, group, member, now_ms)
+        if (classic := self._classic.groups.get(request.group_id)) is not None:
+            return self._join_classic(request, Draft(group), classic, member, now_ms)
+        draft = self._admitted(group, member)
+        self._watches.begin(member, now_ms, heard=True)
+        return self._decided(request, group, draft, now_ms)
+
+    def _join_classic(
+        self,
+        request: Heartbeat,
+        mixed: Draft,
+        classic: ClassicGroup,
+        member: MemberKept,
+        now_ms: int,
+    ) -> Decision[HeartbeatReply]:
+        """The first member of this protocol makes a classic group mixed."""
+        to_mixed(mixed, classic, self._subscriptions.topics)
+        _check_not_classic(mixed.group, member.member_id)
+        draft = self._admitted(mixed.group, member)
+        self._classic.check_may_mix()
+        self._classic.dissolve(request.group_id, now_ms)
+        for member_id, seat in classic.seats.items():
+            self._watches.begin(mixed.group.kept[member_id], seat.heard_ms, heard=True)
+        self._watches.begin(member, now_ms, heard=True)
+        joining = self._decided(request, mixed.group, draft, now_ms)
+        ended = Forgotten(ClassicKey(request.group_id))
+        return Decision((*mixed.records, ended, *joining.records), joining.reply)
+
+    def _admitted(self, group: Group, member: MemberKept) -> Draft:
         draft = Draft(group)
         old_id = group.instances.get(member.instance_id) if member.instance_id else None
         if old_id is not None and old_id != member.member_id:
@@ -118,8 +149,7 @@ class HeartbeatHandler:
         else:
             self._check_room(group, member)
             join(draft, member, self._subscriptions)
-        self._watches.begin(member, now_ms, heard=True)
-        return self._decided(request, group, draft, now_ms)
+        return draft
 
     def _join_again(
         self, request: Heartbeat, group: Group, member: MemberKept, now_ms: int
@@ -139,6 +169,9 @@ class HeartbeatHandler:
             raise fenced(request.member_id, request.member_epoch)
 
     def _check_released(self, group: Group, old_id: str) -> None:
+        if group.is_classic(old_id):
+            # A static classic member stops without a word.
+            return
         old = group.current.get(old_id)
         if old is not None and old.epoch != LEAVING_STATIC:
             member = group.kept[old_id]
@@ -179,6 +212,7 @@ class HeartbeatHandler:
         group = self._groups.get(request.group_id)
         if group is None:
             return None, None, None
+        _check_not_classic(group, request.member_id)
         if request.instance_id is not None and not joining:
             check_instance(group, request)
         member_id = request.member_id
@@ -203,4 +237,12 @@ class HeartbeatHandler:
             self._settings.heartbeat_interval_ms(session_ms),
             session_ms,
             None if request.member_epoch == current.epoch else current.assigned,
+        )
+
+
+def _check_not_classic(group: Group, member_id: str) -> None:
+    if group.is_classic(member_id):
+        raise InvalidRequestError(
+            f"{member_id!r} is a classic member of group {group.group_id!r}",
+            hint="join with another member id",
         )

@@ -13,6 +13,7 @@ from logd_wire.errors import (
 )
 
 from logd.groups.classic.groups import ClassicGroups
+from logd.groups.classic.handler import ClassicHandler
 from logd.groups.descriptions import classic_described, classic_owners, described, listed
 from logd.groups.group import Group
 from logd.groups.heartbeat_handler import HeartbeatHandler
@@ -66,18 +67,28 @@ from logd.model.transactions import Marker
 class Groups:
     """The groups of one partition of `__consumer_offsets`. One caller at a time."""
 
-    def __init__(self, settings: GroupSettings, *, new_pattern: NewPattern) -> None:
+    def __init__(
+        self,
+        settings: GroupSettings,
+        *,
+        new_pattern: NewPattern,
+        may_mix: Callable[[], bool] = lambda: True,
+    ) -> None:
+        """`may_mix` says whether the records of a mixed group may be written."""
         self._settings = settings
         self._subscriptions = Subscriptions(new_pattern)
         self._groups: dict[str, Group] = {}
         self._offsets = Offsets()
         self.pending = PendingOffsets()
-        self.classic = ClassicGroups(settings, self._groups)
+        self.classic = ClassicGroups(settings, self._groups, may_mix)
         self._committer = Committer(
             settings, self._subscriptions, self._offsets, self.pending, self.classic
         )
         self._watches = Watches()
         self._heartbeats = HeartbeatHandler(
+            settings, self._subscriptions, self._groups, self._watches, self.classic
+        )
+        self.classic_handler = ClassicHandler(
             settings, self._subscriptions, self._groups, self._watches, self.classic
         )
         #: Groups without members whose log does not say since when.
@@ -176,6 +187,11 @@ class Groups:
             group = self._groups.get(group_id)
             if group is None:
                 self._affected.discard(group_id)
+            elif group.kept and group_id in self.classic.groups:
+                # A change of protocol was cut short, and the classic record counts.
+                draft = Draft(group)
+                remove(draft, group.kept, subscriptions)
+                records.extend(draft.records)
             elif group.target_epoch != group.epoch or self._targets_differ(group):
                 draft = Draft(group)
                 retarget(draft, subscriptions)
@@ -199,7 +215,7 @@ class Groups:
 
     def heartbeat(self, request: Heartbeat, now_ms: int) -> Decision[HeartbeatReply]:
         """A member joins, stays or leaves. Raises RebalanceError, InvalidGroupError,
-        InvalidRequestError; the group is the same afterwards."""
+        InvalidRequestError, MixingNotEnabledError; the group is the same afterwards."""
         self._check_topics_known()
         return self._heartbeats.handle(request, now_ms)
 

@@ -75,16 +75,21 @@ def describe_anew(
     """A member says who it is, or reads other topics than before. Its epoch changes in any case, so
     that a late copy of what it said before does not count."""
     group = draft.group
-    before = group.kept[member.member_id]
-    if member != before:
-        draft.add(member)
-    if _reads_otherwise(before, member):
-        retarget(draft, subscriptions)
+    redescribe(draft, member, subscriptions)
     current = group.current[member.member_id]
     target = group.targets.get(member.member_id, NOTHING)
     epoch = group.highest_epoch + 1
     step = advanced(current, target, group.owners, owned=owned, epoch=epoch)
     draft.add(renewed(current, epoch) if step is None else step)
+
+
+def redescribe(draft: Draft, member: MemberKept, subscriptions: Subscriptions) -> None:
+    """Store what is new about a member, with new targets if they depend on it."""
+    before = draft.group.kept[member.member_id]
+    if member != before:
+        draft.add(member)
+    if _reads_otherwise(before, member):
+        retarget(draft, subscriptions)
 
 
 def remove(draft: Draft, member_ids: Iterable[str], subscriptions: Subscriptions) -> None:

@@ -18,6 +18,7 @@ from logd_wire.errors import (
 )
 
 from logd.groups.classic.groups import ClassicGroups
+from logd.groups.classic.handler import classic_member
 from logd.groups.classic.requests import Sender
 from logd.groups.group import Group
 from logd.groups.pending import PendingOffsets
@@ -29,7 +30,7 @@ from logd.groups.records import (
     OffsetPending,
     pending_key,
 )
-from logd.groups.refusals import fenced, unknown_member
+from logd.groups.refusals import fenced, illegal_generation, unknown_member
 from logd.groups.requests import Commit, Decision, FetchOffsets, OffsetToCommit, StableOffsets
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import Subscriptions
@@ -92,6 +93,12 @@ def _is_from_producer_alone(request: Commit) -> bool:
     return is_nobody and request.transaction is not None
 
 
+def _is_from_classic(group: Group, request: Commit) -> bool:
+    """Whether a commit names a classic member of a mixed group, by either of its ids."""
+    holder = group.instances.get(request.instance_id, "")
+    return group.is_classic(request.member_id) or group.is_classic(holder)
+
+
 def _is_late(request: Commit, stored: OffsetCommitted | None) -> bool:
     """Whether this is an older commit than the one that is stored, or the same again."""
     return (
@@ -127,6 +134,8 @@ class Committer:
         self._check_offsets(request)
         if _is_from_producer_alone(request):
             group = None
+        elif group is not None and _is_from_classic(group, request):
+            self._check_classic(group, request)
         elif request.as_given:
             request = self._from_kafka(request)
         elif not request.member_id:
@@ -158,6 +167,7 @@ class Committer:
         """The offsets of these partitions that have one, by topic and partition."""
         # Kafka does not check the member that a fetch names in a classic group.
         is_classic = request.as_given and request.group_id in self._classic.groups
+        is_classic |= group is not None and group.is_classic(request.member_id)
         if request.member_id and not is_classic:
             check_member(group, request.member_id, request.member_epoch)
         stored = self._offsets.of(request.group_id)
@@ -199,6 +209,16 @@ class Committer:
                 raise unknown_member(member_id)
             return request
         return replace(request, member_id="", member_epoch=-1)
+
+    def _check_classic(self, group: Group, request: Commit) -> None:
+        """Check a classic member of a mixed group, with the errors that its client knows."""
+        epoch = request.member_epoch
+        sender = Sender(request.group_id, request.member_id, request.instance_id, epoch)
+        _, current = classic_member(group, sender)
+        # After a join, an eager member reads again what its open transaction has processed.
+        judged = epoch if request.transaction else self._judged_epoch(group, request)
+        if judged != current.epoch:
+            raise illegal_generation(current.epoch, epoch)
 
     def _check_offsets(self, request: Commit) -> None:
         if len(request.offsets) > self._settings.commit_offsets_max:
@@ -276,10 +296,11 @@ class Committer:
             )
         owner = None if group is None else group.owners.get(partition)
         if request.member_id and owner not in {None, request.member_id}:
+            is_classic = group is not None and group.is_classic(request.member_id)
             return RebalanceError(
                 f"{partition} belongs to another member of the group by now",
                 hint="whoever has it commits it; what was read is read again there",
-                code=ErrorCode.STALE_MEMBER_EPOCH,
+                code=ErrorCode.ILLEGAL_GENERATION if is_classic else ErrorCode.STALE_MEMBER_EPOCH,
             )
         return None
 

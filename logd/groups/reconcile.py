@@ -68,6 +68,20 @@ def advanced(
     )
 
 
+def rejoined(
+    current: CurrentMember,
+    target: Partitions,
+    owners: Mapping[TopicPartitionId, str],
+    *,
+    owned: Partitions,
+    epoch: int,
+) -> CurrentMember:
+    """A classic member after a Join, with which it has given up everything but `owned`."""
+    held = (current.assigned | current.revoking) & owned
+    holding = replace(current, state=MemberState.UNRELEASED, assigned=held, revoking=NOTHING)
+    return advanced(holding, target, owners, owned=None, epoch=epoch) or renewed(holding, epoch)
+
+
 def joined(group_id: str, member_id: str, assigned: Partitions = NOTHING) -> CurrentMember:
     """A member before its first step, in no epoch yet; `assigned` was kept for it."""
     return CurrentMember(group_id, member_id, 0, 0, MemberState.UNRELEASED, assigned, NOTHING)

@@ -146,6 +146,8 @@ class MemberKept:
     assignor: str
     #: Whose rights limit the pattern; empty: the member has no pattern, or no login.
     principal: str = ""
+    #: The assignors of a classic member, the preferred one first; empty for any other member.
+    protocols: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,6 +248,7 @@ class ClassicKept:
     generation: int
     protocol_type: str
     protocol: str
+    #: Empty: the node has assigned, and a rebalance is due.
     leader_id: str
     members: tuple[ClassicMember, ...]
 

@@ -2,11 +2,23 @@
 
 from __future__ import annotations
 
-from logd_wire.errors import ErrorCode, GroupNotEmptyError, InvalidGroupError, RebalanceError
+from logd_wire.errors import (
+    ErrorCode,
+    GroupNotEmptyError,
+    InstanceIdError,
+    InvalidGroupError,
+    RebalanceError,
+)
 from logd_wire.words import counted
 
 
 def unknown_member(member_id: str) -> RebalanceError:
+    if not member_id:
+        return RebalanceError(
+            "the request names no member of the group",
+            hint="while a group has members, only they commit: stop them, or use another group",
+            code=ErrorCode.UNKNOWN_MEMBER,
+        )
     return RebalanceError(
         f"the group has no member {member_id!r}",
         hint="it left, or was silent for longer than its session_timeout_ms, or took longer than"
@@ -36,4 +48,26 @@ def not_empty(group_id: str, members: int, noun: str = "member") -> GroupNotEmpt
         f"group {group_id!r} has {counted(members, noun)}",
         hint="stop them first; `logd group describe GROUP -m` names them",
         code=ErrorCode.GROUP_NOT_EMPTY,
+    )
+
+
+def rebalancing() -> RebalanceError:
+    return RebalanceError(
+        "the group is rebalancing", hint="join again", code=ErrorCode.REBALANCE_IN_PROGRESS
+    )
+
+
+def replaced(instance_id: str) -> InstanceIdError:
+    return InstanceIdError(
+        f"another consumer has joined as {instance_id!r}",
+        hint="stop one of the two, or give it another group.instance.id",
+        code=ErrorCode.FENCED_INSTANCE_ID,
+    )
+
+
+def illegal_generation(current: int, said: int) -> RebalanceError:
+    return RebalanceError(
+        f"the group is in generation {current}, not {said}",
+        hint="drop all partitions and join again",
+        code=ErrorCode.ILLEGAL_GENERATION,
     )

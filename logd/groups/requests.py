@@ -136,7 +136,7 @@ class GroupListing:
     state: str
     members: int
     group_epoch: int
-    #: Empty unless the group has classic members.
+    #: Empty unless the group is classic.
     protocol_type: str = ""
 
 
@@ -165,6 +165,7 @@ class MemberDescription:
     #: What a classic member sent, and what its leader assigned.
     metadata: bytes = b""
     assignment: bytes = b""
+    is_classic: bool = False
 
 
 @dataclass(frozen=True, slots=True)

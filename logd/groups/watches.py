@@ -142,6 +142,9 @@ class Watches:
             return True
         if watch.give_up_ms is None or watch.give_up_ms > now_ms:
             return False
+        if member.protocols and watch.told:
+            # A classic member has to join in time, even if only to take partitions.
+            return True
         current = group.current.get(member.member_id)
         if current is not None and owes(current, group.targets.get(member.member_id, NOTHING)):
             return watch.told

@@ -26,7 +26,7 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 13
+METADATA_VERSION: Final = 14
 #: Adds schedules, flows, and the changes cancel, reschedule and throttle to the logs of queues.
 FLOWS_VERSION: Final = 12
 #: Adds delayed exchanges and the type of a queue.

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError
 
 from logd.groups.classic.requests import Join, Joined, Sender, Sync, Synced
-from logd.model.access import Operation
+from logd.model.access import Operation, Resource
 from logd.model.names import check_member_id
 from logd.node import limits
 from logd.node.access import Access
@@ -44,7 +45,8 @@ class ClassicGroupService:
         for name in protocols:
             check_text("protocol", name)
         member = replace(member, client_host=caller.peer, protocols=tuple(protocols.items()))
-        return await self._broker.groups.join(replace(request, member=member))
+        may_read = partial(self._access.may, caller, Operation.READ, Resource.TOPIC)
+        return await self._broker.groups.join(replace(request, member=member, may_read=may_read))
 
     async def sync(self, caller: Caller, request: Sync) -> Synced:
         """Waits until the leader's assignment is committed."""
@@ -55,7 +57,8 @@ class ClassicGroupService:
         """Raises RebalanceError if the member has to join again."""
         self._access.check_group(caller, Operation.READ, sender.group_id)
         await self._broker.groups.decide(
-            sender.group_id, lambda groups, now_ms, _wall: groups.classic.heartbeat(sender, now_ms)
+            sender.group_id,
+            lambda groups, now_ms, _wall: groups.classic_handler.heartbeat(sender, now_ms),
         )
 
     async def leave(
@@ -65,5 +68,6 @@ class ClassicGroupService:
         self._access.check_group(caller, Operation.READ, group_id)
         check_count("members", len(members), limits.LEAVING_MEMBERS_MAX)
         return await self._broker.groups.decide(
-            group_id, lambda groups, now_ms, _wall: groups.classic.leave(group_id, members, now_ms)
+            group_id,
+            lambda groups, now_ms, _wall: groups.classic_handler.leave(group_id, members, now_ms),
         )

@@ -83,6 +83,7 @@ def _member(each: GroupMemberInfo) -> dict[str, Any]:
         "epoch": each.epoch,
         "state": each.state,
         "silent_ms": each.silent_ms,
+        "protocol": each.protocol,
         "session_timeout_ms": each.session_timeout_ms,
         "rebalance_timeout_ms": each.rebalance_timeout_ms,
         "topics": list(each.topics),

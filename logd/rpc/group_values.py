@@ -169,4 +169,5 @@ def member_message(
         session_timeout_ms=member.session_timeout_ms,
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         silent_ms=member.silent_ms,
+        protocol="classic" if member.is_classic else "consumer",
     )

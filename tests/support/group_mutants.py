@@ -318,6 +318,42 @@ MUTANTS = (
         "if False:",
         "test_classic.py::test_offsets_expire_only_after_the_last_member",
     ),
+    # --- mixed groups -----------------------------------------------------------------------------
+    Mutant(
+        "mixed-second-round-forgotten",
+        "classic/conversion",
+        "claimed(seat.member, topics) - taken",
+        "frozenset()",
+        "test_mixed.py::test_a_partition_between_two_cooperative_rounds_stays_with_its_owner",
+    ),
+    Mutant(
+        "mixed-join-releases-all",
+        "reconcile",
+        "(current.assigned | current.revoking) & owned",
+        "NOTHING",
+        "test_mixed.py::test_no_partition_has_two_owners_while_members_change_protocol",
+    ),
+    Mutant(
+        "mixed-ends-early",
+        "classic/handler",
+        "each and each.epoch == group.epoch",
+        "each",
+        "test_mixed.py::test_no_partition_has_two_owners_while_members_change_protocol",
+    ),
+    Mutant(
+        "mixed-transaction-not-fenced",
+        "offsets",
+        "epoch if request.transaction else",
+        "epoch if False else",
+        "test_mixed.py::test_a_join_fences_open_transactions_but_not_a_commit_that_crosses_it",
+    ),
+    Mutant(
+        "mixed-cut-not-completed",
+        "machine",
+        "elif group.kept and group_id in self.classic.groups:",
+        "elif False:",
+        "test_mixed.py::test_a_change_of_protocol_may_be_cut_anywhere",
+    ),
 )
 
 TABLE = Table("logd/groups", MUTANTS, "tests/unit/groups")

@@ -318,6 +318,7 @@ def _member(each: pb.GroupMember) -> GroupMemberInfo:
         session_timeout_ms=each.session_timeout_ms,
         rebalance_timeout_ms=each.rebalance_timeout_ms,
         silent_ms=_known(each.silent_ms),
+        protocol=each.protocol or None,
     )
 
 

@@ -220,7 +220,7 @@ class DescribeGroupResponse(_message.Message):
     def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., group_epoch: _Optional[int] = ..., assignment_epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., coordinator: _Optional[_Union[_common_pb2.LeaderHint, _Mapping]] = ...) -> None: ...
 
 class GroupMember(_message.Message):
-    __slots__ = ("member_id", "instance_id", "rack", "client_id", "client_host", "member_epoch", "state", "subscription", "subscription_pattern", "assignment", "revoking", "target", "session_timeout_ms", "rebalance_timeout_ms", "silent_ms")
+    __slots__ = ("member_id", "instance_id", "rack", "client_id", "client_host", "member_epoch", "state", "subscription", "subscription_pattern", "assignment", "revoking", "target", "session_timeout_ms", "rebalance_timeout_ms", "silent_ms", "protocol")
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     RACK_FIELD_NUMBER: _ClassVar[int]
@@ -236,6 +236,7 @@ class GroupMember(_message.Message):
     SESSION_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     REBALANCE_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     SILENT_MS_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     member_id: str
     instance_id: str
     rack: str
@@ -251,7 +252,8 @@ class GroupMember(_message.Message):
     session_timeout_ms: int
     rebalance_timeout_ms: int
     silent_ms: int
-    def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., member_epoch: _Optional[int] = ..., state: _Optional[str] = ..., subscription: _Optional[_Iterable[str]] = ..., subscription_pattern: _Optional[str] = ..., assignment: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., revoking: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., target: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., session_timeout_ms: _Optional[int] = ..., rebalance_timeout_ms: _Optional[int] = ..., silent_ms: _Optional[int] = ...) -> None: ...
+    protocol: str
+    def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., member_epoch: _Optional[int] = ..., state: _Optional[str] = ..., subscription: _Optional[_Iterable[str]] = ..., subscription_pattern: _Optional[str] = ..., assignment: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., revoking: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., target: _Optional[_Iterable[_Union[TopicPartitions, _Mapping]]] = ..., session_timeout_ms: _Optional[int] = ..., rebalance_timeout_ms: _Optional[int] = ..., silent_ms: _Optional[int] = ..., protocol: _Optional[str] = ...) -> None: ...
 
 class GroupLagRequest(_message.Message):
     __slots__ = ("group_id",)

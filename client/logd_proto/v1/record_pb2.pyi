@@ -387,7 +387,7 @@ class GroupEpochSet(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., empty_since_ms: _Optional[int] = ...) -> None: ...
 
 class GroupMemberKept(_message.Message):
-    __slots__ = ("instance_id", "rack", "client_id", "client_host", "rebalance_timeout_ms", "session_timeout_ms", "topics", "pattern", "assignor", "principal")
+    __slots__ = ("instance_id", "rack", "client_id", "client_host", "rebalance_timeout_ms", "session_timeout_ms", "topics", "pattern", "assignor", "principal", "protocols")
     INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     RACK_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -398,6 +398,7 @@ class GroupMemberKept(_message.Message):
     PATTERN_FIELD_NUMBER: _ClassVar[int]
     ASSIGNOR_FIELD_NUMBER: _ClassVar[int]
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOLS_FIELD_NUMBER: _ClassVar[int]
     instance_id: str
     rack: str
     client_id: str
@@ -408,7 +409,8 @@ class GroupMemberKept(_message.Message):
     pattern: str
     assignor: str
     principal: str
-    def __init__(self, instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rebalance_timeout_ms: _Optional[int] = ..., session_timeout_ms: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ..., pattern: _Optional[str] = ..., assignor: _Optional[str] = ..., principal: _Optional[str] = ...) -> None: ...
+    protocols: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, instance_id: _Optional[str] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rebalance_timeout_ms: _Optional[int] = ..., session_timeout_ms: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ..., pattern: _Optional[str] = ..., assignor: _Optional[str] = ..., principal: _Optional[str] = ..., protocols: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GroupTargetEpochSet(_message.Message):
     __slots__ = ("epoch",)

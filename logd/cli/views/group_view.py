@@ -131,6 +131,7 @@ _MEMBER_HEADER = [
     "SILENT_MS",
     "ASSIGNED",
     "REVOKING",
+    "PROTOCOL",
 ]
 _LAG_HEADER = [
     "TOPIC",
@@ -170,6 +171,7 @@ def _member_row(each: GroupMemberInfo) -> list[Any]:
         each.silent_ms,
         partition_names(each.assigned),
         partition_names(each.revoking),
+        each.protocol,
     ]
 
 

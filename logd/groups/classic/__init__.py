@@ -17,5 +17,7 @@ before. Join and Sync carry a ticket, and each ticket gets one answer through `t
     requests    events and answers
     group       the states of one group
     groups      all classic groups of a partition: admission, records and timers
+    handler     where requests arrive; classic members in a mixed group
+    conversion  from a classic group to a mixed one, and back
     consumers   the bytes of the protocol type "consumer"
 """

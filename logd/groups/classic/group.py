@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final
 
-from logd_wire.errors import ErrorCode, InstanceIdError, InvalidGroupError, RebalanceError
+from logd_wire.errors import ErrorCode, InvalidGroupError
 
 from logd.groups.classic.consumers import subscribed
 from logd.groups.classic.requests import Answer, Answers, Join, Joined, Sender, Sync, Synced
 from logd.groups.records import ClassicKept, ClassicMember
-from logd.groups.refusals import unknown_member
+from logd.groups.refusals import illegal_generation, rebalancing, replaced, unknown_member
 
 #: A new group waits for more members: briefly after the first, longer after each further one.
 FIRST_WAIT_MS: Final = 100
@@ -71,6 +71,9 @@ class ClassicGroup:
         self._phase_ends_ms = now_ms
         #: The latest end of the wait for a new group's members; None: that wait is over.
         self._gathers_until_ms = None if kept.members else now_ms + GATHERING_MS_MAX
+        if kept.members and not kept.leader_id:
+            # The node assigned this generation, while the group was mixed.
+            self._enter(Phase.JOINING, now_ms)
 
     # --- checks ------------------------------------------------------------------------------
 
@@ -80,7 +83,7 @@ class ClassicGroup:
             return self.seats.get(member_id)
         holder = self._instances.get(instance_id)
         if holder is not None and member_id not in {"", holder}:
-            raise _replaced(instance_id)
+            raise replaced(instance_id)
         return None if holder is None else self.seats[holder]
 
     def current(self, sender: Sender) -> Seat:
@@ -89,18 +92,14 @@ class ClassicGroup:
         if seat is None or not sender.member_id:
             raise unknown_member(sender.member_id)
         if sender.generation != self.generation:
-            raise RebalanceError(
-                f"the group is in generation {self.generation}, not {sender.generation}",
-                hint="drop all partitions and join again",
-                code=ErrorCode.ILLEGAL_GENERATION,
-            )
+            raise illegal_generation(self.generation, sender.generation)
         return seat
 
     def check_commit(self, sender: Sender) -> None:
         """Members commit while JOINING too, before they give their partitions up."""
         self.current(sender)
         if self.phase is Phase.SYNCING:
-            raise _rebalancing()
+            raise rebalancing()
 
     def check_protocols(self, request: Join, seat: Seat | None) -> None:
         """Raise InvalidGroupError unless the member has a protocol that all others have."""
@@ -129,7 +128,7 @@ class ClassicGroup:
         if old is not None:
             member = replace(member, assignment=old.member.assignment)
             is_same = old.member.member_id == member.member_id
-            self._unseat(old, _rebalancing() if is_same else _replaced(member.instance_id), now_ms)
+            self._unseat(old, rebalancing() if is_same else replaced(member.instance_id), now_ms)
             if old.member.member_id == self._leader_id:
                 self._leader_id = member.member_id
         seat = self._seat(member, now_ms)
@@ -168,8 +167,8 @@ class ClassicGroup:
         if not same_type or request.protocol not in {None, self.protocol}:
             raise self._inconsistent(request.protocol_type, [request.protocol or ""])
         if self.phase is Phase.JOINING:
-            raise _rebalancing()
-        self._answer(seat, _rebalancing(), now_ms)
+            raise rebalancing()
+        self._answer(seat, rebalancing(), now_ms)
         seat.ticket = ticket
         if self.phase is Phase.STABLE:
             self._answer_sync(seat, now_ms)
@@ -181,7 +180,7 @@ class ClassicGroup:
         """Renew the session. REBALANCE_IN_PROGRESS, raised after that, tells the member to join."""
         self.current(sender).heard_ms = now_ms
         if self.phase is Phase.JOINING:
-            raise _rebalancing()
+            raise rebalancing()
 
     def remove(self, seats: Iterable[Seat], now_ms: int) -> None:
         for seat in list(seats):
@@ -189,6 +188,13 @@ class ClassicGroup:
         if self.seats:
             self._rebalance(now_ms)
             self._proceed_if_all_joined(now_ms)
+
+    def dissolve(self, now_ms: int) -> None:
+        """The group becomes mixed: answer those who wait. Not every client retries a refused
+        Join, and a new member learns its id from the answer."""
+        for member_id, seat in self.seats.items():
+            joined = Joined(member_id, max(self.generation, 1), seat.member.protocols[0][0])
+            self._answer(seat, joined if self.phase is Phase.JOINING else rebalancing(), now_ms)
 
     def tick(self, now_ms: int) -> None:
         """Remove members whose time is over, and end a phase whose time is."""
@@ -224,7 +230,7 @@ class ClassicGroup:
     def _rebalance(self, now_ms: int) -> None:
         if self.phase is not Phase.JOINING:
             for seat in self.seats.values():
-                self._answer(seat, _rebalancing(), now_ms)
+                self._answer(seat, rebalancing(), now_ms)
             self._enter(Phase.JOINING, now_ms)
 
     def _proceed_if_all_joined(self, now_ms: int) -> None:
@@ -301,17 +307,3 @@ class ClassicGroup:
         if seat.ticket is not None:
             self._answers.append((seat.ticket, answer))
             seat.ticket, seat.heard_ms = None, now_ms
-
-
-def _rebalancing() -> RebalanceError:
-    return RebalanceError(
-        "the group is rebalancing", hint="join again", code=ErrorCode.REBALANCE_IN_PROGRESS
-    )
-
-
-def _replaced(instance_id: str) -> InstanceIdError:
-    return InstanceIdError(
-        f"another consumer has joined as {instance_id!r}",
-        hint="stop one of the two, or give it another group.instance.id",
-        code=ErrorCode.FENCED_INSTANCE_ID,
-    )

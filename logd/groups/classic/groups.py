@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceError
 
 from logd.groups.assignors import UNIFORM
+from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.group import ClassicGroup, Seat, size_of
-from logd.groups.classic.requests import Answers, Join, Joined, Sender, Sync
+from logd.groups.classic.requests import Answer, Answers, Join, Joined, Sender, Sync
 from logd.groups.group import Group
 from logd.groups.records import (
     ClassicKept,
@@ -19,6 +20,7 @@ from logd.groups.records import (
     Forgotten,
     GroupEpoch,
     GroupRecord,
+    MemberKept,
     TargetEpoch,
 )
 from logd.groups.refusals import full, not_empty, unknown_member
@@ -32,7 +34,10 @@ _SEAT_BYTES: Final = 1_024
 class ClassicGroups:
     """A group is here while it has members. `others` are the empty and the node-assigned ones."""
 
-    def __init__(self, settings: GroupSettings, others: Mapping[str, Group]) -> None:
+    def __init__(
+        self, settings: GroupSettings, others: Mapping[str, Group], may_mix: Callable[[], bool]
+    ) -> None:
+        self._may_mix = may_mix
         self._settings = settings
         self._others = others
         self.groups: dict[str, ClassicGroup] = {}
@@ -63,6 +68,9 @@ class ClassicGroups:
         self._answers.clear()
         return answers
 
+    def answer(self, ticket: int, answer: Answer) -> None:
+        self._answers.append((ticket, answer))
+
     def check_empty(self, group_id: str) -> None:
         """Raise GroupNotEmptyError if the group has classic members."""
         if (group := self.groups.get(group_id)) is not None:
@@ -80,24 +88,14 @@ class ClassicGroups:
     def join(self, request: Join, fresh_id: str, ticket: int, now_ms: int) -> Decision[None]:
         """A member without id gets `fresh_id`. Raises RebalanceError and InvalidGroupError."""
         said = request.member
-        self._check_session(said.session_timeout_ms)
         group = self.groups.get(request.group_id) or self._new_group(request, now_ms)
         old = group.seat_of(said.member_id, said.instance_id)
-        instance_id = said.instance_id if old is None else old.member.instance_id
-        member = replace(said, member_id=said.member_id or fresh_id, instance_id=instance_id)
-        key = (request.group_id, member.member_id)
-        if said.member_id and old is None and key not in self._promised:
-            raise unknown_member(said.member_id)
+        member = self.identify(request, fresh_id, None if old is None else old.member)
         group.check_protocols(request, old)
         self._check_room(group, member, old)
-        if request.takes_id_first and not (said.member_id or said.instance_id):
-            self._promised[key] = None
-            if len(self._promised) > self._settings.promised_ids_max:
-                del self._promised[next(iter(self._promised))]
-            self._answers.append((ticket, Joined(fresh_id)))
-            return Decision((), None)
         records = self._renamed(group, member)
-        self._promised.pop(key, None)
+        if self.promises_id(request, fresh_id, ticket):
+            return Decision((), None)
         group.join(replace(request, member=member), old, ticket, now_ms)
         self._settle(group)
         return Decision(records, None)
@@ -108,7 +106,7 @@ class ClassicGroups:
         if size := sum(len(assignment) for _, assignment in request.assignments):
             before = sum(len(seat.member.assignment) for seat in group.seats.values())
             limit = self._settings.classic_assignments_bytes_max
-            self._check_bytes(group, "assignments", size, size - before, limit)
+            self._check_bytes(group.group_id, "assignments", size, size - before, limit)
         kept = group.sync(request, ticket, now_ms)
         self._settle(group)
         return Decision(() if kept is None else (kept,), None)
@@ -120,7 +118,7 @@ class ClassicGroups:
 
     def hear(self, group_id: str, member_id: str, now_ms: int) -> None:
         """Renew the session of a member whose commit was accepted."""
-        if (group := self.groups.get(group_id)) is not None:
+        if (group := self.groups.get(group_id)) is not None and member_id in group.seats:
             group.seats[member_id].heard_ms = now_ms
 
     def leave(
@@ -151,6 +149,27 @@ class ClassicGroups:
             records += self._settle(self.groups[group_id])
         self.deadline_ms = min(self._deadlines.values(), default=None)
         return records
+
+    # --- changes of protocol -----------------------------------------------------------------
+
+    def check_may_mix(self) -> None:
+        """Raise MixingNotEnabledError unless every node can read the records of a mixed group."""
+        if not self._may_mix():
+            raise MixingNotEnabledError
+
+    def dissolve(self, group_id: str, now_ms: int) -> None:
+        """Drop a group that has become mixed."""
+        self.groups.pop(group_id).dissolve(now_ms)
+        self._size -= self._sizes.pop(group_id)
+        del self._deadlines[group_id]
+
+    def adopt(self, kept: ClassicKept, now_ms: int) -> None:
+        """Take in a group that was mixed; raises InvalidGroupError if it is too large."""
+        self.check_member_bytes(kept.group_id, sum(map(size_of, kept.members)))
+        size = sum(len(each.assignment) for each in kept.members)
+        limit = self._settings.classic_assignments_bytes_max
+        self._check_bytes(kept.group_id, "assignments", size, size, limit)
+        self._settle(ClassicGroup(kept, self._answers, now_ms))
 
     # --- records -----------------------------------------------------------------------------
 
@@ -184,12 +203,39 @@ class ClassicGroups:
             return ()
         new = replace(new, protocols=old.protocols, assignment=old.assignment)
         members = tuple(new if each is old else each for each in kept.members)
-        limit = self._settings.classic_members_bytes_max
-        self._check_bytes(group, "members", sum(map(size_of, members)), 0, limit)
+        self.check_member_bytes(group.group_id, sum(map(size_of, members)))
         leader_id = new.member_id if kept.leader_id == old.member_id else kept.leader_id
         return (replace(kept, leader_id=leader_id, members=members),)
 
     # --- admission ---------------------------------------------------------------------------
+
+    def identify(
+        self, request: Join, fresh_id: str, old: ClassicMember | MemberKept | None
+    ) -> ClassicMember:
+        """The member that joins in place of `old`, with its ids; raises as `join`."""
+        said = request.member
+        self._check_session(said.session_timeout_ms)
+        is_promised = (request.group_id, said.member_id) in self._promised
+        if said.member_id and old is None and not is_promised:
+            raise unknown_member(said.member_id)
+        instance_id = said.instance_id if old is None else old.instance_id
+        return replace(said, member_id=said.member_id or fresh_id, instance_id=instance_id)
+
+    def promises_id(self, request: Join, fresh_id: str, ticket: int) -> bool:
+        """Answer a Join that only fetches an id. Any other uses its promised id up."""
+        said = request.member
+        if said.member_id or said.instance_id or not request.takes_id_first:
+            self._promised.pop((request.group_id, said.member_id), None)
+            return False
+        self._promised[request.group_id, fresh_id] = None
+        if len(self._promised) > self._settings.promised_ids_max:
+            del self._promised[next(iter(self._promised))]
+        self.answer(ticket, Joined(fresh_id))
+        return True
+
+    def check_member_bytes(self, group_id: str, size: int) -> None:
+        """Raise InvalidGroupError unless members of this size fit into a record."""
+        self._check_bytes(group_id, "members", size, 0, self._settings.classic_members_bytes_max)
 
     def _group_of(self, sender: Sender) -> ClassicGroup:
         if (group := self.groups.get(sender.group_id)) is None:
@@ -198,13 +244,6 @@ class ClassicGroups:
 
     def _new_group(self, request: Join, now_ms: int) -> ClassicGroup:
         other = self._others.get(request.group_id) or Group(request.group_id)
-        if other.kept:
-            raise InvalidGroupError(
-                f"group {other.group_id!r} has {other.members_in_words} with logd's client or"
-                " group.protocol=consumer, so a classic member cannot join",
-                hint="stop them first; `logd group describe GROUP -m` names them",
-                code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
-            )
         empty = ClassicKept(other.group_id, other.highest_epoch, request.protocol_type, "", "", ())
         return ClassicGroup(empty, self._answers, now_ms)
 
@@ -222,14 +261,14 @@ class ClassicGroups:
             raise full(group.group_id, len(group.seats))
         growth = size_of(member) - (0 if old is None else old.size)
         size = growth + sum(seat.size for seat in group.seats.values())
-        self._check_bytes(group, "members", size, growth, self._settings.classic_members_bytes_max)
+        self._check_bytes(
+            group.group_id, "members", size, growth, self._settings.classic_members_bytes_max
+        )
 
-    def _check_bytes(
-        self, group: ClassicGroup, what: str, size: int, growth: int, limit: int
-    ) -> None:
-        subject = f"the {what} of group {group.group_id!r}"
+    def _check_bytes(self, group_id: str, what: str, size: int, growth: int, limit: int) -> None:
+        subject = f"the {what} of group {group_id!r}"
         if size <= limit and growth > 0:
-            subject = f"{group.group_id!r} and the classic groups that share its partition"
+            subject = f"{group_id!r} and the classic groups that share its partition"
             size, limit = self._size + growth, self._settings.classic_bytes_max
         if size > limit:
             raise InvalidGroupError(

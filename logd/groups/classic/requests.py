@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from logd_wire.deferred import dataclass
@@ -32,6 +33,8 @@ class Join:
     takes_id_first: bool = False
     #: The client can be the leader without assigning.
     can_skip_assignment: bool = False
+    #: Whether the node may assign a topic to this member, in a mixed group.
+    may_read: Callable[[str], bool] = lambda _name: True
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from logd.groups.classic.consumers import CONSUMER, encode_assignment, encode_su
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code, code_of
-from logd.kafka.groups.coordinator import describe_each, group_code, refusal
+from logd.kafka.groups.coordinator import describe_each, group_code, refusal, refused_code
 from logd.kafka.groups.members import by_topic, host_of
 from logd.runtime.pacing import Pacer
 
@@ -77,7 +77,7 @@ async def _describe(call: Call, group_id: str) -> Fields:
         is_told = call.version >= _FIRST_DESCRIBE_WITH_NOT_FOUND
         return {"group_state": "Dead", **(refusal(code_of(error), error) if is_told else {})}
     except LogdError as error:
-        return refusal(group_code(call, error), error)
+        return refusal(refused_code(call, group_id, error), error)
     return {
         "group_state": _CLASSIC_STATES[group.state],
         "protocol_type": _protocol_type(group),
@@ -121,7 +121,7 @@ async def _delete(call: Call, group_id: str) -> Code:
     try:
         await groups.delete(call.caller, group_id)
     except LogdError as error:
-        return group_code(call, error)
+        return refused_code(call, group_id, error)
     return Code.NONE
 
 

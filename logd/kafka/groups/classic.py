@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from logd_wire.errors import (
+    ErrorCode,
     LogdError,
 )
 
@@ -12,8 +13,8 @@ from logd.groups.classic.requests import NO_GENERATION, Join, Sender, Sync
 from logd.groups.records import ClassicMember
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
-from logd.kafka.errors import Code, code_of
-from logd.kafka.groups.coordinator import group_code
+from logd.kafka.errors import Code
+from logd.kafka.groups.coordinator import refused_code
 from logd.kafka.groups.members import client_id_of
 
 _FIRST_JOIN_WITH_ID_FIRST: Final = 4
@@ -27,7 +28,11 @@ async def join_group(call: Call, request: Fields) -> Fields:
     try:
         joined = await services.classic_groups.join(call.caller, _join(call, request))
     except LogdError as error:
-        return {"error_code": group_code(call, error), "member_id": request["member_id"]}
+        code = refused_code(call, request["group_id"], error)
+        if error.code is ErrorCode.UNRELEASED_INSTANCE_ID:
+            # Classic clients do not know this code. They retry until the instance id is free.
+            code = Code.COORDINATOR_LOAD_IN_PROGRESS
+        return {"error_code": code, "member_id": request["member_id"]}
     if joined.generation == NO_GENERATION:
         return {"error_code": Code.MEMBER_ID_REQUIRED, "member_id": joined.member_id}
     return {
@@ -81,7 +86,7 @@ async def sync_group(call: Call, request: Fields) -> Fields:
     try:
         synced = await services.classic_groups.sync(call.caller, sync)
     except LogdError as error:
-        return {"error_code": group_code(call, error)}
+        return {"error_code": refused_code(call, request["group_id"], error)}
     return {
         "protocol_type": synced.protocol_type,
         "protocol_name": synced.protocol,
@@ -95,7 +100,7 @@ async def heartbeat(call: Call, request: Fields) -> Fields:
     try:
         await services.classic_groups.heartbeat(call.caller, _sender(request))
     except LogdError as error:
-        return {"error_code": group_code(call, error)}
+        return {"error_code": refused_code(call, request["group_id"], error)}
     return {}
 
 
@@ -109,8 +114,11 @@ async def leave_group(call: Call, request: Fields) -> Fields:
     try:
         outcomes = await services.classic_groups.leave(call.caller, request["group_id"], members)
     except LogdError as error:
-        return {"error_code": group_code(call, error)}
-    codes = [Code.NONE if each is None else code_of(each) for each in outcomes]
+        return {"error_code": refused_code(call, request["group_id"], error)}
+    codes = [
+        Code.NONE if each is None else refused_code(call, request["group_id"], each)
+        for each in outcomes
+    ]
     return {
         "error_code": Code.NONE if has_many else codes[0],
         "members": [

@@ -20,13 +20,14 @@ from logd.groups import (
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call
 from logd.kafka.errors import Code
-from logd.kafka.groups.coordinator import describe_each, group_code, refusal
+from logd.kafka.groups.coordinator import describe_each, explain, refusal, refused_code
 from logd.kafka.groups.members import by_topic, client_id_of, host_of
 
 #: A response is never held back, because commits share its connection. The interval therefore
 #: bounds how soon a member hears of a new assignment.
 _INTERVAL_MS_MAX: Final = 1_000
 _BOUNDS: Final = GroupSettings()
+_CLASSIC_MEMBER: Final = 0
 _CONSUMER_MEMBER: Final = 1
 
 
@@ -37,9 +38,10 @@ async def heartbeat(call: Call, request: Fields) -> Fields:
     try:
         reply = await groups.heartbeat(call.caller, _said(call, request), owned, 0)
     except GroupNotEmptyError as error:
+        explain(call, request["group_id"], error)
         return refusal(Code.GROUP_ID_NOT_FOUND, error)
     except LogdError as error:
-        return refusal(group_code(call, error), error)
+        return refusal(refused_code(call, request["group_id"], error), error)
     response: Fields = {
         "member_id": reply.member_id,
         "member_epoch": reply.member_epoch,
@@ -83,7 +85,7 @@ async def _describe(call: Call, group_id: str) -> Fields:
     try:
         group, _ = await groups.describe(call.caller, group_id)
     except LogdError as error:
-        return refusal(group_code(call, error), error)
+        return refusal(refused_code(call, group_id, error), error)
     if group.protocol_type or not group.members:
         # Clients go on with DescribeGroups.
         other = GroupNotFoundError(f"group {group_id!r} is classic or empty")
@@ -109,7 +111,7 @@ def _member(call: Call, member: MemberDescription) -> Fields:
         "subscribed_topic_regex": member.pattern or None,
         "assignment": _named(call, member.assigned),
         "target_assignment": _named(call, member.target),
-        "member_type": _CONSUMER_MEMBER,
+        "member_type": _CLASSIC_MEMBER if member.is_classic else _CONSUMER_MEMBER,
     }
 
 

@@ -12,6 +12,7 @@ from logd_wire.errors import (
     InstanceIdError,
     InvalidRequestError,
     LogdError,
+    RebalanceError,
 )
 
 from logd.kafka.codec import Fields
@@ -27,15 +28,29 @@ _TRANSACTION_KEY: Final = 1
 _FIRST_VERSION_WITH_MANY_KEYS: Final = 4
 #: A group takes as long to describe as this many members.
 _GROUP_COST: Final = 3
+_SHOWN_ID_MAX: Final = 255
 _NOBODY: Final[Fields] = {"node_id": -1, "port": -1}
 #: The cluster's level is too low, or the groups' log is unreadable: an operator has to act.
 _BLOCKED: Final = frozenset({ErrorCode.UNSUPPORTED_VERSION, ErrorCode.DATA_LOSS})
+#: Steps of the protocols, and refusals whose code says everything. `node/audit` logs denials.
+_SELF_EXPLAINING: Final = frozenset(
+    {
+        ErrorCode.REBALANCE_IN_PROGRESS,
+        ErrorCode.GROUP_NOT_FOUND,
+        ErrorCode.AUTHORIZATION_FAILED,
+        ErrorCode.UNAUTHENTICATED,
+    }
+)
+#: Clients retry these, and a person has to know why if that goes on.
+_LASTING: Final = frozenset(
+    {ErrorCode.UNRELEASED_INSTANCE_ID, ErrorCode.UNKNOWN_TOPIC, ErrorCode.UNKNOWN_PARTITION}
+)
 
 
 def group_code(
     call: Call, error: LogdError, unauthenticated: Code = Code.GROUP_AUTHORIZATION_FAILED
 ) -> Code:
-    """The code for a refused request about a group, or to another coordinator.
+    """The code for a refused request to a coordinator.
 
     Whatever may pass is NOT_COORDINATOR, the only code that all clients retry in all these APIs.
     Most responses have no field for a message, so the node logs those that a person must read.
@@ -44,6 +59,24 @@ def group_code(
     is_mistake = isinstance(error, InvalidRequestError | InstanceIdError)
     if error.code in _BLOCKED or (is_mistake and not isinstance(error, GroupNotEmptyError)):
         _warn(call, error)
+    return _code(error, unauthenticated)
+
+
+def refused_code(call: Call, group_id: str, error: LogdError) -> Code:
+    """As `group_code`, for a request about one group."""
+    error = presentable(error, "a Kafka request to a coordinator")
+    explain(call, group_id, error)
+    return _code(error, Code.GROUP_AUTHORIZATION_FAILED)
+
+
+def explain(call: Call, group_id: str, error: LogdError) -> None:
+    """Log why a request is refused. Even where a response has a message, few clients show it."""
+    passes = error.retriable and not isinstance(error, RebalanceError)
+    if error.code in _BLOCKED | _LASTING or not (passes or error.code in _SELF_EXPLAINING):
+        _warn(call, error, f" in group {group_id[:_SHOWN_ID_MAX]!a}")
+
+
+def _code(error: LogdError, unauthenticated: Code) -> Code:
     if error.retriable or error.code in _BLOCKED:
         return Code.NOT_COORDINATOR
     if error.code is ErrorCode.UNAUTHENTICATED:
@@ -55,10 +88,10 @@ def refusal(code: Code, error: LogdError) -> Fields:
     return {"error_code": code, "error_message": message_of(error)}
 
 
-def _warn(call: Call, error: LogdError) -> None:
+def _warn(call: Call, error: LogdError, where: str = "") -> None:
     client = ascii(call.client_id[:64])
-    text = f"refusing the Kafka client {client} at {call.caller.peer}: {message_of(error)}"
-    call.edge.warn((client, error.code), text)
+    text = f"refusing the Kafka client {client} at {call.caller.peer}{where}: {message_of(error)}"
+    call.edge.warn((where or client, error.code), text)
 
 
 async def describe_each(

@@ -23,7 +23,7 @@ from logd.groups import (
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, Call, Pending
 from logd.kafka.errors import Code, code_of
-from logd.kafka.groups.coordinator import group_code
+from logd.kafka.groups.coordinator import explain, refused_code
 from logd.model.ids import TopicId
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 
@@ -70,7 +70,8 @@ async def commit(
 
     async def refused(error: LogdError) -> Fields:
         is_outsider = isinstance(error, GroupNotEmptyError)
-        code = recode(Code.UNKNOWN_MEMBER_ID if is_outsider else group_code(call, error), error)
+        code = refused_code(call, request["group_id"], error)
+        code = recode(Code.UNKNOWN_MEMBER_ID if is_outsider else code, error)
         return await _outcomes(call, request, lambda _name, _index: code)
 
     ids = await _topic_ids(call, request)
@@ -108,9 +109,10 @@ async def commit(
 
         def code_for(name: str, index: int) -> Code:
             outcome = outcomes.get((name, index), ids[name])
-            return (
-                recode(code_of(outcome), outcome) if isinstance(outcome, LogdError) else Code.NONE
-            )
+            if not isinstance(outcome, LogdError):
+                return Code.NONE
+            explain(call, request["group_id"], outcome)
+            return recode(code_of(outcome), outcome)
 
         return await _outcomes(call, request, code_for)
 
@@ -140,7 +142,7 @@ async def _fetch(call: Call, pacer: Pacer, asked: Fields, *, is_stable: bool) ->
     try:
         committed, pending = await _read(call, asked, is_stable=is_stable)
     except LogdError as error:
-        code = group_code(call, error)
+        code = refused_code(call, asked["group_id"], error)
     else:
         for each in committed:
             stored.setdefault(each.topic, {})[each.partition] = each
@@ -218,8 +220,9 @@ async def delete(call: Call, request: Fields) -> Fields:
             name = topic["name"]
             codes[name] = await _delete(call, request["group_id"], ids[name], topic["partitions"])
     except LogdError as error:
-        return {"error_code": group_code(call, error)}
-    return await _outcomes(call, request, lambda name, _index: codes[name])
+        return {"error_code": refused_code(call, request["group_id"], error)}
+    unknown = Code.UNKNOWN_TOPIC_OR_PARTITION
+    return await _outcomes(call, request, lambda name, at: unknown if at < 0 else codes[name])
 
 
 async def _delete(
@@ -227,10 +230,11 @@ async def _delete(
 ) -> Code:
     if isinstance(topic_id, LogdError):
         return code_of(topic_id)
-    numbers = [each["partition_index"] for each in partitions]
+    numbers = [each["partition_index"] for each in partitions if each["partition_index"] >= 0]
     try:
         await call.edge.services.groups.delete_offsets(call.caller, group_id, [(topic_id, numbers)])
-    except GroupNotEmptyError:
+    except GroupNotEmptyError as error:
+        explain(call, group_id, error)
         return Code.GROUP_SUBSCRIBED_TO_TOPIC
     except GroupNotFoundError:
         # The group existed, and went with the offsets of an earlier topic.

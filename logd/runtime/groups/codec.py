@@ -80,10 +80,14 @@ _VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
         "pending": 3,
     }
 )
+#: Of a classic member in a mixed group.
+_MIXED_VERSION: Final = 4
 #: The highest version that this release reads.
-GROUP_VERSION: Final = max(_VERSIONS.values())
+GROUP_VERSION: Final = max(*_VERSIONS.values(), _MIXED_VERSION)
 #: The cluster level at which every node understands classic groups and negative offsets.
 CLASSIC_LEVEL: Final = 8
+#: The same for mixed groups.
+MIXED_LEVEL: Final = 14
 
 
 class EncodedRecord(NamedTuple):
@@ -216,7 +220,8 @@ def _value_of(
             message.pending.CopyFrom(_offset_message(record.offset))
         case _:
             assert_never(record)
-    message.version = _VERSIONS[message.WhichOneof("kind")]
+    is_mixed = isinstance(record, MemberKept) and record.protocols
+    message.version = _MIXED_VERSION if is_mixed else _VERSIONS[message.WhichOneof("kind")]
     return message
 
 
@@ -293,6 +298,7 @@ def _member_message(member: MemberKept) -> pb.GroupMemberKept:
         pattern=member.pattern,
         principal=member.principal,
         assignor=member.assignor,
+        protocols=member.protocols,
     )
 
 
@@ -310,6 +316,7 @@ def _member(group_id: str, member_id: str, message: pb.GroupMemberKept) -> Membe
         pattern=message.pattern,
         principal=message.principal,
         assignor=message.assignor,
+        protocols=tuple(message.protocols),
     )
 
 

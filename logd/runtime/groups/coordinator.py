@@ -12,8 +12,11 @@ from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from logd_wire.errors import (
+    CoordinatorLoadingError,
+    ErrorCode,
     LogdError,
     NotCoordinatorError,
+    error_for,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 
@@ -32,6 +35,7 @@ from logd.groups import (
     Topics,
     TopicView,
 )
+from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
 from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
@@ -41,7 +45,7 @@ from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Transactional
-from logd.runtime.groups.codec import CLASSIC_LEVEL
+from logd.runtime.groups.codec import CLASSIC_LEVEL, MIXED_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.patterns import compile_pattern
@@ -122,7 +126,9 @@ class GroupCoordinator:
         settings = GroupSettings(**asdict(config.groups))
         self._context = MachineContext(
             noun=_TOPIC.noun,
-            new_machine=lambda: Groups(settings, new_pattern=compile_pattern),
+            new_machine=lambda: Groups(
+                settings, new_pattern=compile_pattern, may_mix=self._may_mix
+            ),
             stored=GROUP_RECORDS,
             serving=lambda: serving() and not is_restoring(metadata.image),
             disk=disk,
@@ -202,15 +208,36 @@ class GroupCoordinator:
         driver = self._coordinators.driver_of(request.group_id)
         await self.reach_classic_level()
         fresh_id = self.new_member_id(request.member.instance_id or request.member.client_id)
-        return await driver.answer_to(
-            lambda groups, ticket, now_ms: groups.classic.join(request, fresh_id, ticket, now_ms),
-            Joined,
-        )
+
+        def join(groups: Groups, ticket: int, now_ms: int) -> Decision[None]:
+            return groups.classic_handler.join(request, fresh_id, ticket, now_ms)
+
+        return await self._mixing(request.group_id, lambda: driver.answer_to(join, Joined))
+
+    def _may_mix(self) -> bool:
+        return self._metadata.image.level >= MIXED_LEVEL
+
+    async def _mixing(self, group_id: str, ask: Callable[[], Awaitable[T]]) -> T:
+        """The answer to a request. The first that mixes the protocols raises the level."""
+        with contextlib.suppress(MixingNotEnabledError):
+            return await ask()
+        what = f"group {group_id!r} cannot mix classic members with others yet"
+        try:
+            await self._metadata.submit(RaiseLevel(MIXED_LEVEL))
+        except LogdError as error:
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                raise CoordinatorLoadingError(f"{what}: {error.message}") from error
+            message = f"{what}: {error.message}"
+            raise error_for(error.code, message, hint=error.hint, retriable=False) from None
+        if not self._may_mix():
+            raise CoordinatorLoadingError(f"{what}: the cluster's level is being raised")
+        return await ask()
 
     async def sync(self, request: Sync) -> Synced:
         """A classic member's assignment."""
         return await self._coordinators.driver_of(request.sender.group_id).answer_to(
-            lambda groups, ticket, now_ms: groups.classic.sync(request, ticket, now_ms), Synced
+            lambda groups, ticket, now_ms: groups.classic_handler.sync(request, ticket, now_ms),
+            Synced,
         )
 
     async def topics_with(self, names: Collection[str]) -> Topics:
@@ -233,7 +260,7 @@ class GroupCoordinator:
 
         def commit(groups: Groups, now_ms: int, wall_ms: int) -> Decision[Outcomes]:
             decision = groups.commit(request, wall_ms)
-            groups.classic.hear(request.group_id, request.member_id, now_ms)
+            groups.classic_handler.hear(request.group_id, request.member_id, now_ms)
             return decision
 
         driver = self._coordinators.driver_of(request.group_id)
@@ -244,7 +271,8 @@ class GroupCoordinator:
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told; kept back up to `wait_ms` while there is nothing new."""
-        return await self._coordinators.driver_of(said.group_id).heartbeat(said, wait_ms)
+        driver = self._coordinators.driver_of(said.group_id)
+        return await self._mixing(said.group_id, lambda: driver.heartbeat(said, wait_ms))
 
     async def commit(self, request: Commit, admit: Admit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""

@@ -61,6 +61,33 @@ def test_a_group_moves_to_logd_clients_and_back(node, name):
         consume(range(7, 10))
 
 
+@pytest.mark.parametrize("name", ["aiokafka", "kafka-python"])
+def test_a_classic_member_shares_its_group_with_logds_consumer(node, name):
+    topic = group = f"mixed-{name}"
+    with running(name, node.kafka) as client, Admin(node.address) as admin:
+
+        def shares():
+            members = admin.describe_group(group).members
+            return {each.protocol: [at.partition for at in each.assigned] for each in members}
+
+        admin.create_topic(topic, partitions=2, config={"retention.ms": "-1"})
+        client.expect(f"join {topic} {group}", "ok")
+        scenario.produce(client, topic, [0, 1], [0])
+        client.eventually(f"committed {group} {topic}", 1, 1)
+        with Consumer(topic, bootstrap_servers=node.address, group_id=group) as consumer:
+            consumer.getmany()
+            wait_for("each has one partition", lambda: sorted(shares().values()) == [[0], [1]])
+            rows = cli(node, f"group describe {group} -m").splitlines()
+            assert {"classic", "consumer"} <= {row.split()[-1] for row in rows if row}
+            scenario.produce(client, topic, [0, 1], [1])
+            record = consumer.getone(timeout=PATIENCE_S)
+            assert ([record.partition], record.offset) == (shares()["consumer"], 1)
+            consumer.commit()
+            client.eventually(f"committed {group} {topic}", 2, 2)
+        scenario.produce(client, topic, [0, 1], [2])
+        client.eventually(f"committed {group} {topic}", 3, 3)
+
+
 def test_a_reader_reaches_the_end_behind_dropped_tombstones(node):
     config = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
     with Admin(node.address) as admin, running("confluent-classic", node.kafka) as client:

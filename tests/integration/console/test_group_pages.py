@@ -7,6 +7,10 @@ from urllib.parse import quote
 from logd_client import TopicPartition
 from logd_client.aio import Consumer
 
+from logd.groups.classic.consumers import encode_subscription
+from logd.groups.classic.requests import Join
+from logd.groups.records import ClassicMember
+from logd.node.caller import Caller
 from tests.integration.console.test_topic_pages import fill
 from tests.support.console import HOSTILE, assert_inert, tags_of, text_of
 
@@ -85,3 +89,14 @@ async def test_a_group_with_members_shows_them_and_does_not_move(console):
         assert_inert(each)
     assert await console.admin.group_offsets(HOSTILE) == {FIRST: 6, SECOND: 8}
     assert "No groups yet" in text_of(await console.post(f"{path}/delete", confirm="yes"))
+
+
+async def test_only_the_classic_member_of_a_mixed_group_has_the_badge(console):
+    await behind(console)
+    async with Consumer("t", bootstrap_servers=console.address, group_id="g") as consumer:
+        await consumer.getone()
+        protocols = (("range", encode_subscription(["t"])),)
+        join = Join("g", "consumer", ClassicMember("", "", "old", "", 60_000, 60_000, protocols))
+        await console.node.services.classic_groups.join(Caller("test"), join)
+        text = text_of(await console.get("/groups/g"))
+    assert "old classic " in text and text.count("classic") == 1

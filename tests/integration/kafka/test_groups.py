@@ -136,9 +136,6 @@ async def test_logd_sees_classic_members_offsets_and_lags(kafka, client):
 async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):
     me = await member(client)
     await commit(client, 5, **me)
-    refused = await client.call("ConsumerGroupHeartbeat", 0, **MODERN)
-    assert refused["error_code"] == Code.GROUP_ID_NOT_FOUND
-    assert "1 classic Kafka member" in refused["error_message"]
     await client.call("LeaveGroup", 0, group_id="g", member_id=me["member_id"])
 
     told = await client.call("ConsumerGroupHeartbeat", 0, **MODERN)
@@ -148,7 +145,7 @@ async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):
     assert await commit(client, 6, **named, generation_id=told["member_epoch"]) == [0]
     assert await commit(client, 9, **named, generation_id=1) == [Code.STALE_MEMBER_EPOCH]
     assert await commit(client, 9) == [Code.UNKNOWN_MEMBER_ID]
-    assert (await client.call("JoinGroup", 3, **JOIN))[
+    assert (await client.call("JoinGroup", 3, **JOIN | {"protocol_type": "connect"}))[
         "error_code"
     ] == Code.INCONSISTENT_GROUP_PROTOCOL
     (group,) = (await client.call("ConsumerGroupDescribe", 1, group_ids=["g"]))["groups"]
@@ -161,6 +158,47 @@ async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):
 
     assert (await member(client))["generation_id"] > told["member_epoch"]
     assert await committed(client) == [6]
+
+
+async def test_the_first_mixed_group_raises_the_level_and_shows_both_kinds(kafka, client):
+    me = await member(client)
+    assert kafka.node.broker.image.level == 8
+    told = await client.call("ConsumerGroupHeartbeat", 1, **MODERN, member_id="new")
+    assert (told["error_code"], kafka.node.broker.image.level) == (0, 14)
+    assert await commit(client, 5, **me) == [0]
+    assert await commit(client, 6, **me | {"generation_id": 99}) == [Code.ILLEGAL_GENERATION]
+    (group,) = (await client.call("ConsumerGroupDescribe", 1, group_ids=["g"]))["groups"]
+    kinds = {each["member_id"]: each["member_type"] for each in group["members"]}
+    assert kinds == {me["member_id"]: 0, "new": 1}
+
+
+async def test_a_classic_member_waits_for_an_instance_id_in_use(client, caplog):
+    static = MODERN | {"member_id": "new", "instance_id": "pod"}
+    for epoch, code in ((0, Code.COORDINATOR_LOAD_IN_PROGRESS), (-2, 0)):
+        await client.call("ConsumerGroupHeartbeat", 1, **static, member_epoch=epoch)
+        joined = await client.call("JoinGroup", 5, **JOIN, group_instance_id="pod")
+        assert joined["error_code"] == code
+    assert "another consumer is 'pod' still" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("api", "fields", "reason"),
+    [
+        ("ConsumerGroupHeartbeat", MODERN | {"member_id": "m"}, "its protocol type is 'connect'"),
+        ("JoinGroup", JOIN | {"session_timeout_ms": 5}, "session.timeout.ms is 5"),
+        ("Heartbeat", {"group_id": "g", "member_id": "gone"}, "no member 'gone'"),
+        ("LeaveGroup", {"group_id": "g", "members": [{"member_id": "gone"}]}, "no member 'gone'"),
+        ("OffsetCommit", committing(1), "only they commit"),
+        ("OffsetCommit", committing(1, "g2", to=[("t", 9)]), "no partition t[9]"),
+        ("DeleteGroups", {"groups_names": ["g"]}, "1 classic Kafka member"),
+    ],
+)
+async def test_the_log_gives_a_refusals_group_and_reason_once(client, caplog, api, fields, reason):
+    await client.call("JoinGroup", 3, **JOIN | {"protocol_type": "connect"})
+    for _ in range(2):
+        await client.call(api, max(SCHEMAS[api].versions), **fields)
+    (line,) = (each for each in caplog.messages if "refusing" in each)
+    assert " in group 'g" in line and reason in line
 
 
 async def test_pipelined_commits_keep_their_order(client):
@@ -178,8 +216,9 @@ async def test_only_offsets_of_unread_topics_are_deleted(kafka, client):
     missing = await client.call("OffsetDelete", 0, group_id="g", topics=topics)
     assert missing["error_code"] == Code.GROUP_ID_NOT_FOUND
     assert await commit(client, 4, **await member(client), to=[("t", 0), ("u", 0)]) == [0, 0]
+    topics[1]["partitions"].append({"partition_index": -1})
     deleted = await client.call("OffsetDelete", 0, group_id="g", topics=topics)
-    assert column(deleted) == [Code.GROUP_SUBSCRIBED_TO_TOPIC, 0]
+    assert column(deleted) == [Code.GROUP_SUBSCRIBED_TO_TOPIC, 0, Code.UNKNOWN_TOPIC_OR_PARTITION]
     assert await committed(client) == [4]
 
 

@@ -15,7 +15,7 @@ from logd.kafka.errors import Code
 from logd.kafka.framing import decode_request
 from logd.node.logins.origin import Origin
 from logd.testing import run
-from tests.integration.kafka.test_groups import JOIN, ME, column, committing
+from tests.integration.kafka.test_groups import JOIN, ME, MODERN, column, committing
 from tests.integration.runtime.test_clusters import broker, formed
 from tests.support.kafka import frame
 from tests.support.loops import until
@@ -235,6 +235,29 @@ def test_classic_groups_wait_until_every_node_reads_their_record(monkeypatch, ca
         assert "node 3 reads metadata versions up to 7" in caplog.text
         await cluster.restart(3)
         assert await join() == (0, 8)
+
+    run(scenario, nodes=3)
+
+
+def test_a_group_is_mixed_only_when_every_node_reads_its_records(monkeypatch, caplog):
+    async def scenario(cluster):
+        async def ask(api, **fields):
+            node = await coordinator(cluster, random.Random(0))
+            await asyncio.sleep(1)
+            answer = await call_at(cluster, node, api, 0, **fields)
+            return answer["error_code"], broker(cluster, node).image.level
+
+        await formed(cluster, *NODES)
+        with monkeypatch.context() as older:
+            for module in ("membership", "session_keeper"):
+                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 13)
+            await cluster.restart(3)
+            assert await ask("ConsumerGroupHeartbeat", **MODERN) == (0, 6)
+            assert await ask("JoinGroup", **JOIN) == (Code.NOT_COORDINATOR, 8)
+        assert "group 'g' cannot mix classic members with others yet" in caplog.text
+        assert "node 3 reads metadata versions up to 13" in caplog.text
+        await cluster.restart(3)
+        assert await ask("JoinGroup", **JOIN) == (0, 14)
 
     run(scenario, nodes=3)
 

@@ -50,7 +50,7 @@ class Classic(Coordinator):
         except LogdError as error:
             return error.code
 
-    def _wait(self, name, handle, *arguments):
+    def wait(self, name, handle, *arguments):
         ticket = next(self._tickets)
         self.open[ticket] = name
         if refused := self._ask(handle, *arguments, ticket, self.now_ms):
@@ -65,21 +65,25 @@ class Classic(Coordinator):
             "" if new else name, _instance(name), "", "", REBALANCE_MS, SESSION_MS, offered
         )
         request = Join(group, "consumer", member, **options)
-        return self._wait(name, self.groups.classic.join, request, name)
+        return self.wait(name, self.groups.classic_handler.join, request, name)
 
     def again(self, name, *arguments):
         return self.enter(name, *arguments, new=False)
 
     def sync(self, name, generation, members=()):
         shares = tuple((each, f"{each}@{generation}".encode()) for each in members)
-        return self._wait(name, self.groups.classic.sync, Sync(_sender(name, generation), shares))
+        return self.wait(
+            name, self.groups.classic_handler.sync, Sync(_sender(name, generation), shares)
+        )
 
     def beat(self, name, generation):
-        return self._ask(self.groups.classic.heartbeat, _sender(name, generation), self.now_ms)
+        return self._ask(
+            self.groups.classic_handler.heartbeat, _sender(name, generation), self.now_ms
+        )
 
     def leave(self, name):
         (outcome,) = self.take(
-            self.groups.classic.leave(GROUP, [(name, _instance(name))], self.now_ms)
+            self.groups.classic_handler.leave(GROUP, [(name, _instance(name))], self.now_ms)
         )
         return outcome and outcome.code
 

@@ -68,6 +68,13 @@ def test_a_pending_offset_is_written_as_version_3(record: GroupRecord) -> None:
     assert pb.GroupLogRecord.FromString(encode_group_record(record).value or b"").version == 3
 
 
+def test_a_classic_member_of_a_mixed_group_is_written_as_version_4() -> None:
+    record = MemberKept("g", "m", "", "", "", "", 5, 6, ("t",), "", "range", protocols=("b", "a"))
+    key, value = encode_group_record(record)
+    assert pb.GroupLogRecord.FromString(value).version == 4
+    assert decode_group_record(key, value) == record
+
+
 @given(kept)
 def test_kinds_that_every_release_has_are_written_as_version_1(record: GroupRecord) -> None:
     assert pb.GroupLogRecord.FromString(encode_group_record(record).value or b"").version == 1
@@ -102,7 +109,7 @@ def test_a_kind_of_later_times_is_refused_in_words() -> None:
         assert "newer version" in caught.value.hint
 
 
-@pytest.mark.parametrize("version", [-1, 0, 4])
+@pytest.mark.parametrize("version", [-1, 0, 5])
 def test_another_version_is_refused_in_words(version: int) -> None:
     key, _ = encode_group_record(TargetEpoch("mailers", 1))
     message = pb.GroupLogRecord(version=version)
