@@ -32,7 +32,7 @@ _RELAY_SETTINGS: Final = (
     "enable_sort = off",
     "jit = off",
 )
-#: Notifications do not pass a pooler, so a relay behind one looks so often.
+#: A relay looks so often behind a pooler, which passes no notifications, or if writers send none.
 _POLL_S: Final = 0.05
 #: One step in the index for each name.
 _WAITING: Final = """

@@ -331,7 +331,8 @@ def test_the_command_relays_every_outbox_and_stops_at_a_signal(db, database_url,
         return [sys.executable, "-m", "logd", "outbox", name, database_url, "-b", address, *more]
 
     add(db, Outbox(db, "first"), topic, "a")
-    add(db, Outbox(db, "first"), "no name", "refused")
+    add(db, Outbox(db, "first"), "old", "refused")
+    query(db, "UPDATE logd_outbox SET topic = 'no name' WHERE topic = 'old'")
     with subprocess.Popen(command("relay"), stderr=subprocess.PIPE, text=True) as relay:
         try:
             until(lambda: relay.poll() is not None or is_drained(db))
