@@ -401,6 +401,11 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/deploy/test_kubernetes.py"),
     ),
     Proof(
+        "proxies",
+        "clients work through nginx and HAProxy with the settings of docs/proxies.md",
+        tests("tests/integration/deploy/test_proxies.py"),
+    ),
+    Proof(
         "install",
         "pip, pipx and uv install a working node and client from a Git URL and from wheels; an "
         "earlier installation is upgraded in place",

@@ -1,0 +1,87 @@
+"""The settings of docs/proxies.md, in Debian's nginx and HAProxy."""
+
+import re
+import shutil
+import socket
+import subprocess
+from contextlib import ExitStack
+
+import confluent_kafka
+import pika
+import pytest
+from logd_client import Admin, App, Consumer, Producer
+
+from tests.support.nodes import ROOT, RealNode, free_port
+from tests.support.quorum import wait_for
+
+pytestmark = pytest.mark.proof
+
+PAGE = (ROOT / "docs/proxies.md").read_text()
+NGINX = "daemon off; master_process off; pid pid; events {} http { access_log off; %s }"
+
+
+@pytest.fixture
+def ports(tmp_path, program):
+    """The proxy's ports by those of the page."""
+    binary = shutil.which(program) or shutil.which(program, path="/usr/sbin")
+    assert binary, f"install Debian's package {program}"
+    ports, admin = {port: free_port() for port in (17171, 19092, 15672)}, free_port()
+    node = RealNode(tmp_path / "node").with_kafka().with_amqp()
+    node.set("LOGD__LISTENERS__ADMIN", f"127.0.0.1:{admin}")
+    local = {f"proxy:{shown}": f"127.0.0.1:{port}" for shown, port in ports.items()}
+    local |= {"node1:7171": node.address, "node1:9092": node.kafka, "node1:5672": node.amqp}
+    page = re.sub(r"(proxy|node1):\d+", lambda at: local[at[0]], PAGE)
+    for name, value in re.findall(r'(\w+) = "(.*)"', page):
+        node.set(f"LOGD__LISTENERS__{name.upper()}", value)
+    text = page.split(f"```{program}")[1].split("```")[0].replace("port 7180", f"port {admin}")
+    (tmp_path / "config").write_text(NGINX % text if program == "nginx" else text)
+    flags = ["-e", "stderr", "-p", tmp_path, "-c"] if program == "nginx" else ["-f"]
+
+    def listens():
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", ports[17171])) == 0
+
+    with ExitStack() as stack:
+        stack.enter_context(node)
+        proxy = stack.enter_context(subprocess.Popen([binary, *flags, tmp_path / "config"]))
+        stack.callback(proxy.terminate)
+        wait_for("the proxy listens", listens)
+        with Admin(local["proxy:17171"]) as client:
+            client.create_topic("t")
+        yield ports
+
+
+@pytest.mark.parametrize("program", ["nginx", "haproxy"])
+def test_long_streams_and_jobs_pass(ports, capfd):
+    address, values = f"127.0.0.1:{ports[17171]}", [bytes([n]) * 900_000 for n in range(20)]
+    with Producer(address) as producer:
+        for value in values:
+            producer.send("t", value)
+    options = {"group_id": "g", "auto_offset_reset": "earliest"}
+    with Consumer("t", bootstrap_servers=address, **options) as consumer:
+        assert [record.value for _, record in zip(values, consumer, strict=False)] == values
+        consumer.commit()
+    with App(address) as app:
+
+        @app.queue("q").task
+        def last():
+            app.stop()
+
+        last.send()
+        app.run()
+        assert app.queue("q").counts().waiting == 0
+    assert "too large" not in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("program", ["haproxy"])
+def test_kafka_and_amqp_pass(ports):
+    producer = confluent_kafka.Producer({"bootstrap.servers": f"127.0.0.1:{ports[19092]}"})
+    errors = []
+    producer.produce("t", b"v", on_delivery=lambda error, _: errors.append(error))
+    assert (producer.flush(30), errors) == (0, [None])
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", ports[15672])) as amqp:
+        channel = amqp.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("a")
+        channel.basic_publish("", "a", b"v")
+        assert channel.basic_get("a")[2] == b"v"
