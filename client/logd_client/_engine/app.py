@@ -111,6 +111,17 @@ class AppEngine:
         self._results: dict[tuple[bytes, int], JobResults] = {}
         self._workers: dict[Worker, asyncio.Task[None]] = {}
         self._closed = False
+        self.producer.on_forgotten = self._forget_idle
+
+    def _forget_idle(self) -> None:
+        """Forget the queues that the producer has forgotten. Their next use declares them."""
+        used = self.producer.accumulator.topics
+        for name, task in list(self._declared.items()):
+            if name not in used and task.done():
+                del self._declared[name]
+                self._prepared.discard(self._topic_ids.pop(name, b""))
+        ids = set(self._topic_ids.values())
+        self._results = {at: it for at, it in self._results.items() if at[0] in ids or it.is_in_use}
 
     async def declare(self, queue: Declaration) -> bytes:
         """Bring the queue into force at its first use; return the id of its topic."""
@@ -252,7 +263,7 @@ class AppEngine:
         self, queue: Declaration, partition: int, builder: BatchBuilder, bulk: Bulk
     ) -> ProducerBatch:
         """For the records of schedules and flows, which an old node would take for plain jobs."""
-        if (topic_id := self._topic_ids[queue.name]) not in self._prepared:
+        if (topic_id := await self.declare(queue)) not in self._prepared:
             await self.calls(queue.name).prepare(partition)
             self._prepared.add(topic_id)
         await self.producer.wait_room()

@@ -38,6 +38,10 @@ class JobResults:
         self._next = -1
         self._ahead: dict[int, queue_pb2.JobDescription] = {}
 
+    @property
+    def is_in_use(self) -> bool:
+        return bool(self._tasks)
+
     async def wait(self, offset: int, later: Iterable[int]) -> queue_pb2.JobDescription:
         """The job once it has ended, through any number of failovers.
 

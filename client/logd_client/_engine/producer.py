@@ -126,6 +126,8 @@ class ProducerEngine:
         self._metadata_task: asyncio.Task[None] | None = None
         self._identity_task: asyncio.Task[None] | None = None
         self._refresh_timer: asyncio.TimerHandle | None = None
+        #: Called when idle topics may have been forgotten.
+        self.on_forgotten: Callable[[], None] = lambda: None
         self.closed = False
 
     # ---- the pump ----------------------------------------------------------------------------
@@ -299,6 +301,7 @@ class ProducerEngine:
         cached = self.cluster.metadata.topics
         for name in [name for name in cached if name not in self.accumulator.topics]:
             del cached[name]
+        self.on_forgotten()
 
     async def _obtain_identity(self) -> None:
         attempt = 0

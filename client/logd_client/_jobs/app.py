@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, ClassVar, Generic, TypeVar, Unpack
+from weakref import WeakValueDictionary
 
 from logd_wire.errors import ConfigError
 
@@ -16,7 +17,7 @@ from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
 from logd_client._jobs.options import QueueOptions, declaration_of
 from logd_client._jobs.process_pool import NO_OPTIONS, ProcessOptions, size_of
-from logd_client._jobs.queue import Q, checked_timeout
+from logd_client._jobs.queue import BaseQueue, Q, checked_timeout
 from logd_client._jobs.runner import Runner
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
@@ -63,7 +64,10 @@ class BaseApp(Generic[Q]):
             "request_timeout_ms": request_timeout_ms,
         }
         self._connection = Connection(self._environment, {**options, **security})
-        self._queues: dict[str, Q] = {}
+        #: An application may name a queue for each customer, so only those with options or
+        #: handlers are kept beyond their use.
+        self._queues: WeakValueDictionary[str, Q] = WeakValueDictionary()
+        self._kept_queues: set[BaseQueue] = set()
         self._runners: list[Runner] = []
         self._hooks = Hooks()
 
@@ -74,6 +78,8 @@ class BaseApp(Generic[Q]):
         """
         declaration = declaration_of(name, options)
         queue = self._queues.setdefault(name, self._queue_type(self, declaration))
+        if options:
+            self._kept_queues.add(queue)
         if options and declaration != queue._declaration:
             raise ConfigError(
                 f"queue {name!r} is declared already, with other options",

@@ -63,6 +63,7 @@ class QueueOwner(Protocol):
     """What a queue needs of its app."""
 
     _connection: Connection
+    _kept_queues: set[BaseQueue]
 
     def _works_on_this_loop(self) -> bool: ...
 
@@ -79,13 +80,18 @@ class BaseQueue:
         self._schedules: list[Outgoing] = []
         self._policy = Policy(deliveries_max=int(declaration.settings.get("queue.losses.max", -1)))
 
+    def _kept_handlers(self) -> Handlers:
+        """Its handlers, for a change that the App has to remember."""
+        self._app._kept_queues.add(self)
+        return self._handlers
+
     def on_done(self, callback: Callback) -> Callback:
         """Decorator: a worker calls `callback(job, result)` when a handler has returned.
 
         Callbacks are functions or coroutines. They run before the job's answer is sent, and what
         they raise is only logged.
         """
-        self._handlers.on_done.append(callback)
+        self._kept_handlers().on_done.append(callback)
         return callback
 
     def on_failed(self, callback: Callback) -> Callback:
@@ -93,13 +99,13 @@ class BaseQueue:
 
         If no handler has failed, as for an expired or lost job, `error` is a JobFailedError.
         """
-        self._handlers.on_failed.append(callback)
+        self._kept_handlers().on_failed.append(callback)
         return callback
 
     def on_error(self, callback: Callback) -> Callback:
         """Decorator: a worker calls `callback(job, error)` for every error of a run, retried or
         not, and with None as job when it loses its connection."""
-        self._handlers.on_error.append(callback)
+        self._kept_handlers().on_error.append(callback)
         return callback
 
     def job(self, name: str, data: object = None, **options: Unpack[JobOptions]) -> NewJob:
@@ -135,7 +141,7 @@ class BaseQueue:
         self._supervise(handler, chosen.get("time_limit"), chosen.get("process", False))
         if timing:
             self._schedules.append(self._own_schedule(handler, timing))
-        self._handlers.by_name[key] = handler
+        self._kept_handlers().by_name[key] = handler
         self._app._connection.result_types[self.name, name] = handler.signature.result
         return handler
 

@@ -52,8 +52,8 @@ class Options:
         return error
 
     def queue(self, name: str) -> Queue:
-        if name in self.app._queues:
-            return self.app._queues[name]
+        if (known := self.app._queues.get(name)) is not None:
+            return known
         return self.app.queue(name, **{**self._queues.get("*", {}), **self._queues.get(name, {})})
 
     def of_task(self, path: str) -> dict[str, Any]:
