@@ -20,8 +20,9 @@ broker                             the runtime behind one facade, without checks
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
 shares, socket_transport           the rates of client connections; their sockets
 scheduler                          gives each connection its share of the loop
+accepting                          takes the TCP connections of a listener
 caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
-admission, accepting, sockets      for listeners: calls under way, TCP connections, ports
+admission, sockets                 for listeners: calls under way, ports
 
 No module imports one above it, and none knows a wire protocol.
 """
