@@ -221,8 +221,22 @@ class Connection:
                 self._enter(Phase.RECEIVING)
                 await stream.peek(framing.PREFIX.size)
             await self._serve_one(framing.schema_of(stream.received), size)
+            while self.session.sends_bare_sasl and not self._stopping:
+                await self._serve_bare_sasl()
             if (served := served + 1) % _REQUESTS_PER_TURN == 0:
                 await self._clock.sleep_ms(0)
+
+    async def _serve_bare_sasl(self) -> None:
+        """A reply has no room for an error, so a failed login only closes the connection."""
+        stream = self.stream
+        self._enter(Phase.RECEIVING)
+        message = await stream.read(login.bare_sasl_size(await stream.read(INT32.size)))
+        if stream.ended:
+            raise EOFError
+        self.phase, self._handler_waits = _WORKING, True
+        reply = await login.sasl_step(self.session, message)
+        self._handler_waits = False
+        stream.write([INT32.pack(len(reply)) + reply])
 
     def _serve_in_callback(self) -> None:
         """Start a small request that is here in full. Bytes that stay unread wake the task."""

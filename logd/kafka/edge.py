@@ -86,6 +86,8 @@ class Session:
     caller: Caller = field(init=False)
     login: Login | None = None
     sasl: Sasl | None = None
+    #: After SaslHandshake 0 and until the login, frames are SASL messages without a header.
+    sends_bare_sasl: bool = False
     #: Why the connection closes after the current response.
     farewell: str = ""
     #: The client library, as it names itself in ApiVersions.

@@ -48,11 +48,9 @@ async def sasl_handshake(call: Call, request: Fields) -> Fields:
     elif mechanism not in MECHANISMS:
         code = Code.UNSUPPORTED_SASL_MECHANISM
         session.farewell = f"its SASL mechanism is none of {', '.join(MECHANISMS)}"
-    elif call.version == 0:
-        code = Code.UNSUPPORTED_VERSION
-        session.farewell = "it uses SaslHandshake 0 (upgrade the client, or choose version 1 in it)"
     else:
         session.sasl = Sasl(call.edge.services.logins, session.origin, mechanism)
+        session.sends_bare_sasl = call.version == 0
     return {"error_code": code, "mechanisms": list(MECHANISMS)}
 
 
@@ -63,13 +61,31 @@ async def sasl_authenticate(call: Call, request: Fields) -> Fields:
         session.farewell = "SaslAuthenticate needs a SaslHandshake before it"
         return refusal(Code.ILLEGAL_SASL_STATE, session.farewell)
     try:
-        reply = await session.sasl.step(bytes(request["auth_bytes"]))
+        reply = await sasl_step(session, bytes(request["auth_bytes"]))
     except AuthenticationError as error:
         session.farewell = "its SASL login failed"
         return refusal(Code.SASL_AUTHENTICATION_FAILED, message_of(error))
+    return {"error_message": None, "auth_bytes": reply}
+
+
+async def sasl_step(session: Session, message: bytes) -> bytes:
+    """The reply to one message; the last one logs the session in. Raises as `Sasl.step`."""
+    assert session.sasl is not None
+    reply = await session.sasl.step(message)
     if session.sasl.login is not None:
         session.log_in(session.sasl.login)
-    return {"error_message": None, "auth_bytes": reply}
+        session.sends_bare_sasl = False
+    return reply
+
+
+def bare_sasl_size(prefix: bytes) -> int:
+    """The size that precedes a SASL message without a header. Raises AuthenticationError."""
+    size = int.from_bytes(prefix, "big")
+    if not 0 < size <= STRANGER_FRAME_BYTES:
+        raise AuthenticationError(
+            f"a SASL message has {size} bytes, not 1 to {STRANGER_FRAME_BYTES}"
+        )
+    return size
 
 
 APIS: Final = {

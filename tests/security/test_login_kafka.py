@@ -49,6 +49,22 @@ async def test_a_login_lasts_as_long_as_its_user_and_a_failure_closes(kafka, mec
     assert await refusal(ann) == "closed"
 
 
+@pytest.mark.parametrize("mechanism", list(map(str, MECHANISMS)))
+async def test_after_handshake_0_messages_have_no_header(kafka, mechanism):
+    ann, wrong, asking, large, slow = [await kafka.connect() for _ in range(5)]
+    assert await sasl(ann, mechanism, version=0) is None
+    assert "User:ann may not" in await refusal(ann)
+    with pytest.raises(EOFError):
+        await sasl(wrong, mechanism, password="x", version=0)
+    for client in (asking, large, slow):
+        await client.call("SaslHandshake", 0, mechanism=mechanism)
+    assert await refusal(asking) == "closed"
+    large.writer.write((STRANGER_FRAME_BYTES + 1).to_bytes(4))
+    assert await large.is_closed()
+    kafka.server.sweep(kafka.node.ports.clock.monotonic_ms() + LOGIN_TIMEOUT_MS + 1)
+    assert await slow.is_closed()
+
+
 async def test_a_stranger_gets_only_api_versions_small_frames_and_little_time(kafka):
     asking, large, halfway, slow, ann = [await kafka.connect() for _ in range(5)]
     assert await refusal(asking) == "closed"
@@ -77,7 +93,7 @@ async def test_sasl_out_of_order_or_malformed_is_answered_and_closed(kafka):
         (plain, right, plain, Code.ILLEGAL_SASL_STATE),
         (("Metadata", 12, {}), plain, Code.ILLEGAL_SASL_STATE),
         (("SaslHandshake", 1, {"mechanism": "GSSAPI"}), Code.UNSUPPORTED_SASL_MECHANISM),
-        (("SaslHandshake", 0, {"mechanism": "PLAIN"}), Code.UNSUPPORTED_VERSION),
+        (("SaslHandshake", 0, {"mechanism": "GSSAPI"}), Code.UNSUPPORTED_SASL_MECHANISM),
         (plain, authenticate(b"admin\0ann\0right"), Code.SASL_AUTHENTICATION_FAILED),
         (plain, authenticate(b"\0\xff\0"), Code.SASL_AUTHENTICATION_FAILED),
     ):

@@ -63,11 +63,15 @@ async def who(channel, **headers):
     return answer.principal
 
 
-async def sasl(client, mechanism="PLAIN", name="ann", password="right"):
+async def sasl(client, mechanism="PLAIN", name="ann", password="right", version=1):
     """Log a raw Kafka client in. Returns the message of a refusal, else None."""
-    assert not (await client.call("SaslHandshake", 1, mechanism=mechanism))["error_code"]
+    assert not (await client.call("SaslHandshake", version, mechanism=mechanism))["error_code"]
 
     async def step(text):
+        if version == 0:
+            client.writer.write(len(text.encode()).to_bytes(4) + text.encode())
+            size = int.from_bytes(await client.reader.readexactly(4))
+            return None, (await client.reader.readexactly(size)).decode()
         response = await client.call("SaslAuthenticate", 2, auth_bytes=text.encode())
         assert response["error_code"] == (58 if response["error_message"] else 0)
         return response["error_message"], bytes(response["auth_bytes"]).decode()
