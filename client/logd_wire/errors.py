@@ -195,6 +195,8 @@ class RecordTooLargeError(LogdError):
 
 class InvalidRecordError(LogdError):
     code = ErrorCode.INVALID_RECORD
+    #: Inside a node: the index and the fault of each bad record of the batch, where it knows them.
+    faults: tuple[tuple[int, str], ...] = ()
 
 
 class UnknownTopicError(LogdError):

@@ -84,21 +84,24 @@ async def delete_records(call: Call, request: Fields) -> Fields:
     topics, pacer = [], Pacer(call.edge.clock)
     async for topic in pacer.each(_topics(request)):
         asked = {each["partition_index"]: each["offset"] for each in topic["partitions"]}
+        valid = {index: offset for index, offset in asked.items() if index >= 0 and offset >= -1}
         try:
             starts = await call.edge.services.topics.delete_records(
-                call.caller, topic["name"], list(asked.items())
+                call.caller, topic["name"], list(valid.items())
             )
         except LogdError as error:
-            starts = dict.fromkeys(asked, error)
-        answers = [{"partition_index": index, **_trimmed(start)} for index, start in starts.items()]
+            starts = dict.fromkeys(valid, error)
+        answers = [{"partition_index": n, **_trimmed(n, starts.get(n))} for n in asked]
         topics.append({"name": topic["name"], "partitions": answers})
     return {"topics": topics}
 
 
-def _trimmed(start: int | LogdError) -> Fields:
+def _trimmed(index: int, start: int | LogdError | None) -> Fields:
+    """Without a `start`, the partition or the offset was impossible."""
     if isinstance(start, int):
         return {"low_watermark": start}
-    code = code_of(start)
+    impossible = Code.UNKNOWN_TOPIC_OR_PARTITION if index < 0 else Code.OFFSET_OUT_OF_RANGE
+    code = impossible if start is None else code_of(start)
     return {"low_watermark": -1, "error_code": _NOT_TRIMMED.get(code, code)}
 
 

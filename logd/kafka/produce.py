@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from struct import Struct
 from typing import Any, Final
 
-from logd_wire.errors import ChecksumError, LogdError, NotLeaderError
+from logd_wire.errors import ChecksumError, InvalidRecordError, LogdError, NotLeaderError
 from logd_wire.produced import read_kafka_produce, write_kafka_produced
 from logd_wire.records import Buffer
 
@@ -32,6 +32,8 @@ _FIRST_SEQUENCE: Final = bytes(4)
 #: A client has seen a refusal after this time, and sends its batches in order again.
 _GAP_MS: Final = 2_000
 _FIRST_VERSION_WITH_INVALID_RECORD: Final = 8
+#: Of one response, which is encoded without a pause.
+_RECORD_ERRORS_MAX: Final = 10_000
 
 #: Topic, partition, producer id and producer epoch.
 _Sequence = tuple[str, int, int, int]
@@ -67,8 +69,21 @@ class _Response(Owed):
         for name, partitions in request.topics:
             answers = [self._answer(index, next(results), fields) for index in partitions]
             fields["responses"].append({"name": name, "partition_responses": answers})
+        self._name_bad_records(fields)
         header = framing.Header(PRODUCE, request.version, request.correlation_id, "")
         return b"".join(framing.encode_response(header, fields))
+
+    def _name_bad_records(self, response: Fields) -> None:
+        """All of a batch or none, because clients take the records that are not named for good."""
+        room = _RECORD_ERRORS_MAX
+        answers = (each for topic in response["responses"] for each in topic["partition_responses"])
+        for answer, result in zip(answers, self.results, strict=True):
+            if isinstance(result, InvalidRecordError) and len(result.faults) <= room:
+                room -= len(result.faults)
+                answer["record_errors"] = [
+                    {"batch_index": index, "batch_index_error_message": fault}
+                    for index, fault in result.faults
+                ]
 
     def _answer(self, index: int, result: Result | None, response: Fields) -> Fields:
         answer: Fields = {"index": index, "base_offset": -1}

@@ -38,7 +38,7 @@ async def _selected(
 
 async def describe_log_dirs(call: Call, request: Fields) -> Fields:
     services, topics = call.edge.services, []
-    directory = services.cluster.data_directory(call.caller)
+    directory, total, free = await services.cluster.data_directory(call.caller)
     pacer = Pacer(call.edge.clock, DESCRIBED_AT_ONCE)
     for topic, states in await _selected(call, request["topics"], "topic", "partitions"):
         await pacer.count(len(topic.partitions))
@@ -50,7 +50,8 @@ async def describe_log_dirs(call: Call, request: Fields) -> Fields:
         ]
         if partitions:
             topics.append({"name": topic.name, "partitions": partitions})
-    return {"results": [{"log_dir": directory, "topics": topics}]}
+    space = {"total_bytes": total, "usable_bytes": free}
+    return {"results": [{"log_dir": directory, "topics": topics, **space}]}
 
 
 async def list_reassignments(call: Call, request: Fields) -> Fields:

@@ -53,13 +53,13 @@ async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
         assignment=[(each["partition_index"], each["broker_ids"]) for each in asked["assignments"]],
         validate_only=validate_only,
     )
+    entries = topic_entries(topics.settings_of(call.caller, topic))
     return {
         "topic_id": topic.topic_id,
         "num_partitions": len(topic.partitions),
         "replication_factor": topic.replication_factor,
-        "configs": [
-            entry.brief() for entry in topic_entries(topics.settings_of(call.caller, topic))
-        ],
+        "configs": [entry.brief() for entry in entries],
+        "topic_config_error_code": Code.NONE if entries else Code.TOPIC_AUTHORIZATION_FAILED,
     }
 
 

@@ -117,6 +117,7 @@ class Broker:
         self.queues = queues
         self.transactions = transactions
         self._disk = ports.disk
+        self._files = ports.files
         self._clock = ports.clock
         self._rng = ports.rng
         self._meters = meters
@@ -204,6 +205,15 @@ class Broker:
     def begin_stop(self) -> None:
         """Refuse what is new from here on; what was accepted is finished."""
         self._stopping = True
+
+    async def disk_space(self) -> tuple[int, int]:
+        """The total and the free bytes of the data directory's disk; -1 if it does not tell."""
+        files = self._files
+        try:
+            total, free = await self._disk.read(lambda: (files.total_bytes(), files.free_bytes()))
+        except OSError:
+            return -1, -1
+        return (total, free) if total else (-1, -1)
 
     def random_bytes(self, count: int) -> bytes:
         return self._rng.randbytes(count)

@@ -137,9 +137,10 @@ class ClusterService:
         self._access.check_cluster(caller, Operation.DESCRIBE_CONFIGS)
         return sorted(self._broker.config_entries)
 
-    def data_directory(self, caller: Caller) -> str:
+    async def data_directory(self, caller: Caller) -> tuple[str, int, int]:
+        """Its path, and the total and the free bytes of its disk."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
-        return self._broker.config.node.data_dir
+        return self._broker.config.node.data_dir, *await self._broker.disk_space()
 
     async def read_raft_log(
         self, caller: Caller, start_index: int, max_entries: int

@@ -100,6 +100,10 @@ class Files(Protocol):
         """Make the names in a directory durable."""
         ...
 
+    def total_bytes(self) -> int:
+        """The size of the file system; 0: it does not tell."""
+        ...
+
     def free_bytes(self) -> int:
         """Bytes that can still be written."""
         ...

@@ -345,6 +345,9 @@ class MemoryFiles:
                 operation.apply()
         node.pending.clear()
 
+    def total_bytes(self) -> int:
+        return self.capacity
+
     def free_bytes(self) -> int:
         return self.capacity - self._used
 

@@ -265,6 +265,11 @@ class RealFiles:
             directory = self._directories.get(path)
             os.fsync(directory.fd)
 
+    def total_bytes(self) -> int:
+        root = self._directories.get("")
+        info = os.fstatvfs(root.fd)
+        return info.f_blocks * info.f_frsize
+
     def free_bytes(self) -> int:
         now_ns = time.monotonic_ns()
         until_ns, free = self._ample

@@ -31,7 +31,9 @@ class Fields:
         return self.values.get(name) or b""
 
     def refusal(self, problem: str, hint: str) -> InvalidRecordError:
-        return InvalidRecordError(f"record {self.index} of the batch {problem}", hint=hint)
+        error = InvalidRecordError(f"record {self.index} of the batch {problem}", hint=hint)
+        error.faults = ((self.index, str(error)),)
+        return error
 
     def invalid(self, name: str, rule: str) -> InvalidRecordError:
         value = self.get(name)[:80].decode(errors="replace")

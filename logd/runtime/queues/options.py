@@ -25,6 +25,8 @@ _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
 _OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|%s)" % "|".join(_MARKS).encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
 _MARK: Final = re.compile(rb"logd-(?:%s)" % "|".join(_MARKS).encode())
+#: Name, value, and the rule that the value breaks.
+_BadHeader = tuple[str, bytes | None, str]
 
 
 def may_be_marked(batch: Buffer) -> bool:
@@ -70,20 +72,23 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     ahead, is_marked = [0] * size, False
     if is_quorum:
         numbers["amqp-priority"] = (ahead, QUORUM_PRIORITY_MAX)
+    bad: dict[int, _BadHeader] = {}
     for index, record in enumerate(iter_records(batch)):
         for name, value in record.headers:
             if name in numbers:
                 column, most = numbers[name]
                 number = int(value) if value and len(value) < 20 and value.isdigit() else -1
                 if not 0 <= number <= most:
-                    raise _refusal(index, name, value, f"decimal digits from 0 to {most}")
+                    bad.setdefault(index, (name, value, f"decimal digits from 0 to {most}"))
                 column[index] = number
             elif name == "logd-id":
                 if not value or len(value) > ID_BYTES_MAX:
-                    raise _refusal(index, name, value, f"1 to {ID_BYTES_MAX} bytes")
-                ids[index] = value
+                    bad.setdefault(index, (name, value, f"1 to {ID_BYTES_MAX} bytes"))
+                else:
+                    ids[index] = value
             elif name in _MARK_HEADERS:
                 is_marked = True
+    _refuse_any(bad)
     if any(ahead):
         ranks = list(map(sub, ranks, ahead))
     has_ttl = max(ttls, default=-1) >= 0
@@ -91,8 +96,16 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     return Options(size, *columns, is_marked=is_marked)
 
 
-def _refusal(index: int, name: str, value: bytes | None, rule: str) -> InvalidRecordError:
-    return InvalidRecordError(
+def _refuse_any(bad: dict[int, _BadHeader]) -> None:
+    if bad:
+        raise _refusal(bad)
+
+
+def _refusal(bad: dict[int, _BadHeader]) -> InvalidRecordError:
+    index, (name, value, rule) = next(iter(bad.items()))
+    error = InvalidRecordError(
         f"record {index} of the batch has the header {name}={value and value[:40]!r}",
         hint=f"in a queue, {name} takes {rule}",
     )
+    error.faults = tuple((at, f"{name} takes {rule}") for at, (name, _, rule) in bad.items())
+    return error

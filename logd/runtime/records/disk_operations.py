@@ -88,7 +88,7 @@ class WrittenLog(Protocol):
         """Refuse a batch for what its records are; on the writer. Raises LogdError."""
         ...
 
-    def check_timestamps(self, header: BatchHeader) -> None:
+    def check_timestamps(self, batch: Buffer, header: BatchHeader) -> None:
         """Refuse a batch for its corrected header; on the writer. Raises LogdError."""
         ...
 
@@ -191,7 +191,7 @@ class QueuedAppend:
                 target.check_records(batch)
             if header.max_timestamp < header.base_timestamp:
                 batch, header = with_max_timestamp(batch, header)
-                target.check_timestamps(header)
+                target.check_timestamps(batch, header)
         except LogdError as error:
             return error.with_traceback(None)
         return batch, header, entry[2], entry[3], entry[4]

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from logd_wire import BatchHeader
 from logd_wire.batch import CONTROL_BIT
-from logd_wire.errors import DataLossError, LogdError
+from logd_wire.errors import DataLossError, InvalidRecordError, LogdError
 from logd_wire.records import Buffer
 
 from logd.model.ids import NO_NODE, TopicPartitionId
@@ -37,6 +37,7 @@ from logd.runtime.records.disk_operations import (
 from logd.runtime.records.outcomes import ProduceOutcome
 from logd.runtime.records.queued_marker import QueuedMarker
 from logd.runtime.records.record_ages import bounds_ages, check_ages
+from logd.runtime.records.record_faults import faults_of
 from logd.runtime.records.refusals import (
     appended_then,
     end_unknown,
@@ -178,7 +179,7 @@ class Partition(Replica):
         header = check_batch(self.name, self.config, records, header, own)
         bound_ms = self._context.wall_ms() + self.config.message_timestamp_after_max_ms
         if header.max_timestamp > bound_ms or header.base_timestamp > bound_ms:
-            self.check_timestamps(header)
+            self.check_timestamps(records, header)
         self.appended_bytes += len(records)
         entry = (records, header, acks, reply, options)
         self._driver.append(self, self.leader_epoch, entry, control)
@@ -209,11 +210,20 @@ class Partition(Replica):
                 self._waiting.wait(next_offset, outcome, reply)
 
     def check_records(self, batch: Buffer) -> None:
-        check_records(self.name, self.config, batch)
-        check_ages(self.name, self.config, batch, self._context.latest_ms)
+        try:
+            check_records(self.name, self.config, batch)
+            check_ages(self.name, self.config, batch, self._context.latest_ms)
+        except InvalidRecordError as error:
+            error.faults = faults_of(self.config, batch, self._context.latest_ms())
+            raise
 
-    def check_timestamps(self, header: BatchHeader) -> None:
-        check_timestamps(self.name, self.config, header, self._context.latest_ms())
+    def check_timestamps(self, batch: Buffer, header: BatchHeader) -> None:
+        now_ms = self._context.latest_ms()
+        try:
+            check_timestamps(self.name, self.config, header, now_ms)
+        except InvalidRecordError as error:
+            error.faults = faults_of(self.config, batch, now_ms)
+            raise
 
     # --- readers -----------------------------------------------------------------------------
 
