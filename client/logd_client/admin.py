@@ -343,6 +343,14 @@ class Admin:
         call = self._life.use().groups.delete_offsets(group_id, partitions)
         self._life.run(call, "delete_group_offsets")
 
+    def group_config(self, group_id: str) -> dict[str, ConfigEntry]:
+        """A group's settings, which apply to Kafka's members with `group.protocol=consumer`."""
+        return self._life.run(self._life.use().groups.config(group_id), "group_config")
+
+    def configure_group(self, group_id: str, config: Mapping[str, ConfigValue | None]) -> None:
+        """Change settings of a group, which need not exist; None restores a default."""
+        self._life.run(self._life.use().groups.configure(group_id, config), "configure_group")
+
     def delete_group(self, group_id: str) -> None:
         """Forget a group without members, with its offsets. Raises GroupNotFoundError,
         GroupNotEmptyError."""

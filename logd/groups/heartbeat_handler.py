@@ -94,6 +94,8 @@ class HeartbeatHandler:
         if current.state is MemberState.UNREVOKED:
             self._watches.told(member, now_ms)
         described = described_anew(member, request)
+        if described.session_timeout_ms < member.session_timeout_ms:
+            self._watches.begin(described, now_ms, heard=True)
         if described is not member:
             draft = Draft(group)
             describe_anew(draft, described, request.owned, self._subscriptions)

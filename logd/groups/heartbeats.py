@@ -21,6 +21,10 @@ from logd.groups.subscriptions import Subscriptions
 from logd.model.names import check_group_id, check_member_id, check_topic_name, is_internal
 
 PATTERN_CHARACTERS_MAX: Final = 1_000
+#: librdkafka joins all patterns of a subscription into one, up to the longest string of Kafka.
+JOINED_PATTERN_CHARACTERS_MAX: Final = 2**15 - 1
+#: A member with its names and its pattern is one record, which holds 1 MiB.
+_NAMES_CHARACTERS_MAX: Final = 750_000
 
 
 def check_heartbeat(request: Heartbeat, settings: GroupSettings, known: Subscriptions) -> None:
@@ -31,16 +35,11 @@ def check_heartbeat(request: Heartbeat, settings: GroupSettings, known: Subscrip
         raise InvalidRequestError(f"no member is in epoch {request.member_epoch}")
     if request.instance_id is not None:
         check_member_id("instance_id", request.instance_id)
-    if request.topics is not None and len(request.topics) > settings.topics_max:
-        raise InvalidRequestError(
-            f"a subscription to {len(request.topics)} topics",
-            hint=f"name {settings.topics_max} at most, or use a pattern",
-        )
-    for name in request.topics or ():
-        if not is_internal(name):
-            check_topic_name(name)
+    if request.topics:
+        _check_names(request.topics, None if request.as_given else settings.topics_max)
     if request.pattern:
-        _check_pattern(request.pattern, known)
+        longest = JOINED_PATTERN_CHARACTERS_MAX if request.as_given else PATTERN_CHARACTERS_MAX
+        _check_pattern(request.pattern, longest, known)
     if request.assignor is not None and request.assignor not in ASSIGNORS:
         raise InvalidGroupError(
             f"there is no assignor {request.assignor[:64]!r}",
@@ -51,11 +50,26 @@ def check_heartbeat(request: Heartbeat, settings: GroupSettings, known: Subscrip
         _check_joining(request, settings)
 
 
-def _check_pattern(pattern: str, known: Subscriptions) -> None:
-    if len(pattern) > PATTERN_CHARACTERS_MAX:
+def _check_names(names: tuple[str, ...], most: int | None) -> None:
+    if most is not None and len(names) > most:
+        raise InvalidRequestError(
+            f"a subscription to {len(names)} topics", hint=f"name {most} at most, or use a pattern"
+        )
+    for name in names:
+        if not is_internal(name):
+            check_topic_name(name)
+    if sum(map(len, names)) > _NAMES_CHARACTERS_MAX:
+        raise InvalidRequestError(
+            f"the subscribed names have over {_NAMES_CHARACTERS_MAX} characters",
+            hint="use a pattern",
+        )
+
+
+def _check_pattern(pattern: str, longest: int, known: Subscriptions) -> None:
+    if len(pattern) > longest:
         raise InvalidGroupError(
             f"a pattern of {len(pattern)} characters",
-            hint=f"it has {PATTERN_CHARACTERS_MAX} at most",
+            hint=f"it has {longest} at most",
             code=ErrorCode.INVALID_PATTERN,
         )
     known.check_pattern(pattern)
@@ -97,11 +111,13 @@ def joining_member(request: Heartbeat, settings: GroupSettings) -> MemberKept:
         assignor=request.assignor or UNIFORM,
         principal=request.principal if request.pattern else "",
     )
-    return _that_reads(member)
+    return _that_reads(member, request)
 
 
 def described_anew(member: MemberKept, request: Heartbeat) -> MemberKept:
     """The member after what it says of itself; the same object when nothing is new."""
+    if request.as_given and request.session_timeout_ms not in {0, member.session_timeout_ms}:
+        member = replace(member, session_timeout_ms=request.session_timeout_ms)
     topics, pattern, assignor = request.topics, request.pattern, request.assignor
     principal = request.principal if (member.pattern if pattern is None else pattern) else ""
     if topics is None and pattern is None and assignor is None and principal == member.principal:
@@ -113,7 +129,7 @@ def described_anew(member: MemberKept, request: Heartbeat) -> MemberKept:
         assignor=member.assignor if assignor is None else assignor,
         principal=principal,
     )
-    return member if described == member else _that_reads(described)
+    return member if described == member else _that_reads(described, request)
 
 
 def check_instance(group: Group, request: Heartbeat) -> None:
@@ -150,8 +166,8 @@ def _names(topics: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(set(topics)))
 
 
-def _that_reads(member: MemberKept) -> MemberKept:
-    if not member.topics and not member.pattern:
+def _that_reads(member: MemberKept, request: Heartbeat) -> MemberKept:
+    if not (member.topics or member.pattern or request.as_given):
         raise InvalidRequestError(
             f"member {member.member_id!r} subscribes to nothing", hint="name a topic or a pattern"
         )

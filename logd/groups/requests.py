@@ -51,6 +51,9 @@ class Heartbeat:
     client_host: str = ""
     #: Empty: it has not logged in.
     principal: str = ""
+    #: Kafka's rules: the subscription may be empty or large, and the session timeout is the
+    #: group's, which counts in every heartbeat.
+    as_given: bool = False
 
 
 @dataclass(frozen=True, slots=True)

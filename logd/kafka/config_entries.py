@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from logd_wire.limits import MIB
 
 from logd.kafka.codec import Fields
+from logd.model.group_config import GROUP_SETTINGS, GroupConfigEntry
 from logd.model.ignored_settings import LISTED_BY_KAFKA, REMOVED_FROM_KAFKA
 from logd.model.node_config import NodeConfigEntry
 from logd.model.node_settings import ALIASES, SETTINGS_BY_NAME, TOPIC_DEFAULTS_PREFIX
@@ -26,8 +27,8 @@ _NOT_IN_KAFKA: Final = frozenset(
 )
 _KAFKA_S_SEGMENT_BYTES_MIN: Final = MIB
 
-_TOPIC, _STATIC_BROKER, _DEFAULT = 1, 4, 5
-_SOURCES: Final = {"topic": _TOPIC, "default": _DEFAULT}
+_TOPIC, _STATIC_BROKER, _DEFAULT, _GROUP = 1, 4, 5, 8
+_SOURCES: Final = {"topic": _TOPIC, "group": _GROUP, "default": _DEFAULT}
 
 _BOOLEAN, _STRING, _INT, _LONG, _DOUBLE, _LIST = 1, 2, 3, 5, 6, 7
 _TYPES: Final = {
@@ -106,6 +107,13 @@ def _as_java_prints(share: str) -> str:
         return repr(float(share))
     first, *others = number.as_tuple().digits
     return f"{first}.{''.join(map(str, others)) or 0}E{number.adjusted()}"
+
+
+def group_entries(settings: Iterable[GroupConfigEntry]) -> list[Entry]:
+    return [
+        Entry(name, value, _SOURCES[source], GROUP_SETTINGS[name], read_only=False)
+        for name, value, source, _ in settings
+    ]
 
 
 def broker_entries(settings: Iterable[NodeConfigEntry]) -> list[Entry]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -10,8 +10,9 @@ from logd_wire.errors import InvalidConfigError, InvalidRequestError, LogdError
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal_of
-from logd.kafka.config_entries import Entry, broker_entries, topic_entries
+from logd.kafka.config_entries import Entry, broker_entries, group_entries, topic_entries
 from logd.kafka.edge import Api, Call, KafkaEdge
+from logd.model.group_config import GROUP_SETTINGS
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.topic_config import (
     ALL_TOPIC_SETTINGS,
@@ -24,7 +25,7 @@ from logd.model.units import INT64_MAX
 from logd.node.checks import check_count
 from logd.node.limits import TOPICS_MAX
 
-_TOPIC, _BROKER = 2, 4
+_TOPIC, _BROKER, _GROUP = 2, 4, 32
 _SET, _DELETE, _APPEND, _SUBTRACT = range(4)
 #: What AlterConfigs replaces; a queue keeps its own settings.
 _REPLACED: Final = (*(setting.name for setting in TOPIC_SETTINGS), *IGNORED_SETTINGS)
@@ -61,8 +62,10 @@ def _entries(call: Call, resource_type: int, name: str) -> list[Entry]:
     topics, cluster = call.edge.services.topics, call.edge.services.cluster
     if resource_type == _TOPIC:
         return topic_entries(topics.settings(call.caller, name))
+    if resource_type == _GROUP:
+        return group_entries(call.edge.services.groups.settings(call.caller, name))
     if resource_type != _BROKER:
-        raise InvalidRequestError("only topics and brokers have settings in logd")
+        raise InvalidRequestError("only topics, groups and brokers have settings in logd")
     settings = cluster.settings(call.caller)
     own_id = cluster.hello(call.caller, "", "").node_id
     if not name:
@@ -103,18 +106,25 @@ def _has_no_effect(name: str, value: str) -> bool:
     )
 
 
-async def _alter(
-    changes_of: Callable[[Call, Fields], _Changes], call: Call, request: Fields
-) -> Fields:
+async def _alter(call: Call, request: Fields, *, replaces: bool) -> Fields:
     async def alter(asked: Fields) -> Fields:
-        if asked["resource_type"] != _TOPIC:
+        if asked["resource_type"] not in {_TOPIC, _GROUP}:
             raise InvalidRequestError(
-                "only the settings of topics can be changed while logd runs",
+                "only the settings of topics and groups can be changed while logd runs",
                 hint="change the node's configuration and restart it",
             )
         if len({config["name"] for config in asked["configs"]}) < len(asked["configs"]):
             raise InvalidRequestError("a setting is named more than once")
-        values, deleted = changes_of(call, asked)
+        if asked["resource_type"] == _GROUP:
+            changes = _group_changes(asked["configs"], replaces=replaces)
+            await call.edge.services.groups.configure(
+                call.caller,
+                asked["resource_name"],
+                *changes,
+                validate_only=request["validate_only"],
+            )
+            return {}
+        values, deleted = (_replacement if replaces else _increment)(call, asked)
         if not call.edge.services.topics.stores_ignored_settings:
             deleted = [name for name in deleted if name not in _UNKNOWN_TO_OLDER_NODES]
         await call.edge.services.topics.alter(
@@ -128,6 +138,21 @@ async def _alter(
         return {}
 
     return {"responses": await each_of(call, request["resources"], _NAMING, alter)}
+
+
+def _group_changes(configs: Sequence[Fields], *, replaces: bool) -> _Changes:
+    values, deleted = {}, set(GROUP_SETTINGS if replaces else ())
+    for config in configs:
+        name, operation = config["name"], config.get("config_operation", _SET)
+        if operation == _DELETE:
+            deleted.add(name)
+        elif operation == _SET and config["value"] is not None:
+            values[name] = config["value"]
+        else:
+            raise InvalidConfigError(
+                f"group setting {name[:64]!a} can only be set to a value, or deleted"
+            )
+    return values, [name for name in GROUP_SETTINGS if name in deleted and name not in values]
 
 
 def _replacement(call: Call, asked: Fields) -> _Changes:
@@ -165,6 +190,6 @@ def _edited_list(call: Call, topic: str, config: Fields) -> str:
 
 APIS: Final = {
     "DescribeConfigs": Api(describe_configs),
-    "AlterConfigs": Api(partial(_alter, _replacement)),
-    "IncrementalAlterConfigs": Api(partial(_alter, _increment)),
+    "AlterConfigs": Api(partial(_alter, replaces=True)),
+    "IncrementalAlterConfigs": Api(partial(_alter, replaces=False)),
 }

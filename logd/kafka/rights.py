@@ -18,7 +18,13 @@ _OF_BOTH: Final = (
 _APPLICABLE: Final = {
     Resource.TOPIC: (*_OF_BOTH, Operation.READ, Operation.WRITE, Operation.DELETE),
     Resource.CLUSTER: (*_OF_BOTH, Operation.CLUSTER_ACTION, Operation.IDEMPOTENT_WRITE),
-    Resource.GROUP: (Operation.READ, Operation.DELETE, Operation.DESCRIBE),
+    Resource.GROUP: (
+        Operation.READ,
+        Operation.DELETE,
+        Operation.DESCRIBE,
+        Operation.DESCRIBE_CONFIGS,
+        Operation.ALTER_CONFIGS,
+    ),
 }
 
 

@@ -73,7 +73,7 @@ class AccessChanges:
 
 @dataclass(frozen=True, slots=True)
 class TopologyChange:
-    """Whether a command, or an earlier attempt at it, changed exchanges, queues or bindings."""
+    """Whether a command, or an earlier attempt at it, changed anything."""
 
     changed: bool
 

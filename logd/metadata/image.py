@@ -16,6 +16,7 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 from logd.metadata.permissions import Permissions
 from logd.metadata.records import (
     BASE_VERSION,
+    GroupConfigured,
     NodeRegistered,
     NodeRemoved,
     Overrides,
@@ -167,6 +168,10 @@ class ClusterImage:
     level: int = BASE_VERSION
     access: AccessImage = field(default_factory=AccessImage)
     topology: Topology = field(default_factory=Topology)
+    #: Of the groups that have settings, by group id.
+    group_configs: Mapping[str, GroupConfigured] = field(
+        default_factory=lambda: MappingProxyType({})
+    )
 
     @property
     def last_node_epoch(self) -> int:
@@ -179,6 +184,11 @@ class ClusterImage:
     def nodes_in_service(self) -> frozenset[NodeId]:
         """The nodes that are registered and not fenced."""
         return frozenset(node.node_id for node in self.nodes.values() if not node.fenced)
+
+    def group_config(self, group_id: str) -> dict[str, str]:
+        """The settings that a group has been given."""
+        found = self.group_configs.get(group_id)
+        return dict(found.overrides) if found else {}
 
     def has_same_members(self, other: ClusterImage) -> bool:
         """Whether nothing has happened to cluster, nodes and voters between the two."""

@@ -56,6 +56,7 @@ from logd.metadata.commands import (
 from logd.metadata.damage import report_damage
 from logd.metadata.elections import preferred, settled
 from logd.metadata.ends import report_ends
+from logd.metadata.group_configs import ConfigureGroup, configure_group
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import raise_level, within_level
 from logd.metadata.nodes import fence, register, remove, replace_node, report_version, unfence
@@ -102,6 +103,7 @@ AnyCommand = (
     | ElectLeaders
     | BalanceLeaders
     | RaiseLevel
+    | ConfigureGroup
     | ReportVersion
     | AccessCommand
     | TopologyCommand
@@ -139,7 +141,7 @@ class MetadataMachine:
         """
         return cast("Outcome[R]", self._decide(cast("AnyCommand", command)))
 
-    def _decide(self, command: AnyCommand) -> Outcome[Reply]:  # noqa: C901, PLR0912 - dispatch
+    def _decide(self, command: AnyCommand) -> Outcome[Reply]:  # noqa: C901, PLR0912, PLR0915 - dispatch
         image, settings = self._image, self._settings
         if image.cluster_id is None and not isinstance(command, FormCluster):
             raise InvalidRequestError("the cluster is not formed yet", retriable=True)
@@ -185,6 +187,8 @@ class MetadataMachine:
                 outcome = raise_level(image, command)
             case ReportVersion():
                 outcome = report_version(image, command)
+            case ConfigureGroup():
+                outcome = configure_group(image, command)
             case Restore():
                 outcome = restore(image, settings, command)
             case SetUser() | RemoveUser() | ChangeAcls() | SetMode():

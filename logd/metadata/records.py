@@ -27,6 +27,8 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
 METADATA_VERSION: Final = 14
+#: Adds the settings of consumer groups.
+GROUP_CONFIG_VERSION: Final = 14
 #: Adds schedules, flows, and the changes cancel, reschedule and throttle to the logs of queues.
 FLOWS_VERSION: Final = 12
 #: Adds delayed exchanges and the type of a queue.
@@ -430,6 +432,16 @@ class BindingRemoved:
     binding: Binding
 
 
+@dataclass(frozen=True, slots=True)
+class GroupConfigured:
+    """The settings of a consumer group were replaced."""
+
+    version: ClassVar[int] = GROUP_CONFIG_VERSION
+
+    group_id: str
+    overrides: Overrides
+
+
 TopologyRecord = (
     ExchangeDeclared
     | ExchangeDeleted
@@ -456,4 +468,5 @@ MetadataRecord = (
     | LevelRaised
     | AccessRecord
     | TopologyRecord
+    | GroupConfigured
 )

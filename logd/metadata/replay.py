@@ -20,6 +20,7 @@ from logd.metadata.records import (
     AccessRecord,
     AclsChanged,
     ClusterFormed,
+    GroupConfigured,
     LevelRaised,
     MetadataRecord,
     NodeFenced,
@@ -116,6 +117,7 @@ class _Draft:
         self._users = _Table(image.access.users)
         self._rules = _Table(image.access.rules)
         self._topology = TopologyDraft(image.topology)
+        self._group_configs = _Table(image.group_configs)
         #: New states of partitions by number, until something asks for their topic: one entry may
         #: change thousands of one topic.
         self._changed: dict[TopicId, dict[int, PartitionImage]] = {}
@@ -136,6 +138,7 @@ class _Draft:
             self._level,
             self._access,
             self._topology.freeze(),
+            self._group_configs.now,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -171,10 +174,18 @@ class _Draft:
                 self._note(record)
             case LevelRaised():
                 self._raise_level(record)
+            case GroupConfigured():
+                self._configure_group(record)
             case UserSet() | UserRemoved() | AclsChanged() | AccessModeSet():
                 self._change_access(record)
             case _:
                 self._change_topology(record)
+
+    def _configure_group(self, record: GroupConfigured) -> None:
+        if record.overrides:
+            self._group_configs.own[record.group_id] = record
+        else:
+            self._group_configs.own.pop(record.group_id, None)
 
     def _change_topology(self, record: TopologyRecord) -> None:
         try:

@@ -56,6 +56,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     yield from image.deleted.values()
     yield from image.requests.values()
     yield from _of_access(image.access)
+    yield from image.group_configs.values()
     for topic in image.topics.values():
         yield from _of_topic(topic)
     yield from _of_topology(image.topology)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from logd_wire.errors import (
     ErrorCode,
     InvalidRequestError,
+    InvalidTopicNameError,
     LogdError,
     NotCoordinatorError,
     NotLeaderError,
@@ -32,8 +33,16 @@ from logd.groups import (
 from logd.metadata import (
     PartitionImage,
 )
+from logd.metadata.group_configs import ConfigureGroup, changed_config
 from logd.model.access import ANONYMOUS, CLUSTER_NAME, Mode, Operation, Resource
+from logd.model.group_config import (
+    GroupConfigEntry,
+    check_group_config,
+    group_config,
+    group_config_entries,
+)
 from logd.model.ids import (
+    ID_BYTES,
     TopicId,
     TopicPartitionId,
 )
@@ -47,7 +56,9 @@ from logd.node.checks import (
     INT32_MAX,
     INT64_MAX,
     check_count,
+    check_drawn_id,
     check_leader_epoch,
+    check_name,
     check_partition,
     check_range,
     check_text,
@@ -62,8 +73,8 @@ ByTopic = Iterable[tuple[bytes, Iterable[int]]]
 
 
 class GroupService:
-    """Operations on groups. Any node answers `find` and `listing`; the others raise
-    NotCoordinatorError with the id of the coordinator, whose address the edge adds."""
+    """Operations on groups. Any node answers `find`, `listing`, `settings` and `configure`; the
+    others raise NotCoordinatorError with the coordinator's id, whose address the edge adds."""
 
     def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
         self._broker = broker
@@ -111,6 +122,9 @@ class GroupService:
         """
         self._access.check_group(caller, Operation.READ, said.group_id)
         _check_heartbeat(said, wait_ms)
+        if said.as_given and said.topics:
+            # Metadata tells Kafka's client of an impossible name, and it reads its other topics.
+            said = replace(said, topics=tuple(filter(_is_topic_name, said.topics)))
         for topic in sorted(set(said.topics or ())):
             self._access.check_topic(caller, Operation.READ, topic)
         stored = map(self._broker.image.stored_name, said.topics or ())
@@ -121,7 +135,42 @@ class GroupService:
             client_host=caller.peer,
             principal="" if caller.principal == ANONYMOUS else caller.principal,
         )
-        return await self._broker.groups.heartbeat(said, wait_ms)
+        broker = self._broker
+        if not said.as_given:
+            return await broker.groups.heartbeat(said, wait_ms)
+        config = group_config(broker.image.group_config(said.group_id), broker.config.groups)
+        said = replace(said, session_timeout_ms=config.session_timeout_ms)
+        reply = await broker.groups.heartbeat(said, wait_ms)
+        if reply.member_epoch < 0 or reply.session_timeout_ms != config.session_timeout_ms:
+            # The member has left, or its repeated heartbeat has not changed its session.
+            return reply
+        return replace(reply, heartbeat_interval_ms=config.heartbeat_interval_ms)
+
+    def settings(self, caller: Caller, group_id: str) -> list[GroupConfigEntry]:
+        """Each setting of a group, which need not exist."""
+        self._access.check_group(caller, Operation.DESCRIBE_CONFIGS, group_id)
+        stored = self._broker.image.group_config(group_id)
+        return group_config_entries(stored, self._broker.config.groups)
+
+    async def configure(
+        self,
+        caller: Caller,
+        group_id: str,
+        set_config: Mapping[str, str],
+        delete_config: Sequence[str],
+        *,
+        validate_only: bool = False,
+        request_id: bytes = b"",
+    ) -> None:
+        """Change settings of a group. Its members get them with their next heartbeat."""
+        self._access.check_group(caller, Operation.ALTER_CONFIGS, group_id)
+        check_count("settings", len(set_config) + len(delete_config), limits.CONFIG_ENTRIES_MAX)
+        check_drawn_id("request_id", request_id)
+        request_id = request_id or self._broker.random_bytes(ID_BYTES)
+        command = ConfigureGroup(group_id, dict(set_config), tuple(delete_config), request_id)
+        check_group_config(changed_config(self._broker.image, command), self._broker.config.groups)
+        if not validate_only:
+            await self._broker.submit(command)
 
     async def commit(self, caller: Caller, commit: Commit) -> Outcomes:
         """Store offsets; returns None or a refusal for each."""
@@ -340,7 +389,16 @@ def _check_heartbeat(said: Heartbeat, wait_ms: int) -> None:
     check_range("rebalance_timeout_ms", said.rebalance_timeout_ms, 0, INT32_MAX)
     check_range("session_timeout_ms", said.session_timeout_ms, 0, INT32_MAX)
     check_range("max_wait_ms", wait_ms, 0, INT32_MAX)
-    check_count("topics", len(said.topics or ()), limits.SUBSCRIBED_TOPICS_MAX)
+    most = limits.TOPICS_MAX if said.as_given else limits.SUBSCRIBED_TOPICS_MAX
+    check_count("topics", len(said.topics or ()), most)
+
+
+def _is_topic_name(name: str) -> bool:
+    try:
+        check_name(name)
+    except InvalidTopicNameError:
+        return False
+    return True
 
 
 def _check_committer(member_id: str, member_epoch: int) -> None:

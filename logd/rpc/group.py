@@ -162,6 +162,26 @@ class GroupHandlers:
         await self._answered(self._groups.delete(caller, request.group_id))
         return group_pb2.DeleteGroupResponse()
 
+    async def describe_config(
+        self, request: group_pb2.DescribeGroupConfigRequest, caller: Caller
+    ) -> group_pb2.DescribeGroupConfigResponse:
+        """The settings of a group."""
+        entries = self._groups.settings(caller, request.group_id)
+        return group_pb2.DescribeGroupConfigResponse(config=[each._asdict() for each in entries])
+
+    async def alter_config(
+        self, request: group_pb2.AlterGroupConfigRequest, caller: Caller
+    ) -> group_pb2.AlterGroupConfigResponse:
+        """Change the settings of a group."""
+        await self._groups.configure(
+            caller,
+            request.group_id,
+            request.set_config,
+            request.delete_config,
+            request_id=request.request_id,
+        )
+        return group_pb2.AlterGroupConfigResponse()
+
 
 def _outcome(outcome: LogdError | None) -> group_pb2.OffsetOutcome:
     if outcome is None:

@@ -144,6 +144,10 @@ def _group(edge: Edge) -> dict[str, UnaryMethod]:
         "GroupLag": UnaryMethod(group_pb2.GroupLagRequest, group.group_lag),
         "DeleteOffsets": UnaryMethod(group_pb2.DeleteOffsetsRequest, group.delete_offsets),
         "DeleteGroup": UnaryMethod(group_pb2.DeleteGroupRequest, group.delete_group),
+        "DescribeGroupConfig": UnaryMethod(
+            group_pb2.DescribeGroupConfigRequest, group.describe_config
+        ),
+        "AlterGroupConfig": UnaryMethod(group_pb2.AlterGroupConfigRequest, group.alter_config),
     }
 
 

@@ -114,6 +114,8 @@ GRPC = {
     "Group/DeleteOffsets": needs(
         "DELETE group g, READ topic t", **G, topics=[{**T, "partitions": [0]}]
     ),
+    "Group/DescribeGroupConfig": needs("DESCRIBE_CONFIGS group g", **G),
+    "Group/AlterGroupConfig": needs("ALTER_CONFIGS group g", **G),
     "Group/DeleteGroup": needs("DELETE group g", **G),
     "Log/Produce transaction": needs(
         f"{WRITES_X}, WRITE topic t",

@@ -21,6 +21,8 @@ GROUP_UNARY: Final[dict[str, type[Message]]] = {
     GROUP + "GroupLag": pb.GroupLagRequest,
     GROUP + "DeleteOffsets": pb.DeleteOffsetsRequest,
     GROUP + "DeleteGroup": pb.DeleteGroupRequest,
+    GROUP + "DescribeGroupConfig": pb.DescribeGroupConfigRequest,
+    GROUP + "AlterGroupConfig": pb.AlterGroupConfigRequest,
 }
 INVALID: Final = ErrorCode.INVALID_REQUEST
 INT32_MAX: Final = 2**31 - 1
@@ -132,6 +134,8 @@ def _reads() -> Faulty:
         yield name, GROUP + "FetchOffsets", fetch, INVALID
         delete = pb.DeleteOffsetsRequest(group_id="g", topics=topics)
         yield name, GROUP + "DeleteOffsets", delete, INVALID
+    unknown = pb.AlterGroupConfigRequest(group_id="g", delete_config=["no\nsuch"])
+    yield "no such setting", GROUP + "AlterGroupConfig", unknown, ErrorCode.INVALID_CONFIG
     stranger = pb.FetchOffsetsRequest(group_id="g", member_id="m", member_epoch=3)
     yield "a stranger", GROUP + "FetchOffsets", stranger, ErrorCode.UNKNOWN_MEMBER
     for method, kind in GROUP_UNARY.items():

@@ -25,6 +25,8 @@ from logd_client._engine.coordinator import Coordinator
 from logd_client._engine.coordinator_calls import ask_all, patiently
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
+from logd_client._engine.retrying_calls import RetryingCalls
+from logd_client._engine.topic_requests import texts
 from logd_client._transport import methods
 from logd_client._transport.errors import from_proto
 from logd_client.group_values import (
@@ -35,7 +37,7 @@ from logd_client.group_values import (
     OffsetChange,
     Place,
 )
-from logd_client.values import Offset, TopicPartition, time_to_ms
+from logd_client.values import ConfigEntry, ConfigValue, Offset, TopicPartition, time_to_ms
 
 #: Offsets in one commit.
 COMMIT_OFFSETS_MAX: Final = 10_000
@@ -43,13 +45,14 @@ _LAGS_AT_ONCE: Final = 8
 
 
 class GroupAdmin:
-    """The admin client's calls on groups, each sent to its group's coordinator."""
+    """The admin client's calls on groups, most of them sent to the group's coordinator."""
 
     def __init__(self, cluster: Cluster, clock: Clock, rng: Rng) -> None:
         self._cluster = cluster
         self._clock = clock
         self._rng = rng
         self._timeout_ms = cluster.config.request_timeout_ms
+        self._any_node = RetryingCalls(cluster, clock, rng, self._timeout_ms)
 
     async def _call(self, group_id: str, method: str, request: Message) -> Any:
         """Ask the coordinator; all that is asked of one may be asked twice."""
@@ -126,7 +129,24 @@ class GroupAdmin:
             if each.topic
         }
 
+    async def config(self, group_id: str) -> dict[str, ConfigEntry]:
+        request = pb.DescribeGroupConfigRequest(group_id=group_id)
+        answer = await self._any_node.read(methods.DESCRIBE_GROUP_CONFIG, request)
+        return {
+            each.name: ConfigEntry(each.name, each.value, each.source, dynamic=True, doc=each.doc)
+            for each in answer.config
+        }
+
     # ---- changing --------------------------------------------------------------------------
+
+    async def configure(self, group_id: str, config: Mapping[str, ConfigValue | None]) -> None:
+        request = pb.AlterGroupConfigRequest(
+            group_id=group_id,
+            set_config=texts({name: value for name, value in config.items() if value is not None}),
+            delete_config=[name for name, value in config.items() if value is None],
+            request_id=self._any_node.new_id(),
+        )
+        await self._any_node.change_once(methods.ALTER_GROUP_CONFIG, request)
 
     async def delete_group(self, group_id: str) -> None:
         """Forget a group without members; raises GroupNotFoundError, GroupNotEmptyError."""

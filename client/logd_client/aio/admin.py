@@ -346,6 +346,16 @@ class Admin:
         call = self._life.use().groups.delete_offsets(group_id, partitions)
         await self._life.arun(call)
 
+    async def group_config(self, group_id: str) -> dict[str, ConfigEntry]:
+        """A group's settings, which apply to Kafka's members with `group.protocol=consumer`."""
+        return await self._life.arun(self._life.use().groups.config(group_id))
+
+    async def configure_group(
+        self, group_id: str, config: Mapping[str, ConfigValue | None]
+    ) -> None:
+        """Change settings of a group, which need not exist; None restores a default."""
+        await self._life.arun(self._life.use().groups.configure(group_id, config))
+
     async def delete_group(self, group_id: str) -> None:
         """Forget a group without members, with its offsets. Raises GroupNotFoundError,
         GroupNotEmptyError."""

@@ -312,3 +312,50 @@ class DeleteGroupRequest(_message.Message):
 class DeleteGroupResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class GroupConfigEntry(_message.Message):
+    __slots__ = ("name", "value", "source", "doc")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    DOC_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    value: str
+    source: str
+    doc: str
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ..., source: _Optional[str] = ..., doc: _Optional[str] = ...) -> None: ...
+
+class DescribeGroupConfigRequest(_message.Message):
+    __slots__ = ("group_id",)
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    def __init__(self, group_id: _Optional[str] = ...) -> None: ...
+
+class DescribeGroupConfigResponse(_message.Message):
+    __slots__ = ("config",)
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    config: _containers.RepeatedCompositeFieldContainer[GroupConfigEntry]
+    def __init__(self, config: _Optional[_Iterable[_Union[GroupConfigEntry, _Mapping]]] = ...) -> None: ...
+
+class AlterGroupConfigRequest(_message.Message):
+    __slots__ = ("group_id", "set_config", "delete_config", "request_id")
+    class SetConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    SET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    DELETE_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    set_config: _containers.ScalarMap[str, str]
+    delete_config: _containers.RepeatedScalarFieldContainer[str]
+    request_id: bytes
+    def __init__(self, group_id: _Optional[str] = ..., set_config: _Optional[_Mapping[str, str]] = ..., delete_config: _Optional[_Iterable[str]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class AlterGroupConfigResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

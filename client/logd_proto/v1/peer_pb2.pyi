@@ -349,7 +349,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -384,6 +384,7 @@ class Command(_message.Message):
     RELEASE_OWNER_FIELD_NUMBER: _ClassVar[int]
     CHANGE_BINDING_FIELD_NUMBER: _ClassVar[int]
     RESTORE_FIELD_NUMBER: _ClassVar[int]
+    CONFIGURE_GROUP_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -418,7 +419,8 @@ class Command(_message.Message):
     release_owner: ReleaseOwnerCommand
     change_binding: ChangeBindingCommand
     restore: RestoreCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ...) -> None: ...
+    configure_group: ConfigureGroupCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change")
@@ -1181,3 +1183,22 @@ class AskTransactionsResponse(_message.Message):
     serial: CoordinatorSerial
     verdicts: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, serial: _Optional[_Union[CoordinatorSerial, _Mapping]] = ..., verdicts: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ConfigureGroupCommand(_message.Message):
+    __slots__ = ("group_id", "set_config", "delete_config", "request_id")
+    class SetConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    SET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    DELETE_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    set_config: _containers.ScalarMap[str, str]
+    delete_config: _containers.RepeatedScalarFieldContainer[str]
+    request_id: bytes
+    def __init__(self, group_id: _Optional[str] = ..., set_config: _Optional[_Mapping[str, str]] = ..., delete_config: _Optional[_Iterable[str]] = ..., request_id: _Optional[bytes] = ...) -> None: ...

@@ -31,7 +31,7 @@ GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -57,6 +57,7 @@ class MetadataRecord(_message.Message):
     MEMORY_QUEUE_DELETED_FIELD_NUMBER: _ClassVar[int]
     BINDING_ADDED_FIELD_NUMBER: _ClassVar[int]
     BINDING_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    GROUP_CONFIGURED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -82,7 +83,8 @@ class MetadataRecord(_message.Message):
     memory_queue_deleted: MemoryQueueDeleted
     binding_added: BindingAdded
     binding_removed: BindingRemoved
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ...) -> None: ...
+    group_configured: GroupConfigured
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -548,3 +550,18 @@ class BindingRemoved(_message.Message):
     BINDING_FIELD_NUMBER: _ClassVar[int]
     binding: _exchange_pb2.Binding
     def __init__(self, binding: _Optional[_Union[_exchange_pb2.Binding, _Mapping]] = ...) -> None: ...
+
+class GroupConfigured(_message.Message):
+    __slots__ = ("group_id", "config")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    config: _containers.ScalarMap[str, str]
+    def __init__(self, group_id: _Optional[str] = ..., config: _Optional[_Mapping[str, str]] = ...) -> None: ...

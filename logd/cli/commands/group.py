@@ -253,3 +253,50 @@ def delete(
         for group_id in names:
             admin.delete_group(group_id)
             invocation.say(f"{printable(group_id)} deleted")
+
+
+CONFIG_HELP = """Show or change the settings of a group, which need not exist yet.
+
+They apply to Kafka's consumers with group.protocol=consumer. Other consumers choose their own.
+
+\b
+Examples:
+  logd group config mailers
+  logd group config mailers -c consumer.session.timeout.ms=2m
+  logd group config mailers --delete-config consumer.session.timeout.ms
+"""
+
+
+@app.command("config", cls=Command, help=CONFIG_HELP)
+def config(
+    ctx: typer.Context,
+    group_id: GroupId,
+    pairs: Annotated[
+        list[str] | None,
+        typer.Option("--config", "-c", metavar="KEY=VALUE", help="Set this; repeatable."),
+    ] = None,
+    delete_config: Annotated[
+        list[str] | None,
+        typer.Option("--delete-config", metavar="KEY", help="Back to the default; repeatable."),
+    ] = None,
+) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.input.arguments import parse_pairs
+    from logd.cli.terminal.output import emit
+
+    invocation = invocation_of(ctx)
+    values, deleted = parse_pairs("-c", pairs), dict.fromkeys(delete_config or ())
+    if both := values.keys() & deleted:
+        raise UsageProblem(f"{printable(min(both))} is both set and deleted")
+    with open_admin(invocation) as admin:
+        if values or deleted:
+            admin.configure_group(group_id, values | deleted)
+            invocation.say(f"{printable(group_id)} changed")
+            return
+        rows = [(it.name, it.value, it.source) for it in admin.group_config(group_id).values()]
+    emit(
+        invocation,
+        document={name: {"value": value, "source": source} for name, value, source in rows},
+        tables=[("config", ["KEY", "VALUE", "SOURCE"], rows)],
+        names=[name for name, _, _ in rows],
+    )

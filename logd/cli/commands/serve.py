@@ -81,7 +81,7 @@ def serve(
         raise UsageProblem("--console-port needs --dev (beside any other node, run `logd console`)")
     if console_port is None:
         console_port = 0 if port == 0 else CONSOLE_PORT_DEFAULT
-    flags = _flags(node_id=node_id, data_dir=data_dir, dev=dev)
+    flags = _flags(node_id=node_id, data_dir=data_dir)
     load = partial(_load, config, _read(config), invocation.environ, dev=dev)
     node_config, entries = load(flags)
     if port is not None:
@@ -96,14 +96,12 @@ def serve(
             _run(invocation, node_config, entries, console_port if dev and not no_console else None)
 
 
-def _flags(*, node_id: int | None, data_dir: str | None, dev: bool) -> dict[str, str]:
+def _flags(*, node_id: int | None, data_dir: str | None) -> dict[str, str]:
     flags = {}
     if node_id is not None:
         flags["node.id"] = str(node_id)
     if data_dir is not None:
         flags["node.data_dir"] = data_dir
-    if dev:
-        flags["auto.create.topics.enable"] = "true"
     return flags
 
 
@@ -134,9 +132,12 @@ def _load(
     from logd.model.listeners import DEV_AMQP_ADDRESS, DEV_KAFKA_ADDRESS
     from logd.model.node_config import load_node_config
 
-    defaults = (
-        {"listeners.kafka": DEV_KAFKA_ADDRESS, "listeners.amqp": DEV_AMQP_ADDRESS} if dev else {}
-    )
+    for_dev = {
+        "auto.create.topics.enable": "true",
+        "listeners.kafka": DEV_KAFKA_ADDRESS,
+        "listeners.amqp": DEV_AMQP_ADDRESS,
+    }
+    defaults = for_dev if dev else {}
     try:
         return load_node_config(file_text=text, environ=environ, flags=flags, defaults=defaults)
     except InvalidConfigError as error:

@@ -23,9 +23,6 @@ from logd.kafka.errors import Code
 from logd.kafka.groups.coordinator import describe_each, explain, refusal, refused_code
 from logd.kafka.groups.members import by_topic, client_id_of, host_of
 
-#: A response is never held back, because commits share its connection. The interval therefore
-#: bounds how soon a member hears of a new assignment.
-_INTERVAL_MS_MAX: Final = 1_000
 _BOUNDS: Final = GroupSettings()
 _CLASSIC_MEMBER: Final = 0
 _CONSUMER_MEMBER: Final = 1
@@ -45,7 +42,7 @@ async def heartbeat(call: Call, request: Fields) -> Fields:
     response: Fields = {
         "member_id": reply.member_id,
         "member_epoch": reply.member_epoch,
-        "heartbeat_interval_ms": min(reply.heartbeat_interval_ms, _INTERVAL_MS_MAX),
+        "heartbeat_interval_ms": reply.heartbeat_interval_ms,
     }
     if reply.assignment is not None:
         held = by_topic(reply.assignment)
@@ -72,6 +69,7 @@ def _said(call: Call, request: Fields) -> Heartbeat:
         pattern=request["subscribed_topic_regex"],
         assignor=request["server_assignor"],
         client_id=client_id_of(call),
+        as_given=True,
     )
 
 

@@ -16,6 +16,7 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
 from logd.metadata.records import (
     METADATA_VERSION,
+    GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
     MetadataRecord,
@@ -60,6 +61,7 @@ _SCHEMA: Final = Schema(
     checks={bytes: _id, Secret: unchecked, Arguments: unchecked},
     by_hand={
         (TopicCreated, "overrides"): OVERRIDES,
+        (GroupConfigured, "overrides"): OVERRIDES,
         (TopicConfigured, "overrides"): OVERRIDES,
         (MemoryQueueDeclared, "overrides"): OVERRIDES,
         (PartitionImage, "last_known_leader"): last_known_leader(NodeId),

@@ -23,6 +23,7 @@ from logd.metadata.records import (
     ClusterFormed,
     ExchangeDeclared,
     ExchangeDeleted,
+    GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
@@ -178,6 +179,10 @@ def _user_set(record: UserSet) -> str:
     return f"{'super ' * user.super_user}user {user.name}, logins: {', '.join(logins) or 'none'}"
 
 
+def _group_configured(record: GroupConfigured) -> str:
+    return f"group {record.group_id!a}{_settings(record.overrides) or ' has no settings'}"
+
+
 def _user_removed(record: UserRemoved) -> str:
     return f"user {record.name} is removed"
 
@@ -263,6 +268,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     PartitionChanged: _partition_changed,
     RequestDone: _request_done,
     LevelRaised: _level_raised,
+    GroupConfigured: _group_configured,
     UserSet: _user_set,
     UserRemoved: _user_removed,
     AclsChanged: _acls_changed,

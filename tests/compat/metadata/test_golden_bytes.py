@@ -24,6 +24,7 @@ from logd.metadata.records import (
     ClusterFormed,
     ExchangeDeclared,
     ExchangeDeleted,
+    GroupConfigured,
     LevelRaised,
     LogEnd,
     MemoryQueueDeclared,
@@ -206,6 +207,7 @@ V10: list[MetadataRecord] = [
     BindingAdded(Binding("orders", "audit", "order.#", b"\0\0\0\3\1aV", True)),
     BindingRemoved(Binding("orders", "mail")),
 ]
+V14: list[MetadataRecord] = [GroupConfigured("g", (("consumer.session.timeout.ms", "55000"),))]
 
 
 def named(record: MetadataRecord) -> str:
@@ -220,14 +222,14 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V7 + V9 + V10] == kinds
-    golden = read_golden(10)
+    assert [named(record) for record in V7 + V9 + V10 + V14] == kinds
+    golden = read_golden(14)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V10:
+        for record in V14:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v10.txt"
+        path = HERE / "golden_v14.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
-    assert [*read_golden(7), *read_golden(9), *golden] == kinds
+    assert [*read_golden(7), *read_golden(9), *read_golden(10), *golden] == kinds
     assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
@@ -268,7 +270,7 @@ def test_golden_bytes(record: MetadataRecord) -> None:
     assert encode_metadata_record(record) == golden
 
 
-@pytest.mark.parametrize("record", V7 + V9 + V10, ids=named)
+@pytest.mark.parametrize("record", V7 + V9 + V10 + V14, ids=named)
 def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record

@@ -161,6 +161,7 @@ def test_groups_resume_at_once_without_old_members_and_epochs(backups):
         for group in ("gone", "idle"):
             await old.admin().alter_group_offsets(group, {TopicPartition("t", 0): 1}, dry_run=False)
         await old.admin().delete_group("gone")
+        await old.admin().configure_group("g", {"consumer.session.timeout.ms": "1m"})
         offset = {"topic_id": topic_id, "offset": 2, "leader_epoch": 7, "metadata": "m"}
         commit = {"group_id": "idle", "member_epoch": -1}
         await rpc(old, ROOT, "Group/CommitOffsets", **commit, offsets=[offset])
@@ -177,6 +178,8 @@ def test_groups_resume_at_once_without_old_members_and_epochs(backups):
             await backups.restore(new)
             async with asyncio.timeout(5), new.consumer("t", group_id="g") as member:
                 assert (await member.getone()).offset == 4
+            settings = await new.admin().group_config("g")
+            assert settings["consumer.session.timeout.ms"].value == "60000"
             assert [each.group_id for each in await new.admin().list_groups()] == ["g", "idle"]
             answer = await rpc(new, ROOT, "Group/FetchOffsets", **commit)
             [found] = answer.offsets

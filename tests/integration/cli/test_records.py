@@ -327,6 +327,23 @@ def test_completion_knows_the_topics(
     assert (done.stdout.strip(), done.stderr) == (topic, "")
 
 
+def test_the_defaults_of_dev_give_way_to_the_users_settings(node: Shell, tmp_path) -> None:
+    (path := tmp_path / "logd.toml").write_text("auto.create.topics.enable = false")
+    printed = node.out("serve", "--dev", "--config", str(path), "--print-config", "-F", "json")
+    assert json.loads(printed)["auto.create.topics.enable"] == {"value": "false", "source": "file"}
+
+
+def test_group_config(node: Shell) -> None:
+    name, command = "consumer.session.timeout.ms", ("group", "config", "slow")
+    node.out(*command, "-c", f"{name}=2m")
+    assert json.loads(node.out(*command, "-F", "json"))[name] == {
+        "value": "120000",
+        "source": "group",
+    }
+    node.out(*command, "--delete-config", name)
+    assert b"45000" in node.out(*command)
+
+
 def test_cluster_and_config(node: Shell, topic: str) -> None:
     info = json.loads(node.out("cluster", "info", "-F", "json"))
     assert info["controller_id"] == 1
@@ -335,7 +352,7 @@ def test_cluster_and_config(node: Shell, topic: str) -> None:
     config = json.loads(node.out("config", "describe", "-F", "json"))
     assert config["auto.create.topics.enable"] == {
         "value": "true",
-        "source": "flag",
+        "source": "default",
         "dynamic": False,
     }
     assert not any(entry["dynamic"] for entry in config.values()), "a node reads them at its start"

@@ -37,6 +37,7 @@ from logd.metadata import (
     topology,
 )
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic
+from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.restore import Restore, RestoreStep
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
@@ -73,6 +74,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         ElectLeaders(),
         BalanceLeaders(),
         RaiseLevel(7),
+        ConfigureGroup("g", {}, (), id_of("r")),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),

@@ -16,6 +16,7 @@ from logd.metadata.records import (
     ClusterFormed,
     ExchangeDeclared,
     ExchangeDeleted,
+    GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
@@ -133,6 +134,7 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         "binding-removed",
         "exchange y is unbound from exchange x with key ''",
     ),
+    (GroupConfigured("g", (("a", "1"),)), "group-configured", "group 'g', a=1"),
     (UserRemoved("ann"), "user-removed", "user ann is removed"),
     (
         AclsChanged((rule("READ topic t*"),), (rule("ALTER cluster"),)),
