@@ -54,7 +54,7 @@ LISTED_BY_KAFKA: Final = (
         "No effect with `flush=batch`. Otherwise records are synced within this time.",
         dynamic=True,
     ),
-    *(_ignored(name, Kind.TEXT, "", "Replication has no throttle.") for name in THROTTLED_REPLICAS),
+    *(_ignored(name, Kind.TEXT, "", "Each node limits all moves.") for name in THROTTLED_REPLICAS),
     _ignored("local.retention.bytes", Kind.SIZE, "-2", _ALL_LOCAL, (-2, INT64_MAX)),
     _ignored("local.retention.ms", Kind.DURATION, "-2", _ALL_LOCAL, (-2, INT64_MAX)),
     _ignored("preallocate", Kind.BOOLEAN, "false", "Segments grow as they are written."),

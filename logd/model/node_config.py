@@ -74,6 +74,7 @@ class ReplicationSection:
     """Copies of partitions on other nodes."""
 
     lag_ms_max: int
+    move_bytes_per_second: int
 
 
 @dataclass(frozen=True, slots=True)

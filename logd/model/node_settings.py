@@ -97,6 +97,17 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
         ),
     ),
     (
+        "replication.move_bytes_per_second",
+        Setting(
+            "replication.move_bytes_per_second",
+            Kind.SIZE,
+            "64MiB",
+            "Bytes of old records that the node sends to moving replicas in a second. They get a "
+            "quarter of it while clients write or read.",
+            minimum=1024,
+        ),
+    ),
+    (
         "raft.heartbeat_ms",
         Setting(
             "raft.heartbeat_ms",

@@ -12,12 +12,14 @@ from logd_wire import iter_headers
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
 from logd.runtime.records.partition import Partition
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+from logd.runtime.replicas.move_limit import MoveLimit
 from logd.runtime.replicas.replica_server import ReplicaService, ReplicaSession
 from tests.support.loops import settle
 from tests.support.partitions import ReplicatedBench
 
 T = TypeVar("T")
 KEY = TopicPartitionId(TopicId(b"t" * 16), 0)
+MOVE_RATE = 400_000
 
 
 class HeldDisk:
@@ -46,7 +48,9 @@ class Rig:
         self.partition = self.bench.partition
         self.disk = HeldDisk()
         self.found: dict[TopicPartitionId, Partition] = {KEY: self.partition}
-        self.service = ReplicaService(self.found.get, self.disk, self.clock)
+        self.client_bytes = 0
+        self.limit = MoveLimit(MOVE_RATE, lambda: self.client_bytes)
+        self.service = ReplicaService(self.found.get, self.disk, self.clock, self.limit)
         self.session = self.another(2)
 
     def another(self, follower: int) -> ReplicaSession:

@@ -47,6 +47,7 @@ from logd.runtime.quorum.raft_store import Found, RaftStore
 from logd.runtime.quorum.voters import voters_of
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.move_limit import MoveLimit
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.replicas.replica_server import ReplicaService
 from logd.runtime.signal import Signal, wait_until
@@ -274,6 +275,8 @@ class Membership:
         self.metadata.start(self.consensus, self._leader_calls, self.controller.roll_call)
         incarnations = await self._settle_in(identity)
         self.controller.start()
+        rate = self._config.replication.move_bytes_per_second
+        limit = MoveLimit(rate, self._partitions.client_bytes)
         peers.join(
             Member(
                 self.cluster_id,
@@ -281,7 +284,7 @@ class Membership:
                 self.metadata,
                 self.controller,
                 self.addresses,
-                ReplicaService(self._partitions.get, self._ports.disk, self._ports.clock),
+                ReplicaService(self._partitions.get, self._ports.disk, self._ports.clock, limit),
                 self.bounds,
                 incarnations,
             )

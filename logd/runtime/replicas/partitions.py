@@ -136,6 +136,10 @@ class Partitions:
     def all(self) -> list[Partition]:
         return list(self._partitions.values())
 
+    def client_bytes(self) -> int:
+        """What clients have written to the topics on this node, and read from them."""
+        return sum(each.produced_bytes + each.fetched_bytes for _, each in self._traffic.all())
+
     def topic_config(self, topic: TopicImage) -> TopicConfig:
         """The configuration in force for a topic.
 

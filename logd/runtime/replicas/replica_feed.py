@@ -48,6 +48,7 @@ class Feed:
 
     __slots__ = (
         "_end_offset",
+        "_exempt_from",
         "_feeds",
         "_first_ms",
         "_kept",
@@ -77,7 +78,7 @@ class Feed:
         #: Whether the follower had the whole log when it asked.
         self.had_all = False
         self.is_being_read = False
-        self._read_at_bytes = partition.appended_bytes
+        self._read_at_bytes = self._exempt_from = partition.appended_bytes
         self._told: _News | None = None
         #: Of the last position that was asked.
         self._leader_epoch = LeaderEpoch(-1)
@@ -131,6 +132,17 @@ class Feed:
     def grown_bytes(self) -> int:
         """What producers have appended since the last chunk that was read."""
         return self.partition.appended_bytes - self._read_at_bytes
+
+    @property
+    def exempt_bytes(self) -> int:
+        """What a move may send beyond its limit: as much as producers add, or it might not end."""
+        return self.partition.appended_bytes - self._exempt_from
+
+    def use_exemption(self, sent_bytes: int) -> int:
+        """Returns how many of the bytes count against the limit of moves."""
+        exempt = min(sent_bytes, self.exempt_bytes)
+        self._exempt_from += exempt
+        return sent_bytes - exempt
 
     def lacks_records(self, asked: ReplicaPosition) -> bool:
         return asked.end_offset < self._end_offset

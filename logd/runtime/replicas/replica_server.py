@@ -10,6 +10,7 @@ its own partition, or a frame that leaves anyway.
 
 Where the follower is out of sync, no producer waits for it. Those partitions are read apart from
 the others, and beside the others' records only one chunk's worth of them is on its way at a time.
+Replicas that a reassignment adds are read apart again, within the node's `MoveLimit`.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from logd.runtime.replica_frames import (
     ReplicaPosition,
     ReplicaSource,
 )
+from logd.runtime.replicas.move_limit import MoveLimit
 from logd.runtime.replicas.replica_feed import Feed, Feeds
 from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FeedReads, refusal_of
 from logd.runtime.signal import Wake, until_either_ends
@@ -53,10 +55,11 @@ FindPartition = Callable[[TopicPartitionId], Partition | None]
 class ReplicaService:
     """Implements `ReplicaServer` over the partitions of this node."""
 
-    def __init__(self, find: FindPartition, disk: Disk, clock: Clock) -> None:
+    def __init__(self, find: FindPartition, disk: Disk, clock: Clock, limit: MoveLimit) -> None:
         self._find = find
         self._disk = disk
         self._clock = clock
+        self._limit = limit
         self._sessions: dict[NodeId, ReplicaSession] = {}
 
     def begin(self, follower: NodeId) -> ReplicaSession:
@@ -67,7 +70,7 @@ class ReplicaService:
         """
         if earlier := self._sessions.get(follower):
             earlier.close()
-        session = ReplicaSession(follower, self._find, self._disk, self._clock)
+        session = ReplicaSession(follower, self._find, self._disk, self._clock, self._limit)
         self._sessions[follower] = session
         return session
 
@@ -97,10 +100,13 @@ async def _write(session: ReplicaSession, source: ReplicaSource) -> None:
 class ReplicaSession:
     """One follower's stream. All methods are called on the event loop."""
 
-    def __init__(self, follower: NodeId, find: FindPartition, disk: Disk, clock: Clock) -> None:
+    def __init__(
+        self, follower: NodeId, find: FindPartition, disk: Disk, clock: Clock, limit: MoveLimit
+    ) -> None:
         self._follower = follower
         self._find = find
         self._clock = clock
+        self._limit = limit
         self._feeds: dict[TopicPartitionId, Feed] = {}
         #: Feeds that may have records or a refusal. Dicts keep the order.
         self._due: dict[Feed, None] = {}
@@ -118,6 +124,9 @@ class ReplicaSession:
         self._unanswered: dict[TopicPartitionId, int] = {}
         self._backlog_ms = 0
         self._paced_until_ms = 0
+        #: For replicas that a reassignment adds, and when the limit allows their next read.
+        self._moves = FeedReads(disk, self._wake.set)
+        self._move_ms = 0
         self._closed = False
 
     def close(self) -> None:
@@ -131,6 +140,7 @@ class ReplicaSession:
         self._feeds.clear()
         self._reads.close()
         self._backlog.close()
+        self._moves.close()
         self._wake.set()
 
     # --- positions ---------------------------------------------------------------------------
@@ -224,11 +234,13 @@ class ReplicaSession:
 
     async def next_chunks(self) -> Sequence[ReplicaChunk]:
         """Wait for records, news or refusals; an empty list means that the session is closed."""
-        reads, backlog = self._reads, self._backlog
+        reads, backlog, moves = self._reads, self._backlog, self._moves
         while not self._closed:
             chunks = self._records() if self._due or reads.waiting or reads.under_way else []
             if backlog.waiting or backlog.under_way:
-                chunks += self._backlog_records()
+                chunks += self._backlog_records(backlog, FRAME_BYTES)
+            if moves.waiting or moves.under_way:
+                chunks += self._moved_records()
             if self._ready:
                 chunks, self._ready = self._ready + chunks, []
             if self._news:
@@ -255,9 +267,23 @@ class ReplicaSession:
             self._paced_until_ms = now_ms + PACED_MS
         return chunks
 
-    def _backlog_records(self) -> list[ReplicaChunk]:
-        """As `_records`, for the backlog."""
-        backlog, now_ms = self._backlog, self._clock.monotonic_ms()
+    def _moved_records(self) -> list[ReplicaChunk]:
+        """As `_records`, for moves."""
+        now_ms = self._clock.monotonic_ms()
+        if now_ms < self._move_ms:
+            self._wake.set_by(self._move_ms)
+            return []
+        first = next(iter(self._moves.waiting), None)
+        step = self._limit.step_bytes(now_ms) + (first.exempt_bytes if first else 0)
+        chunks = self._backlog_records(self._moves, step)
+        for chunk in chunks:
+            if size := self._feeds[chunk.partition].use_exemption(len(chunk.records)):
+                self._move_ms = self._limit.charge(size, now_ms)
+        return chunks
+
+    def _backlog_records(self, backlog: FeedReads, bytes_max: int) -> list[ReplicaChunk]:
+        """As `_records`, for partitions in which the follower is out of sync."""
+        now_ms = self._clock.monotonic_ms()
         is_paced = now_ms < self._paced_until_ms
         if not is_paced or now_ms >= self._backlog_ms + BACKLOG_WAIT_MS:
             self._unanswered.clear()
@@ -267,7 +293,7 @@ class ReplicaSession:
             if room < CHUNK_BYTES // 2:
                 self._wake.set_by(self._backlog_ms + BACKLOG_WAIT_MS)
                 break
-            backlog.begin(room, is_prompt=False)
+            backlog.begin(min(room, bytes_max), is_prompt=False)
             chunks = backlog.chunks()
         for chunk in chunks:
             self._unanswered[chunk.partition] = len(chunk.records)
@@ -288,7 +314,7 @@ class ReplicaSession:
                 error = NotLeaderError(f"{feed.partition.name} is not led here any more")
                 chunks.append(refusal_of(asked, error))
             elif not feed.kept_bytes:
-                self._queue_read(feed)
+                self._queue_read(feed, asked)
             elif feed.kept_bytes > room:
                 self._due[feed] = None
             else:
@@ -297,12 +323,29 @@ class ReplicaSession:
                 self._news.pop(feed, None)
         return room
 
-    def _queue_read(self, feed: Feed) -> None:
+    def _queue_read(self, feed: Feed, asked: ReplicaPosition) -> None:
+        if self._is_limited(feed.partition, asked):
+            if feed not in self._reads.waiting and feed not in self._backlog.waiting:
+                self._moves.waiting[feed] = None
+            return
+        self._moves.waiting.pop(feed, None)
         if self._follower in feed.partition.state.isr or feed.grown_bytes >= UNPACED_GROWTH_BYTES:
             self._backlog.waiting.pop(feed, None)
             self._reads.waiting[feed] = None
         elif feed not in self._reads.waiting:
             self._backlog.waiting[feed] = None
+
+    def _is_limited(self, partition: Partition, asked: ReplicaPosition) -> bool:
+        """Whether this is a move that no producer waits for.
+
+        A replica at the high watermark may count as in sync before the metadata says so.
+        """
+        state = partition.state
+        return (
+            self._follower in state.adding
+            and asked.end_offset < partition.high_watermark
+            and len(state.isr) >= partition.min_isr
+        )
 
     def _news_deadline_ms(self) -> int:
         return next(iter(self._news.values())) + NEWS_DELAY_MS

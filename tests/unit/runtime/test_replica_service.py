@@ -18,7 +18,7 @@ from tests.support.replica_sessions import KEY, Rig, offsets
 @pytest.fixture
 def service(rig: Rig) -> ReplicaService:
     disk: Any = rig.disk
-    return ReplicaService(rig.found.get, disk, rig.clock)
+    return ReplicaService(rig.found.get, disk, rig.clock, rig.limit)
 
 
 class Source:
