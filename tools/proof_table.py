@@ -391,6 +391,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/acceptance/test_backups.py", "tests/integration/backup"),
     ),
     Proof(
+        "growth",
+        "one node grows to three and to five under load, with one command each: nothing is lost "
+        "or doubled, leaders are within 1.2 times the mean, and a producer's p99 within 3 times",
+        tests("tests/acceptance/test_balance.py"),
+    ),
+    Proof(
         "cluster",
         "the demo on the three containers of cluster/docker-compose.yml, one of them killed",
         (sys.executable, "-m", "tools.cluster_test", "--must-run"),

@@ -72,11 +72,14 @@ def plan_drain(topics: Sequence[TopicInfo], members: Iterable[MemberInfo], numbe
 
 def plan_document(number: int, plan: Plan, *, dry_run: bool) -> dict[str, Any]:
     """The moves that drain node `number`."""
-    moves = [
+    return {"node": number, "dry_run": dry_run, "moves": move_documents(plan)}
+
+
+def move_documents(plan: Plan) -> list[dict[str, Any]]:
+    return [
         {"topic": name, "partition": partition, "replicas": list(target)}
         for (name, partition), target in plan.items()
     ]
-    return {"node": number, "dry_run": dry_run, "moves": moves}
 
 
 def plan_handover(

@@ -30,7 +30,7 @@ def drain_leaders(invocation: Invocation, admin: Admin, number: int, *, dry_run:
         if plan.catching_up:
             invocation.say(f"it would wait for {counted(len(plan.catching_up), 'partition')}")
     else:
-        plan = _transfer(invocation, admin, _once_in_sync(invocation, admin, number))
+        plan = transfer(invocation, admin, _once_in_sync(invocation, admin, number))
     moved = counted(len(plan.successors), "leadership")
     invocation.say(f"node {number} {'would hand' if dry_run else 'has handed'} over {moved}")
     if plan.kept:
@@ -63,7 +63,7 @@ def _once_in_sync(invocation: Invocation, admin: Admin, number: int) -> Handover
     return plan
 
 
-def _transfer(invocation: Invocation, admin: Admin, plan: Handover) -> Handover:
+def transfer(invocation: Invocation, admin: Admin, plan: Handover) -> Handover:
     """Carry out `plan`; returns what came of it."""
     done = Handover({}, list(plan.kept), [])
     for (name, partition), successor in plan.successors.items():

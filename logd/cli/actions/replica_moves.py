@@ -6,7 +6,7 @@ Once decided, replicas move whether a command watches or not: Ctrl-C ends the wa
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Sized
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import InvalidRequestError
@@ -51,7 +51,7 @@ def reassign(
     moved = admin.reassign_partitions(targets)
     _tell(invocation, moved)
     if wait:
-        _wait(invocation, lambda: _still(admin, targets))
+        wait_for_moves(invocation, lambda: _still(admin, targets))
         moved = {key: part for key, part in _look(admin, name).items() if key in targets}
         invocation.say(f"done: {counted(len(moved), 'partition')} where they were to be")
     _emit(invocation, moved)
@@ -68,7 +68,7 @@ def drain(invocation: Invocation, admin: Admin, number: int) -> Plan:
             invocation.say(f"node {number}: {partitions} to move to other nodes")
             admin.reassign_partitions(plan)
             moved |= plan
-        _wait(invocation, lambda: _on(admin, number))
+        wait_for_moves(invocation, lambda: _on(admin, number))
     invocation.say(f"node {number} has no replicas any more")
     return moved
 
@@ -109,16 +109,15 @@ def _look(admin: Admin, name: str) -> dict[tuple[str, int], PartitionInfo]:
     return {(name, part.partition): part for part in admin.describe_topic(name).partitions}
 
 
-def _wait(invocation: Invocation, look: Callable[[], Parts]) -> None:
-    """Until `look` finds nothing that moves."""
+def wait_for_moves(invocation: Invocation, look: Callable[[], Parts], waiting: Sized = ()) -> None:
+    """Until `look` finds nothing that moves, and has begun the moves that are `waiting`."""
     line = StatusLine(invocation, tells=True)
     try:
         while True:
             left = look()
-            if not any(part.target for part in left.values()):
-                line.clear()
+            if not waiting and not any(part.target for part in left.values()):
                 return
-            line.write(_progress(left))
+            line.write(_progress(left) + (f"; {len(waiting):,} more to begin" if waiting else ""))
             time.sleep(LOOK_SECONDS)
     except KeyboardInterrupt:
         line.clear()
@@ -126,7 +125,11 @@ def _wait(invocation: Invocation, look: Callable[[], Parts]) -> None:
             "not waited for any longer: the replicas go on moving, and the same command goes on "
             "watching; see logd cluster partitions --moving"
         )
+        if waiting:
+            invocation.say(f"{counted(len(waiting), 'move')} will begin only when it runs again")
         raise
+    finally:
+        line.clear()
 
 
 def _progress(left: Parts) -> str:

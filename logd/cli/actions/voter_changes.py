@@ -38,10 +38,16 @@ def add(
         f"{_names(before)} -> {_names(after)}; {survives(len(after))}"
     )
     if not dry_run:
-        after = _patiently(invocation, admin, number, wait_seconds, lambda: admin.add_node(number))
-        invocation.say(f"node {number} votes; the voters are {_names(after)}")
+        after = make_voter(invocation, admin, number, wait_seconds)
         invocation.say("next: logd raft status shows the quorum")
     _emit(invocation, "add", number, before, after, dry_run=dry_run)
+
+
+def make_voter(invocation: Invocation, admin: Admin, number: int, wait_seconds: float) -> list[int]:
+    """Let a node vote once it has caught up; returns the voters."""
+    voters = _patiently(invocation, admin, number, wait_seconds, lambda: admin.add_node(number))
+    invocation.say(f"node {number} votes; the voters are {_names(voters)}")
+    return voters
 
 
 def remove(

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from logd.cli.commands.cluster_balance import BALANCE_HELP, balance
 from logd.cli.connection.node_socket import BARE, Local, LocalCommand, admin_for
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, confirm, group, invocation_of
@@ -361,6 +362,8 @@ def drain(
             invocation.say(f"next: logd node remove {number}, or give it replicas again")
     replica_moves.emit_plan(invocation, number, plan, dry_run=dry_run)
 
+
+app.command("balance", cls=LocalCommand, help=BALANCE_HELP)(balance)
 
 HEALTH_HELP = """Tell whether all is well, in words and with an exit code: 0 healthy, 10 not.
 

@@ -216,6 +216,7 @@ def test_without_a_command_the_help_and_code_2() -> None:
         "cluster transfer-leader t:0 1",
         "cluster reassign t:0 --to 1,2",
         "cluster drain 1",
+        "cluster balance",
         "raft status",
         "raft log",
         "node add 2",
