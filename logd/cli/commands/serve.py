@@ -129,6 +129,7 @@ def _load(
     dev: bool,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """The configuration in force. Raises UsageProblem, which names the file where that is wrong."""
+    from logd.cli.local.memory_limit import fitting_budgets
     from logd.model.listeners import DEV_AMQP_ADDRESS, DEV_KAFKA_ADDRESS
     from logd.model.node_config import load_node_config
 
@@ -138,8 +139,12 @@ def _load(
         "listeners.amqp": DEV_AMQP_ADDRESS,
     }
     defaults = for_dev if dev else {}
+    load = partial(load_node_config, file_text=text, environ=environ, flags=flags)
+    # A configuration that needs the built-in budgets keeps them.
+    with contextlib.suppress(InvalidConfigError):
+        return load(defaults=defaults | fitting_budgets())
     try:
-        return load_node_config(file_text=text, environ=environ, flags=flags, defaults=defaults)
+        return load(defaults=defaults)
     except InvalidConfigError as error:
         problem = str(error)
         if problem.startswith("file: "):
