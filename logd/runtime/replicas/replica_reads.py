@@ -15,7 +15,7 @@ from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
 from logd.runtime.replicas.replica_feed import Feed
 from logd.storage import AppendTimes, LogView
 
-#: Records of one partition in one frame; a batch may exceed them.
+#: Records of one partition in one frame for a near follower; a batch may exceed them.
 CHUNK_BYTES: Final = MIB
 #: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
 #: mapping and its page faults.
@@ -45,8 +45,11 @@ class FeedReads:
         self.under_way: asyncio.Future[list[_Found | LogdError]] | None = None
         self._reads: list[_Read] = []
 
-    def begin(self, room: int, *, is_prompt: bool) -> None:
+    def begin(self, room: int, chunk_bytes: int, *, is_prompt: bool) -> None:
         """Read as much as `room` holds. `is_prompt`: the stream has not stood still."""
+        # Less room than that is a pace or a limit, which also holds for a distant follower.
+        if room > CHUNK_BYTES:
+            room = max(room, chunk_bytes)
         reads = self._reads
         for feed in list(self.waiting):
             if len(reads) == FRAME_READS_MAX:
@@ -63,7 +66,7 @@ class FeedReads:
         if reads:
             # What was written a moment ago is in the page cache.
             recent = is_prompt and all(read.feed.had_all for read in reads)
-            work = partial(_read_until_full, reads, room)
+            work = partial(_read_until_full, reads, room, chunk_bytes)
             self.under_way = asyncio.ensure_future(self._disk.read(work, recent=recent))
             if not self.under_way.done():
                 self.under_way.add_done_callback(lambda _: self._on_done())
@@ -102,11 +105,11 @@ def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
     return feed.chunk(*result)
 
 
-def _read_until_full(reads: list[_Read], room: int) -> list[_Found | LogdError]:
-    """Read one chunk of each, of at most `CHUNK_BYTES` or one batch, until they fill `room`."""
+def _read_until_full(reads: list[_Read], room: int, chunk_bytes: int) -> list[_Found | LogdError]:
+    """Read one chunk of each, of at most `chunk_bytes` or one batch, until they fill `room`."""
     results: list[_Found | LogdError] = []
     for _, asked, view in reads:
-        offset, bytes_max = asked.end_offset, min(CHUNK_BYTES, room)
+        offset, bytes_max = asked.end_offset, min(chunk_bytes, room)
         try:
             found = view.read(offset, bytes_max=bytes_max, limit_offset=view.written_end_offset)
             # Of the last batch: a copy must not take what it has for older than it is.

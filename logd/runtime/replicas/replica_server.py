@@ -33,6 +33,7 @@ from logd.runtime.replica_frames import (
     ReplicaPosition,
     ReplicaSource,
 )
+from logd.runtime.replicas.chunk_size import ChunkSize
 from logd.runtime.replicas.move_limit import MoveLimit
 from logd.runtime.replicas.replica_feed import Feed, Feeds
 from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FeedReads, refusal_of
@@ -127,6 +128,7 @@ class ReplicaSession:
         #: For replicas that a reassignment adds, and when the limit allows their next read.
         self._moves = FeedReads(disk, self._wake.set)
         self._move_ms = 0
+        self._chunk_size = ChunkSize()
         self._closed = False
 
     def close(self) -> None:
@@ -157,6 +159,8 @@ class ReplicaSession:
             if feed is not None and feed.asked and feed.partition.leads(position.leader_epoch):
                 self._acknowledge(feed.partition, position)
             return
+        if key == self._chunk_size.timed:
+            self._chunk_size.answered(self._clock.monotonic_ms())
         if feed is not None:
             feed.asked = feed.early = None
         if position.stop:
@@ -246,6 +250,7 @@ class ReplicaSession:
             if self._news:
                 chunks += self._due_news(joins=bool(chunks))
             if chunks and not self._closed:
+                self._chunk_size.sent(chunks, self._clock.monotonic_ms())
                 return chunks
             if not (self._due or (reads.waiting and not reads.under_way)):
                 await self._wake.wait(self._news_deadline_ms() if self._news else None)
@@ -261,7 +266,7 @@ class ReplicaSession:
             room -= sum(len(chunk.records) for chunk in chunks)
         room = self._look(chunks, room)
         if reads.waiting and not was_reading and room >= CHUNK_BYTES // 2:
-            reads.begin(room, is_prompt=now_ms - looked_ms <= RECENT_MS)
+            reads.begin(room, self._chunk_size.bytes, is_prompt=now_ms - looked_ms <= RECENT_MS)
             chunks += reads.chunks()
         if chunks:
             self._paced_until_ms = now_ms + PACED_MS
@@ -293,7 +298,7 @@ class ReplicaSession:
             if room < CHUNK_BYTES // 2:
                 self._wake.set_by(self._backlog_ms + BACKLOG_WAIT_MS)
                 break
-            backlog.begin(min(room, bytes_max), is_prompt=False)
+            backlog.begin(min(room, bytes_max), self._chunk_size.bytes, is_prompt=False)
             chunks = backlog.chunks()
         for chunk in chunks:
             self._unanswered[chunk.partition] = len(chunk.records)

@@ -54,6 +54,26 @@ async def test_partitions_left_out_of_a_full_frame_are_first_in_the_next(rig: Ri
     assert await next_frame(rig) == [2, 3]
 
 
+@pytest.mark.parametrize(
+    ("answers_ms", "sizes"),
+    [
+        ([200, 220, 600, 200], [1, 2, 3, 1.5]),
+        ([5, 200, 200, 200], [1, 1, 1, 1]),
+        ([900, 900, 900, 900], [1, 1, 1, 1]),
+    ],
+    ids=["distant", "busy", "slow"],
+)
+async def test_chunks_grow_for_a_distant_follower(rig, answers_ms, sizes):
+    rig.bench.free_bytes = 1 << 30
+    await rig.wrote(*[1] * 32, size=CHUNK_BYTES // 4 - 200)
+    rig.at(0, -1)
+    for answer_ms, size in zip(answers_ms, sizes, strict=True):
+        chunk = await rig.chunk()
+        assert len(offsets(chunk)) == 4 * size
+        rig.bench.now_ms += answer_ms
+        rig.at(offsets(chunk)[-1] + 1, chunk.leader_epoch)
+
+
 async def test_only_what_was_just_written_is_read_on_the_event_loop(rig: Rig) -> None:
     rig.at(0, -1)
     await rig.wrote(1, 1, size=100_000)
