@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
-from logd_wire.errors import AuthError, UnknownTopicError
+from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
@@ -18,6 +18,7 @@ from logd.cli.input.arguments import parse_partitions
 from logd.cli.options import Format, Invocation, command, invocation_of
 from logd.cli.terminal.completion import group_ids, topic_names
 from logd.cli.terminal.output import hand_over, refuse_list_formats
+from logd.cli.views.held_back import name_held_back
 
 if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
@@ -185,7 +186,7 @@ def _consume_alone(
             found = _announcing_end(invocation, consumer, topics, found)
         count = _print_all(invocation, found, render, number)
     if count != number and selection.until in (None, END):
-        _name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
+        name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
 
 
 def _last_records(
@@ -195,7 +196,7 @@ def _last_records(
     selection: Selection,
     level: str | None,
 ) -> dict[tuple[TopicPartition, Bound], int]:
-    """The offsets that bounds such as -10 mean where decisions or markers take up offsets."""
+    """The offsets that bounds such as -10 mean where decisions, markers or gaps take up offsets."""
     from logd.cli.actions.range_reader import offset_of_last
     from logd.cli.connection.connect import open_consumer
     from logd.reports.places import BoundKind
@@ -203,8 +204,7 @@ def _last_records(
     bounds = [each for each in selection.bounds() if each.kind is BoundKind.END and each.value]
     topics = {each.topic for each in partitions} if bounds else set()
     queues = {topic for topic in topics if "queue" in admin.describe_topic(topic).config}
-    searched = topics if topics != queues and _has_transactions(admin) else queues
-    if not searched:
+    if not topics:
         return {}
     with open_consumer(invocation, isolation_level=level) as consumer:
         return {
@@ -212,20 +212,8 @@ def _last_records(
                 consumer, partition, -bound.value, is_queue=partition.topic in queues
             )
             for partition in partitions
-            if partition.topic in searched
             for bound in bounds
         }
-
-
-def _has_transactions(admin: Any) -> bool:
-    """Whether the cluster has had any, as far as the caller may know."""
-    from logd.model.names import TRANSACTION_TOPIC
-
-    try:
-        admin.describe_topic(TRANSACTION_TOPIC)
-    except (UnknownTopicError, AuthError):
-        return False
-    return True
 
 
 def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, offset: str) -> None:
@@ -254,7 +242,7 @@ def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, of
             # Coming back for more finishes the last records of -n.
             next(found, None)
             if ends and count != number and not stopped():
-                _name_held_back(invocation, chosen, ends)
+                name_held_back(invocation, chosen, ends)
 
 
 def _renderer(
@@ -312,24 +300,6 @@ def _partitions_of(
         for number in found if numbers is None else numbers:
             chosen[TopicPartition(topic, number)] = found[number]
     return chosen
-
-
-def _name_held_back(
-    invocation: Invocation,
-    watermarks: Mapping[TopicPartition, int],
-    ends: Mapping[TopicPartition, int | None],
-) -> None:
-    """Only an open transaction keeps an end below a high watermark that was read before it."""
-    held = [
-        each for each, end in sorted(ends.items()) if end is not None and end < watermarks[each]
-    ]
-    if held:
-        first = held[0]
-        others = f" and in {counted(len(held) - 1, 'other partition')}" if held[1:] else ""
-        invocation.say(
-            f"stopped at an open transaction in {first.topic}[{first.partition}] at offset "
-            f"{ends[first]}{others} (see `logd transaction list --open`)"
-        )
 
 
 def _warn_about_missing(invocation: Invocation, ranges: dict[TopicPartition, Range]) -> None:

@@ -17,11 +17,13 @@ from logd.cli.terminal.output import refuse_list_formats
 if TYPE_CHECKING:
     from logd_client import Consumer, Record, TopicPartition
 
+    from logd.cli.actions.range_reader import Range
+
 HELP = """Print the newest value of a key.
 
 It is a scan: every record of the topic is read, from the first to the last one there is now, and
 how many those were is said on stderr. A compacted topic or -p makes it shorter; for many keys, read
-the topic once with consume.
+the topic once with consume. The scan stops at an open transaction, and says so on stderr.
 
 A key can be in several partitions: after partitions were added, or when a producer chose them. Of
 its last records in these, the one with the latest timestamp counts. Exit code 4: there is no record
@@ -54,8 +56,11 @@ def get(
     """Print the newest value of a key."""
     from logd_wire import partition_for_key
 
+    from logd.cli.actions.range_reader import plan_ranges
     from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
+    from logd.cli.views.held_back import name_held_back
     from logd.cli.views.record_view import as_json, raw
+    from logd.reports.places import parse_selection
     from logd.reports.records import timestamp_type
 
     invocation = invocation_of(ctx)
@@ -69,8 +74,11 @@ def get(
     places = _places(topic, len(info.partitions), partition)
     searched = f"{topic}[{places[0].partition}]" if len(places) == 1 else topic
     with open_consumer(invocation) as consumer:
-        last, looked_at = _scan(consumer, places, wanted)
+        ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
+        last, looked_at = _scan(consumer, ranges, wanted)
     invocation.say(f"looked at {looked_at} of {searched}")
+    watermarks = {each: info.partitions[each.partition].end_offset for each in places}
+    name_held_back(invocation, watermarks, {each: ranges[each].until for each in places})
     if not last:
         raise NotFound(f"no record of key {key!r} in {searched}")
     # Of equal timestamps, the partition that producers choose today was written to last.
@@ -103,14 +111,12 @@ def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPar
 
 
 def _scan(
-    consumer: Consumer[bytes, bytes], places: list[TopicPartition], key: bytes
+    consumer: Consumer[bytes, bytes], ranges: dict[TopicPartition, Range], key: bytes
 ) -> tuple[dict[int, Record[bytes, bytes]], str]:
-    """Read to the current ends: the key's last record by partition, and how much was read."""
-    from logd.cli.actions.range_reader import plan_ranges, read_ranges
+    """Read the ranges: the key's last record by partition, and how much was read."""
+    from logd.cli.actions.range_reader import read_ranges
     from logd.model.units import rough_size
-    from logd.reports.places import parse_selection
 
-    ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
     last = {}
     count = size = 0
     for records in read_ranges(consumer, ranges, None):

@@ -162,7 +162,7 @@ class LogBounds:
 
 
 def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
-    """The offset behind the markers and aborted batches at `offset`, and its append time.
+    """The offset behind the markers, gaps and aborted batches at `offset`, and its append time.
 
     They are no lag: most clients commit the offset behind their last record.
     """
@@ -171,7 +171,7 @@ def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
         read = view.read(offset, bytes_max=bytes_max, limit_offset=end)
         aborted = AbortedBatches(view.aborted(offset, read.next_offset))
         for _, header in iter_headers(read.records):
-            if not is_marker(header) and not aborted.holds(header):
+            if header.records_count and not is_marker(header) and not aborted.holds(header):
                 return offset, _time_of(view, header)
             offset = header.next_offset
         bytes_max = room = room - len(read.records)

@@ -10,7 +10,7 @@ import stat
 from contextlib import suppress
 
 import pytest
-from logd_client import Admin, Producer, UnknownTopicError
+from logd_client import Admin, Producer, TopicPartition, UnknownTopicError
 
 from logd.cli.backups.folder import Folder
 from logd.testing import serve
@@ -148,3 +148,21 @@ def test_both_commands_continue_after_kill_9(tmp_path):
         shell.out("backup", "restore", str(path), "-b", new.grpc)
         read = [shell.out("consume", "t", "-e", "-b", node.grpc) for node in (old, new)]
         assert read[0] == read[1] and len(read[1]) > 3 * 10**8
+
+
+def test_the_gaps_of_a_restore_are_neither_lag_nor_last_records(shell, tmp_path):
+    where, folder = TopicPartition("t", 0), str(tmp_path / "backup")
+    with serve() as old, Producer(old.grpc, transactional_id="p") as producer:
+        with producer.transaction():
+            producer.send("t", "kept", partition=0)
+        with suppress(KeyError), producer.transaction():
+            producer.send_and_wait("t", "withdrawn", partition=0)
+            raise KeyError
+        with Admin(old.grpc) as admin:
+            admin.alter_group_offsets("g", {where: 1}, dry_run=False)
+        shell.out("backup", "create", folder, "-b", old.grpc)
+    with serve() as new:
+        shell.out("backup", "restore", folder, "-b", new.grpc)
+        assert shell.run("consume", "t", "-o", "-1", "-e", "-b", new.grpc).stdout == b"kept\n"
+        header, row = shell.run("group", "lag", "g", "-b", new.grpc).stdout.splitlines()
+        assert row.split(b"\t")[header.split(b"\t").index(b"LAG")] == b"0"

@@ -30,3 +30,18 @@ def test_a_stop_at_an_open_transaction_is_named_in_one_line(node):
             "-e --isolation-level read_uncommitted",
         ):
             assert consume(flags)[1] == "", flags
+
+
+def test_get_names_the_open_transaction_that_hides_a_newer_value(node):
+    address = node.environ["LOGD_BOOTSTRAP"]
+    node.out("topic", "create", "prices", "-p", "1")
+    options = {"transactional_id": "import", "transaction_timeout_ms": 600_000}
+    with Producer(address) as plain, Producer(address, **options) as slow:
+        plain.send_and_wait("prices", "old", key="tea")
+        assert b"transaction" not in node.run("get", "prices", "tea").stderr
+        with slow.transaction():
+            slow.send_and_wait("prices", "open", key="rice")
+            for key in ("tea", "milk"):
+                plain.send_and_wait("prices", "new", key=key)
+                said = node.run("get", "prices", key).stderr
+                assert b"open transaction in prices[0] at offset 1" in said
