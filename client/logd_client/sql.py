@@ -12,13 +12,16 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Self, TypeVar
 
-from logd_client._consumer.span import Fault
+from logd_client._consumer.span import Fault, Places, Reached
 from logd_client._consumer.units import Unit
 from logd_client._core.group_member import Held
 from logd_client._core.job_policy import Duration
+from logd_client._core.partition_reader import PartitionReader
+from logd_client._engine.consumer import ConsumerEngine
+from logd_client._runtime import Lifecycle
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.errors import (
@@ -27,6 +30,7 @@ from logd_client._sql.errors import (
     DatabaseUnavailableError,
     OutboxDivergedError,
 )
+from logd_client._sql.history import HistoryError
 from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
@@ -37,7 +41,7 @@ from logd_client._sql.rows import record_row
 from logd_client._sql.store import FailedRow
 from logd_client._sql.unsent import UnsentRow, read
 from logd_client.producer import Producer
-from logd_client.values import HeadersLike, TopicPartition
+from logd_client.values import HeadersLike
 
 __all__ = [
     "CommitUnknownError",
@@ -46,6 +50,7 @@ __all__ = [
     "DatabaseError",
     "DatabaseUnavailableError",
     "FailedRow",
+    "HistoryError",
     "Outbox",
     "OutboxDivergedError",
     "UnsentRow",
@@ -93,8 +98,10 @@ class _Unit(Unit):
     def bind(self, handler: Callable[..., object]) -> Callable[[Any], object]:
         return self._offsets.bind(handler)
 
-    def positions(self, partitions: Sequence[Held]) -> Mapping[TopicPartition, int]:
-        return finish(self._offsets.positions(partitions))
+    def positions(
+        self, life: Lifecycle[ConsumerEngine], readers: Mapping[PartitionReader, Held]
+    ) -> Places:
+        return finish(self._offsets.positions(life, readers))
 
     def begin(self) -> None:
         finish(self._offsets.begin())
@@ -102,7 +109,7 @@ class _Unit(Unit):
     def claim(self, partition: Held) -> bool:
         return finish(self._offsets.claim(partition))
 
-    def commit(self, offsets: Mapping[Held, int]) -> None:
+    def commit(self, offsets: Mapping[Held, Reached]) -> None:
         finish(self._offsets.commit(offsets))
 
     def abort(self) -> None:

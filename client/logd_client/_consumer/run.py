@@ -207,7 +207,10 @@ class Run:
 
     def take(self, most: float = math.inf) -> Work | None:
         """What to handle next, if something is there. Raises what stops a partition for good."""
-        self._wake_rested()
+        self.wake_rested()
+        return self._take(most)
+
+    def _take(self, most: float) -> Work | None:
         found = self._fetcher.take_batch(int(min(self._max_records, most)))
         if found is None:
             return None
@@ -241,7 +244,7 @@ class Run:
         woken = self._fetcher.state.wakeups != self._wakeups
         return woken or not (self._resting or self._wait_on())
 
-    def _wake_rested(self) -> None:
+    def wake_rested(self) -> None:
         now_s = self._clock_s()
         for tp in [tp for tp, until_s in self._resting.items() if until_s <= now_s]:
             del self._resting[tp]

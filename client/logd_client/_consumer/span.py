@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import logging
 import math
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import LogdError
 
@@ -22,7 +23,7 @@ from logd_client._core.group_member import Held
 from logd_client._core.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client.on_error import OnError
-from logd_client.values import TopicPartition
+from logd_client.values import Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -43,6 +44,18 @@ class Fault(Enum):
     PASSING = auto()
     #: The run ends with it, whatever `on_error` says.
     FATAL = auto()
+
+
+class Reached(NamedTuple):
+    """Where a partition goes on after a span."""
+
+    offset: int
+    #: The record before that, as it came. None: the span has finished none, or has sought.
+    last: Record[Any, Any] | None
+
+
+#: Where partitions go on, or why that is not known yet.
+Places = dict[TopicPartition, int | LogdError]
 
 
 class SpanRun(Run):
@@ -70,6 +83,13 @@ class SpanRun(Run):
         self._shares_offsets = shares_offsets
         #: Readers that stand where the transactions' store says.
         self._placed: dict[PartitionReader, Held] = {}
+        #: Placed readers about which the store is asked again, as it may have gone back.
+        self._doubted: set[PartitionReader] = set()
+        #: A reader's `breaks` when it was placed, and when the store was last asked about it.
+        self._breaks: dict[PartitionReader, int] = {}
+        self._asked: dict[PartitionReader, int] = {}
+        #: A reader's `sought` when it last stood where the store says.
+        self._sought: dict[PartitionReader, int] = {}
         #: The record that has failed, and is not yet reached again.
         self._failing_at: dict[PartitionReader, tuple[int, Exception]] = {}
         self._rest_s = 0.0
@@ -82,6 +102,8 @@ class SpanRun(Run):
         self._starts: dict[PartitionReader, int] = {}
         #: The last work of each partition, and where it goes on if not behind that.
         self._ends: dict[PartitionReader, tuple[Work, int | None]] = {}
+        #: The last finished record of each partition, after how many seeks it was taken.
+        self._last: dict[PartitionReader, tuple[int, Record[Any, Any]]] = {}
         self._handled = 0
         self._is_cut = False
         self._began_s = 0.0
@@ -92,7 +114,16 @@ class SpanRun(Run):
 
     def has_unplaced(self) -> bool:
         with self._fetcher.lock:
-            return not self._placed.keys() >= set(self._fetcher.state.readers.values())
+            return any(map(self._needs_place, self._fetcher.state.readers.values()))
+
+    def _needs_place(self, reader: PartitionReader) -> bool:
+        if reader in self._placed and reader not in self._doubted and not self._is_broken(reader):
+            return False
+        return not reader.hold & (Hold.ASSIGNING | Hold.RESTING)
+
+    def _is_broken(self, reader: PartitionReader) -> bool:
+        """Whether its log may have gone back, and the stored position has not."""
+        return not self._shares_offsets and reader.breaks != self._breaks.get(reader, 0)
 
     async def unplaced(self) -> dict[PartitionReader, Held]:
         """The readers whose stored position is not known; on the I/O thread."""
@@ -101,7 +132,10 @@ class SpanRun(Run):
         placed, failing = self._placed, self._failing_at
         self._placed = {each: placed[each] for each in readers if each in placed}
         self._failing_at = {each: failing[each] for each in readers if each in failing}
-        new = [each for each in readers if each not in placed]
+        self._breaks = {each: self._breaks.get(each, 0) for each in readers}
+        self._sought = {each: self._sought[each] for each in self._placed}
+        self._doubted.intersection_update(readers)
+        new = self._asked = {each: each.breaks for each in readers if self._needs_place(each)}
         ids: dict[str, bytes] = {}
         for topic in sorted({each.tp.topic for each in new if not each.topic_id}):
             await self._engine.partitions_for(topic)
@@ -109,24 +143,36 @@ class SpanRun(Run):
             ids[topic] = b"" if state is None else state.topic_id
         return {each: Held(each.topic_id or ids.get(each.tp.topic, b""), each.tp) for each in new}
 
-    def place(
-        self, readers: Mapping[PartitionReader, Held], offsets: Mapping[TopicPartition, int]
-    ) -> None:
+    def place(self, readers: Mapping[PartitionReader, Held], offsets: Places) -> None:
         """These go on at `offsets`, or where they stand."""
-        for reader in readers:
-            if reader.tp in offsets:
-                self._reading.move(reader, offsets[reader.tp])
-        self._placed.update(readers)
+        postponed = {tp: each for tp, each in offsets.items() if isinstance(each, LogdError)}
+        if postponed:
+            self.rest(postponed, next(iter(postponed.values())))
+        for reader, held in readers.items():
+            offset = offsets.get(reader.tp)
+            if isinstance(offset, LogdError):
+                continue
+            # A seek of the application that no span has stored yet outlasts a second look.
+            if self._sought.get(reader, reader.sought) == reader.sought:
+                if offset is not None:
+                    self._reading.move(reader, offset)
+                self._sought[reader] = reader.sought
+            if self._is_broken(reader) and (reader.frames or reader.decoded):
+                # What it has fetched ahead may be of two histories.
+                self._reading.roll_back(reader, reader.position)
+            self._placed[reader], self._breaks[reader] = held, self._asked[reader]
+            self._doubted.discard(reader)
 
     def held(self, reader: PartitionReader) -> Held | None:
-        """The partition of a reader that is placed, and reads the same topic as then."""
-        held = self._placed.get(reader)
+        """The partition of a reader that is placed, and reads the same log as then."""
+        held = None if self._is_broken(reader) else self._placed.get(reader)
         return held if held is not None and reader.topic_id in (b"", held.topic_id) else None
 
     # ---- filling a span ------------------------------------------------------------------------
 
     def take(self, most: float = math.inf) -> Work | None:
-        work = super().take(min(most, self._limit - self._handled))
+        # Rests end before partitions are placed, and not here: a woken one may have no place.
+        work = self._take(min(most, self._limit - self._handled))
         if work is None:
             return None
         reader, first = work.reader, work.raw[0].offset
@@ -175,6 +221,14 @@ class SpanRun(Run):
 
     def _settle(self, work: Work, next_offset: int | None) -> None:
         self._ends[work.reader] = work, next_offset
+        end = work.raw[-1].offset + 1
+        if next_offset is not None and not work.raw[0].offset <= next_offset <= end:
+            # The handler has resolved an offset outside its batch, which is as good as a seek.
+            self._last.pop(work.reader, None)
+        elif count := bisect_left(
+            work.raw, end if next_offset is None else next_offset, key=lambda each: each.offset
+        ):
+            self._last[work.reader] = work.sought, work.raw[count - 1]
         self._is_cut = self._is_cut or next_offset is not None
 
     # ---- ending it -----------------------------------------------------------------------------
@@ -183,17 +237,22 @@ class SpanRun(Run):
         """Whether all of its partitions are this consumer's still."""
         return all(self._reading.is_held(reader) for reader in self._starts)
 
-    def offsets(self) -> dict[Held, int]:
+    def offsets(self) -> dict[Held, Reached]:
         """Where its partitions go on."""
-        found: dict[Held, int] = {}
+        found: dict[Held, Reached] = {}
         for reader, (work, offset) in self._ends.items():
             position = reader.position if offset is None or reader.sought != work.sought else offset
-            found[self._placed[reader]] = work.raw[-1].offset + 1 if position is None else position
+            position = work.raw[-1].offset + 1 if position is None else position
+            sought, last = self._last.get(reader, (-1, None))
+            found[self._placed[reader]] = Reached(
+                position, last if sought == reader.sought else None
+            )
         return found
 
     def committed(self) -> None:
         for reader, (work, offset) in self._ends.items():
             super()._settle(work, offset)
+            self._sought[reader] = reader.sought
             self._reading.unpin(reader)
         if self._age_s() < self._span_seconds:
             self._limit = min(self._limit * 2, self._span_records)
@@ -209,7 +268,9 @@ class SpanRun(Run):
         self._clear()
 
     def forget_places(self) -> None:
-        """Ask again where the partitions of the span go on."""
+        """Ask again where the partitions of the span go on, and then about the others."""
+        if not self._shares_offsets:
+            self._doubted.update(self._placed)
         for reader in self._starts:
             self._placed.pop(reader, None)
 

@@ -7,7 +7,7 @@ import contextlib
 import logging
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from logd_wire.errors import (
@@ -24,15 +24,15 @@ from logd_wire.errors import (
 
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.run import BatchView, Work
-from logd_client._consumer.span import Fault, SpanRun
+from logd_client._consumer.span import Fault, Places, Reached, SpanRun
 from logd_client._core.group_member import Held
+from logd_client._core.partition_reader import PartitionReader
 from logd_client._engine.consumer import ConsumerEngine
 from logd_client._engine.coordinator import passes
 from logd_client._producing import Appender, BaseProducer
 from logd_client._runtime import Lifecycle
 from logd_client._transaction import Transaction
 from logd_client.on_error import DeadLetter, OnError, Stop
-from logd_client.values import TopicPartition
 
 if TYPE_CHECKING:
     from logd_client._engine.producer import ProducerEngine
@@ -57,7 +57,9 @@ class Unit(ABC):
         """The application's handler as a function of a record or a batch alone."""
         return handler
 
-    def positions(self, partitions: Sequence[Held]) -> Mapping[TopicPartition, int]:
+    def positions(
+        self, life: Lifecycle[ConsumerEngine], readers: Mapping[PartitionReader, Held]
+    ) -> Places:
         """Where partitions go on, of those for which the unit keeps that itself."""
         return {}
 
@@ -70,7 +72,7 @@ class Unit(ABC):
         return True
 
     @abstractmethod
-    def commit(self, offsets: Mapping[Held, int]) -> None:
+    def commit(self, offsets: Mapping[Held, Reached]) -> None:
         """Commit it with these offsets."""
 
     @abstractmethod
@@ -104,9 +106,9 @@ class ProducerUnit(Unit):
         self._transaction, self._is_committing = Transaction(self._appender), False
         self._transaction._begin()
 
-    def commit(self, offsets: Mapping[Held, int]) -> None:
+    def commit(self, offsets: Mapping[Held, Reached]) -> None:
         self._is_committing = True
-        by_name = {held.tp: offset for held, offset in offsets.items()}
+        by_name = {held.tp: each.offset for held, each in offsets.items()}
         self._life.run(self._engine.add_offsets(self._consumer, by_name), "commit")
         try:
             self._transaction._commit()
@@ -209,10 +211,11 @@ class UnitDriver:
     def place(self) -> None:
         """Move new partitions to where the unit says."""
         run = self.run
+        run.wake_rested()
         while run.has_unplaced():
             readers = self._life.run(run.unplaced(), "place")
             try:
-                offsets = self._unit.positions(list(readers.values()))
+                offsets = self._unit.positions(self._life, readers)
             except Exception as error:
                 if self._unit.fault(error) is not Fault.PASSING:
                     raise
@@ -266,10 +269,9 @@ class UnitDriver:
         """False: a partition does not stand where the unit has it."""
         run = self.run
         while work is not None:
-            if run.is_first(work):
-                held = run.held(work.reader)
-                if held is None or not self._unit.claim(held):
-                    return False
+            held = run.held(work.reader)
+            if held is None or (run.is_first(work) and not self._unit.claim(held)):
+                return False
             if work.error is None:
                 self._call(work, handler)
             else:

@@ -218,6 +218,12 @@ class GroupReading:
         with self._lock:
             return {each.tp: each.topic_id for each in self._readers(partitions) if each.topic_id}
 
+    def metadata(self, tp: TopicPartition) -> str:
+        """What a commit stores beside the offset."""
+        with self._lock:
+            reader = self._state.readers.get(tp)
+            return "" if reader is None else reader.metadata
+
     def finished(
         self, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, int]:

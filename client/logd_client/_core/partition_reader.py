@@ -64,6 +64,7 @@ class PartitionReader(Place):
         "assigned_id",
         "attempts",
         "blocked_until_ms",
+        "breaks",
         "committed",
         "error",
         "fetch_offset",
@@ -78,12 +79,14 @@ class PartitionReader(Place):
         "leader_epoch",
         "log_start_offset",
         "looking_up",
+        "metadata",
         "paused",
         "reset",
         "resets",
         "returned_until",
         "settled",
         "sought",
+        "source",
         "subscription_id",
         "topic_id",
         "tp",
@@ -110,6 +113,12 @@ class PartitionReader(Place):
         self.subscription_id = 0
         #: The subscription of which something came last.
         self.heard_id = 0
+        #: The stream and the leader epoch of that.
+        self.source: tuple[str, int] | None = None
+        #: How often the log may have become another one: the source changed, or the log was short.
+        self.breaks = 0
+        #: What its commits store beside the offset.
+        self.metadata = ""
         self.address = ""
         self.leader_epoch = -1
         #: The topic that the position is one in; empty: not known.

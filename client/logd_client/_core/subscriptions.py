@@ -188,7 +188,13 @@ class Subscriptions:
                 reader.high_watermark = high_watermark
                 reader.log_start_offset = log_start_offset
                 reader.attempts = 0
-                reader.heard_id = subscription_id
+                if reader.heard_id != subscription_id:
+                    source = frame.account, frame.leader_epoch
+                    reader.breaks += reader.source not in (None, source)
+                    reader.heard_id, reader.source = subscription_id, source
+                    if reader.breaks and reader.metadata:
+                        # A `run` checks its database's position, also if no record comes.
+                        state.notify()
                 reader.trouble = None
                 if frame.records:
                     reader.fetch_offset = frame.next_offset
@@ -220,6 +226,9 @@ class Subscriptions:
         self._block(reader, now_ms + self._backoff.delay_ms(reader.attempts, self._rng))
 
     def _on_out_of_range(self, reader: PartitionReader, error: LogdError, now_ms: float) -> None:
+        if reader.fetch_offset > error.next_offset >= 0:
+            reader.breaks += 1
+            self._state.notify()
         if self._state.config.reset is Reset.ERROR:
             hint = "seek(...) somewhere, or choose auto_offset_reset='earliest' or 'latest'"
             if error.next_offset >= 0:

@@ -86,6 +86,13 @@ class GroupOffsets:
         self, partitions: Iterable[TopicPartition]
     ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, LogdError]]:
         """The same, and of which partitions nobody can say: their topic is gone, or not known."""
+        found, missing = await self.look_up_entries(partitions)
+        return {tp: entry.offset for tp, entry in found.items()}, missing
+
+    async def look_up_entries(
+        self, partitions: Iterable[TopicPartition]
+    ) -> tuple[dict[TopicPartition, group_pb2.CommittedOffset], dict[TopicPartition, LogdError]]:
+        """As `look_up`, with each offset's metadata."""
         if self._ids() is None:
             # What was finished of a partition that was assigned before may be on its way.
             await self.until_done(self._cluster.config.request_timeout_ms)
@@ -108,7 +115,7 @@ class GroupOffsets:
         answer = await self._call(FETCH_OFFSETS, request_of, deadline_ms)
         places = {(held.topic_id, held.tp.partition): held.tp for held in wanted}
         found = {
-            places[each.topic_id, each.partition]: each.offset
+            places[each.topic_id, each.partition]: each
             for each in answer.offsets
             if (each.topic_id, each.partition) in places
         }
@@ -167,7 +174,11 @@ class GroupOffsets:
                 request.producer.CopyFrom(within.producer)
             for topic_id, tp in held:
                 request.offsets.add(
-                    topic_id=topic_id, partition=tp.partition, offset=offsets[tp], leader_epoch=-1
+                    topic_id=topic_id,
+                    partition=tp.partition,
+                    offset=offsets[tp],
+                    leader_epoch=-1,
+                    metadata=self._reading.metadata(tp),
                 )
             return request
 

@@ -3,22 +3,35 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Any, NamedTuple, TypeVar
 
 from logd_wire.errors import ClosedError, ConfigError, ForkError
 
-from logd_client._consumer.span import Fault
+from logd_client._consumer.span import Fault, Places, Reached
 from logd_client._core.group_member import Held
+from logd_client._core.partition_reader import PartitionReader
+from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.probes import fingerprint
+from logd_client._runtime import Lifecycle
+from logd_client._sql import positions
 from logd_client._sql.connection import Connection
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase
 from logd_client._sql.errors import DatabaseError, DatabaseUnavailableError, is_conflict
-from logd_client.values import TopicPartition
+from logd_client._sql.history import Receipt, Stamp, Stored
+from logd_client._sql.survey import Survey, key_of
 
-#: A partition whose row is only claimed.
-_NOWHERE: Final = -1
-_ROW: Final = "group_id = %s AND topic_id = %s AND partition = %s"
+T = TypeVar("T")
+
+
+class _Known(NamedTuple):
+    """A partition's position in the database, as far as this member knows."""
+
+    reader: PartitionReader
+    stamp: Stamp
+    #: As `Receipt.first`.
+    first: int
 
 
 class Offsets:
@@ -32,8 +45,7 @@ class Offsets:
             )
         self._pool, self._cursor_type = database._pool, database._cursor_type
         self._group = group_id
-        #: What the database had for each partition, as far as this member knows.
-        self._known: dict[Held, int] = {}
+        self._known: dict[Held, _Known] = {}
         self._open: tuple[Connection, BaseCursor] | None = None
 
     def bind(self, handler: Callable[..., object]) -> Callable[[Any], object]:
@@ -60,16 +72,46 @@ class Offsets:
 
         return awaiting if mode.is_async else blocking
 
-    async def positions(self, partitions: Sequence[Held]) -> Mapping[TopicPartition, int]:
+    async def positions(
+        self, life: Lifecycle[ConsumerEngine], readers: Mapping[PartitionReader, Held]
+    ) -> Places:
+        survey = Survey(life.use(), self._group, readers)
+        sought = {each.tp for each in readers if each.sought and not each.metadata}
+        await self._on_io_thread(life, survey.ask_group())
         async with self._pool.connection() as connection:
-            found = await connection.run(
-                "SELECT topic_id, partition, next FROM logd_offsets WHERE group_id = %s",
-                self._group,
-            )
-        stored = {(topic_id, partition): offset for topic_id, partition, offset in found.rows}
-        for held in partitions:
-            self._known[held] = stored.get(self._row_of(held)[1:], _NOWHERE)
-        return {held.tp: self._known[held] for held in partitions if self._known[held] >= 0}
+            stored, _ = await positions.read(connection, self._group)
+        found = await self._on_io_thread(life, survey.ask_logs(stored, sought))
+        stamps = {tp: evidence.verified() for tp, evidence in found.items()}
+        # A partition gets its row before its first record, so that a dump says where it begins.
+        changes = [
+            (key, tp.topic, old.next, stamp)
+            for tp, stamp in stamps.items()
+            if (old := stored.get(key := survey.keys[tp], Stored())) != (stamp.next, stamp)
+        ]
+        if changes:
+            async with self._pool.transaction() as connection:
+                for key, topic, expected, stamp in sorted(changes):
+                    # If another member was faster, `claim` notices it.
+                    if await positions.lock(connection, key, topic, expected):
+                        await positions.write(connection, key, topic, stamp)
+        places: Places = {**survey.postponed}
+        for reader, held in readers.items():
+            self._known.pop(held, None)
+            if held.tp in found:
+                stamp, receipt = stamps[held.tp], found[held.tp].receipt
+                self._note(held, _Known(reader, stamp, -1 if receipt is None else receipt.first))
+                # A restored log may have records where the old one had markers behind that record.
+                places[held.tp] = stamp.offset + 1 if stamp.fingerprint else stamp.next
+        return places
+
+    async def _on_io_thread(
+        self, life: Lifecycle[ConsumerEngine], call: Coroutine[Any, Any, T]
+    ) -> T:
+        return await life.arun(call) if self._pool.mode.is_async else life.run(call, "run")
+
+    def _note(self, held: Held, known: _Known) -> None:
+        self._known[held] = known
+        known.reader.metadata = Receipt(known.first, known.stamp.next).text()
 
     async def begin(self) -> None:
         connection = await self._pool.begin()
@@ -77,30 +119,22 @@ class Offsets:
 
     async def claim(self, partition: Held) -> bool:
         assert self._open is not None
-        run, row, known = self._open[0].run, self._row_of(partition), self._known[partition]
-        if known == _NOWHERE:
-            await run(
-                "INSERT INTO logd_offsets (group_id, topic_id, partition, topic, next) "
-                "VALUES (%s, %s, %s, %s, %s) ON CONFLICT DO NOTHING",
-                *row,
-                partition.tp.topic,
-                _NOWHERE,
-            )
-        locked = await run(
-            f"UPDATE logd_offsets SET next = next WHERE {_ROW} AND next = %s", *row, known
+        key, known = key_of(self._group, partition), self._known.get(partition)
+        return known is not None and await positions.lock(
+            self._open[0], key, partition.tp.topic, known.stamp.next
         )
-        return locked.rowcount == 1
 
-    async def commit(self, offsets: Mapping[Held, int]) -> None:
+    async def commit(self, offsets: Mapping[Held, Reached]) -> None:
         assert self._open is not None
         connection, cursor = self._open
-        for held, offset in offsets.items():
-            statement = f"UPDATE logd_offsets SET next = %s WHERE {_ROW}"
-            await connection.run(statement, offset, *self._row_of(held))
+        stamps = {held: _moved(self._known[held].stamp, each) for held, each in offsets.items()}
+        for held, stamp in stamps.items():
+            await positions.write(connection, key_of(self._group, held), held.tp.topic, stamp)
         cursor._end()
         self._open = None
         await self._pool.commit(connection)
-        self._known.update(offsets)
+        for held, stamp in stamps.items():
+            self._note(held, self._known[held]._replace(stamp=stamp))
 
     async def abort(self) -> None:
         if self._open is not None:
@@ -113,10 +147,17 @@ class Offsets:
             # A database that has never answered is more likely misspelled than restarting.
             return Fault.FATAL if self._pool.is_sqlite is None else Fault.PASSING
         is_fatal = isinstance(error, DatabaseError | ClosedError | ForkError)
+        if not is_fatal and self._open is not None and self._open[0].is_broken:
+            # A handler that uses `tx.connection` gets the driver's own error for an outage.
+            return Fault.PASSING
         return Fault.FATAL if is_fatal else Fault.RECORD
 
-    def _row_of(self, held: Held) -> tuple[str, str, int]:
-        return self._group, held.topic_id.hex(), held.tp.partition
+
+def _moved(stamp: Stamp, reached: Reached) -> Stamp:
+    if reached.last is not None:
+        last = reached.last
+        return Stamp(stamp.cluster_id, reached.offset, last.offset, fingerprint(last))
+    return stamp if reached.offset == stamp.next else Stamp(stamp.cluster_id, reached.offset)
 
 
 def _takes_one_argument(handler: Callable[..., object]) -> bool:

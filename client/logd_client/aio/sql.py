@@ -15,6 +15,7 @@ from logd_client._sql.errors import (
     DatabaseUnavailableError,
     OutboxDivergedError,
 )
+from logd_client._sql.history import HistoryError
 from logd_client._sql.joining import join
 from logd_client._sql.keys import KEEP_S, Key, Once
 from logd_client._sql.link import Parameters
@@ -35,6 +36,7 @@ __all__ = [
     "DatabaseError",
     "DatabaseUnavailableError",
     "FailedRow",
+    "HistoryError",
     "Outbox",
     "OutboxDivergedError",
     "UnsentRow",

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 from logd_wire.errors import DataLossError
 
+from logd.cli.commands.outbox import Schema
+from logd.cli.exits import NotFound
 from logd.cli.options import Command, Invocation, group, invocation_of
 
 if TYPE_CHECKING:
+    from logd_client.sql import Database
+
     from logd.cli.backups.calls import Calls, Progress
     from logd.cli.backups.folder import Backup, Folder
 
@@ -71,10 +75,14 @@ RESTORE_HELP = """Fill a new cluster from a backup in DIR. It needs a super user
 The cluster may have other addresses and another size. It must have no topic, queue or exchange,
 and serves none until the restore is complete. The same command continues after an interruption.
 
+A database that consumers fill with run(database=) may be ahead of the backup. --database moves its
+offsets back to where the backup ends, and keeps its other rows. That also works in a later run.
+
 \b
 Examples:
   logd backup restore /backups/logd -b new-1:7171
   logd backup restore /backups/logd --number 3    an earlier backup
+  logd backup restore /backups/logd --database postgresql://shop@localhost/shop
 """
 
 
@@ -93,19 +101,60 @@ def restore(
             help="Replicas of every topic; default: fitted to the cluster.",
         ),
     ] = None,
+    database: Annotated[
+        str | None,
+        typer.Option("--database", metavar="URL", help="Also fit this database's offsets to it."),
+    ] = None,
+    schema: Schema = None,
 ) -> None:
     from logd.cli.backups.folder import Folder
     from logd.cli.backups.restoring import Restoration
 
     invocation, folder = invocation_of(ctx), Folder(directory)
-    with folder.locked(), _progress(invocation) as progress:
+    opened = nullcontext() if database is None else _database(database, schema)
+    with opened as db, folder.locked(), _progress(invocation) as progress:
         backup = _verified(folder, number, progress)
         is_new = _run(
             invocation,
             lambda calls: Restoration(calls, folder, backup, progress).run(replication_factor),
         )
         progress.say(f"backup {backup.number} {'is' if is_new else 'has already been'} restored")
-    _show(invocation, backup)
+        more = {} if db is None else {"rewound": _rewind(invocation, backup, db)}
+    _show(invocation, backup, **more)
+
+
+def _database(url: str, schema: str | None) -> Database:
+    from logd_client.sql import Database
+
+    db = Database(url, schema=schema, create_tables=False)
+    source = db._pool.source
+    if source.path is not None and not Path(source.path).exists():
+        raise NotFound(f"database {source.where} does not exist")
+    # A wrong URL shows before the restore, and not after it.
+    with db.transaction():
+        return db
+
+
+def _rewind(invocation: Invocation, backup: Backup, db: Database) -> int:
+    """Returns how many of the database's offsets were beyond the backup."""
+    from logd_client._sql.modes import finish
+    from logd_client._sql.positions import rewind
+
+    from logd.cli.backups.folder import log_name
+
+    image = _run(invocation, lambda calls: calls.connect())
+    ends = {
+        topic_id.hex(): [
+            backup.logs[log_name(topic_id, each.partition)].end_offset for each in topic.partitions
+        ]
+        for topic_id, topic in backup.image.topics.items()
+        if not topic.internal
+    }
+    moved = finish(rewind(db._pool, (image.cluster_id or b"").hex(), ends))
+    for group_id, topic, partition, before, after in moved:
+        invocation.say(f"group {group_id!a}, {topic!a}[{partition}]: from {before} back to {after}")
+    invocation.say(f"the offsets in database {db._pool.source.where} fit this cluster")
+    return len(moved)
 
 
 VERIFY_HELP = """Check every file of a backup against its checksum. It needs no cluster.
