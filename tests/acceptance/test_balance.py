@@ -161,7 +161,10 @@ def test_three_nodes_that_grew_from_one_outlive_it(tmp_path):
             finally:
                 slow.send_signal(signal.SIGINT)
             assert "will begin only when it runs again" in slow.communicate()[1]
-            assert 0 < cluster.balance("--replicas", "3")["copies"] < plan["copies"]
+            with cluster.begin_balance("--replicas", "3") as resumed, cluster.admin() as admin:
+                assert "to copy" in resumed.stderr.readline()
+                admin.create_topic("after-the-plan", replication_factor=1)
+                assert 0 < json.load(resumed.stdout)["copies"] < plan["copies"]
             cluster.check_balanced()
             cluster.nodes[1].kill()
             load.wait_for(PER_SECOND)

@@ -147,3 +147,15 @@ def test_one_flag_gives_a_whole_host(cluster):
     assert [each for each in ("a/b", "/") if cluster.refusal(user, each, use("q"))] == ["a/b"]
     for wrong in ("deny ann --vhost /", "allow ann --vhost a --group g", "allow ann --vhost ''"):
         assert cluster.shell().run("acl", *shlex.split(wrong)).returncode in {1, 2}
+
+
+def test_a_balance_is_refused_while_it_would_miss_the_internal_topics(cluster):
+    user = cluster.user()
+    rules = [("ALTER", "CLUSTER"), ("DESCRIBE", "TOPIC", "*")]
+    cluster.admin.create_acls([Acl(f"User:{user}", *rule) for rule in rules])
+
+    def refusal():
+        done = cluster.shell(user).run("cluster", "balance")
+        return done.stderr.decode() if done.returncode else ""
+
+    cluster.follow(refusal, 1)

@@ -13,6 +13,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire.errors import InvalidRequestError, UnknownTopicError
+from logd_wire.names import GROUP_TOPIC
 from logd_wire.words import counted
 
 from logd.cli.actions import leader_moves, replica_moves, voter_changes
@@ -20,6 +21,7 @@ from logd.cli.actions.replica_moves import Parts
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
 from logd.cli.terminal.status_line import StatusLine
+from logd.model.names import TRANSACTION_TOPIC
 from logd.model.units import rough_size
 from logd.reports.balance import Balance, balance_document, copies_for, parts_of, plan_balance
 from logd.reports.drain import Handover, Plan
@@ -43,6 +45,7 @@ def balance(
     invocation: Invocation, admin: Admin, replicas: int, rate: int | None, *, dry_run: bool
 ) -> None:
     """`logd cluster balance`; `rate` is in bytes a second."""
+    _check_sees_internal_topics(admin)
     topics, members = _topics(admin), admin.describe_cluster().members
     plan = plan_balance(topics, members, replicas)
     document = balance_document(topics, members, plan, dry_run=dry_run)
@@ -64,6 +67,14 @@ def balance(
     elif plan.moves:
         replica_moves.tell_plan(invocation, plan.moves)
     _emit(invocation, document)
+
+
+def _check_sees_internal_topics(admin: Admin) -> None:
+    """A listing leaves out what the caller may not describe, and rules for `*` do not cover these.
+    They would stay on their nodes in silence."""
+    for name in (GROUP_TOPIC, TRANSACTION_TOPIC):
+        with suppress(UnknownTopicError):
+            admin.describe_topic(name)
 
 
 def _topics(admin: Admin) -> list[TopicInfo]:
