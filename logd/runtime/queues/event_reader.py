@@ -7,6 +7,7 @@ import contextlib
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire import BatchHeader, read_header
 from logd_wire.errors import DataLossError, LogdError, OffsetOutOfRangeError
 
 from logd.model.machines import InconsistentLogError
@@ -16,6 +17,7 @@ from logd.runtime.ports import Disk
 from logd.runtime.queues import event_scan
 from logd.runtime.queues.driver import QueueDriver
 from logd.runtime.queues.event_scan import EventScan, Found
+from logd.runtime.queues.event_seals import last_offset, sealed, without_seal
 from logd.runtime.signal import wait_until
 
 #: In place of a time.
@@ -40,18 +42,21 @@ class EventReader:
         self._disk = disk
         self._dispatcher = driver.dispatcher()
         self._state = self._dispatcher.queue.state
+        #: The batches that seal the cursors of the answer, by `last_offset`.
+        self._headers: dict[int, BatchHeader] = {}
 
     async def read(self, start: EventCursor | int, limit: int, wait_ms: int) -> EventPage:
         """The events that follow a cursor, a time or `NOW`."""
         deadline_ms = self._dispatcher.clock.monotonic_ms() + wait_ms
         if isinstance(start, EventCursor):
-            cursor = start
+            cursor = await self._unsealed(start)
             now = await self._continue_at(cursor, wait_ms)
         else:
             cursor = now = await self._now()
             if start != NOW:
                 cursor = await self._cursor_at(start)
-            elif not wait_ms:
+            await self._read_header(cursor)
+            if start == NOW and not wait_ms:
                 return self._page([], cursor, self._partition.high_watermark)
         self._dispatcher.follow_until(deadline_ms)
         news = asyncio.Event()
@@ -63,10 +68,30 @@ class EventReader:
                 is_late = self._dispatcher.clock.monotonic_ms() >= deadline_ms
                 if page.events or is_late or not page.at_end:
                     return page
-                cursor = page.cursor
+                cursor = without_seal(page.cursor)
                 await wait_until(news, deadline_ms, self._dispatcher.clock)
         finally:
             self._partition.unlisten(news.set)
+
+    async def _unsealed(self, cursor: EventCursor) -> EventCursor:
+        """Refuse a cursor of another history."""
+        plain = without_seal(cursor)
+        await self._read_header(plain)
+        if plain != cursor and self._sealed(plain) not in (plain, cursor):
+            raise event_scan.foreign_cursor()
+        return plain
+
+    async def _read_header(self, cursor: EventCursor) -> None:
+        offset, partition = last_offset(cursor), self._partition
+        view, limit = partition.view, partition.high_watermark
+        if cursor.turn and view.start_offset <= offset < limit:
+            read = partial(view.read, offset, bytes_max=1, limit_offset=limit)
+            # What lies before a cursor may be deleted or damaged without harm to its reader.
+            with contextlib.suppress(LogdError):
+                self._headers[offset] = read_header((await self._disk.read(read)).records)
+
+    def _sealed(self, cursor: EventCursor) -> EventCursor:
+        return sealed(cursor, self._headers.get(last_offset(cursor)))
 
     async def _now(self) -> EventCursor:
         # The first commit logs the arrivals that have waited for a turn.
@@ -112,6 +137,7 @@ class EventReader:
             raise
         except LogdError as error:
             raise self._partition.read_failed(error) from None
+        self._headers = scan.headers or self._headers
         return self._page(list(map(self._judged, found)), behind, end)
 
     def _judged(self, found: Found) -> Found:
@@ -122,6 +148,8 @@ class EventReader:
         return found
 
     def _page(self, events: list[Found], cursor: EventCursor, end: int) -> EventPage:
+        events = [Found(event, self._sealed(behind), label) for event, behind, label in events]
+        cursor = self._sealed(cursor)
         if offset_ms := self._state.schedules.calendar_offset_ms:
             events = [
                 each._replace(event=each.event._replace(at_ms=each.event.at_ms + offset_ms))

@@ -74,6 +74,8 @@ class EventScan:
 
     def __init__(self, view: LogView, end: int, now: EventCursor | None) -> None:
         self._view, self._end, self._now = view, end, now
+        #: The batches that it has read, by their last offsets.
+        self.headers: dict[int, BatchHeader] = {}
 
     def page(self, cursor: EventCursor, limit: int) -> tuple[list[Found], EventCursor]:
         """At most `limit` events, and the cursor of the next page."""
@@ -99,6 +101,7 @@ class EventScan:
     def _events(self, cursor: EventCursor, limit: int) -> tuple[list[Found], EventCursor]:
         found: list[Found] = []
         for header, turn in self._batches(cursor.offset):
+            self.headers[header.last_offset] = header
             if cursor.turn and not header.records_count:
                 # The cleaner has removed batches here.
                 if found:

@@ -7,7 +7,7 @@ import contextlib
 
 import pytest
 from logd_client import TopicPartition
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, OffsetOutOfRangeError
 
 from logd.testing import run
 from tests.integration.backup.rig import (
@@ -205,5 +205,29 @@ def test_a_restore_raises_the_level_for_schedules_and_flows_and_they_go_on(backu
             assert [child.result for child in await queues.children("a/0/p")] == [b"X", b"Y"]
             await asyncio.sleep(30)
             assert len(await queues.work("ticks")) == 1
+
+    run(scenario)
+
+
+def test_a_cursor_of_events_goes_on_only_if_the_backup_has_its_place(backups):
+    async def events(queue, since):
+        return [event async for event in queue.events(since, timeout=0)]
+
+    async def add_and_read(queue, name):
+        await add(queue, [name])
+        return (await events(queue, "start"))[-1].cursor
+
+    async def scenario(old):
+        queue = old.app().queue("q")
+        saved = await add_and_read(queue, "saved")
+        await backups.create(old)
+        lost = await add_and_read(queue, "lost")
+        async with backups.restored() as new:
+            restored = new.app().queue("q")
+            for name in "abc":
+                await add_and_read(restored, name)
+            assert [event.id for event in await events(restored, saved)] == list("abc")
+            with pytest.raises(OffsetOutOfRangeError, match="restored"):
+                await events(restored, lost)
 
     run(scenario)
