@@ -10,7 +10,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, InvalidGroupError
 
-from logd.groups.classic.consumers import subscribed
+from logd.groups.classic.consumers import assigned, owned, subscribed
 from logd.groups.classic.requests import Answer, Answers, Join, Joined, Sender, Sync, Synced
 from logd.groups.records import ClassicKept, ClassicMember
 from logd.groups.refusals import illegal_generation, rebalancing, replaced, unknown_member
@@ -158,7 +158,19 @@ class ClassicGroup:
             self.phase is Phase.STABLE
             and self._vote() == self.protocol
             and self.topics_of(old) == self.topics_of(new)
+            and not self._owes_second_round(old)
         )
+
+    def _owes_second_round(self, member: ClassicMember) -> bool:
+        """Whether a cooperative leader has left partitions unassigned until this member rejoins."""
+        claimed = owned(member.metadata_for(self.protocol))
+        left = {(name, number) for name in claimed for number in claimed[name]}
+        for each in (member, *self._members()):
+            if not left:
+                break
+            given = assigned(self.protocol_type, each.assignment)
+            left -= {(name, number) for name in given for number in given[name]}
+        return bool(left)
 
     def sync(self, request: Sync, ticket: int, now_ms: int) -> ClassicKept | None:
         """Returns the record of the generation if this request completes it."""

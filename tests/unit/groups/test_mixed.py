@@ -58,6 +58,11 @@ def test_a_partition_between_two_cooperative_rounds_stays_with_its_owner():
     assert len(rig.stay("new").assignment) == 2
 
 
+@pytest.mark.parametrize(("holds", "generation"), [(ALL, 1), ((0, 1), 2)])
+def test_a_static_member_that_restarts_between_two_rounds_begins_the_second(holds, generation):
+    assert classic("pod.1", holds).enter("pod.2").generation == generation
+
+
 def test_a_join_fences_open_transactions_but_not_a_commit_that_crosses_it():
     rig = mixed()
     assert not commit(rig, "a", 1, ALL, TRANSACTION)
