@@ -116,8 +116,7 @@ class Broker:
         self.groups = groups
         self.queues = queues
         self.transactions = transactions
-        self._disk = ports.disk
-        self._files = ports.files
+        self._ports = ports
         self._clock = ports.clock
         self._rng = ports.rng
         self._meters = meters
@@ -208,9 +207,9 @@ class Broker:
 
     async def disk_space(self) -> tuple[int, int]:
         """The total and the free bytes of the data directory's disk; -1 if it does not tell."""
-        files = self._files
+        disk, files = self._ports.disk, self._ports.files
         try:
-            total, free = await self._disk.read(lambda: (files.total_bytes(), files.free_bytes()))
+            total, free = await disk.read(lambda: (files.total_bytes(), files.free_bytes()))
         except OSError:
             return -1, -1
         return (total, free) if total else (-1, -1)
@@ -310,7 +309,7 @@ class Broker:
         return FetchSession(
             find=self.find,
             check=self._check_readable,
-            disk=self._disk,
+            disk=self._ports.disk,
             clock=self._clock,
             budget=self._fetch_budget,
             meter=self._meters.requests.of("Fetch"),
@@ -320,7 +319,7 @@ class Broker:
     def once_fetcher(self) -> OnceFetcher:
         """The reading state of one new connection that asks for each response."""
         readers, budget = self._readers, self._fetch_budget
-        return OnceFetcher(readers=readers, disk=self._disk, clock=self._clock, budget=budget)
+        return OnceFetcher(readers=readers, disk=self._ports.disk, clock=self._clock, budget=budget)
 
     def _check_readable(self, partition: Partition) -> None:
         if self._partitions.get(partition.id) is not partition:
@@ -349,7 +348,7 @@ class Broker:
         if wait_ms > 0:
             wait_ms, check = min(wait_ms, READ_WAIT_MS_MAX), self._check_readable
             await wait_for_records(log, offset, wait_ms, check, committed=read_committed)
-        return await read_once(log, self._disk, offset, bytes_max, committed=read_committed)
+        return await read_once(log, self._ports.disk, offset, bytes_max, committed=read_committed)
 
     async def list_offset(
         self,
@@ -366,7 +365,7 @@ class Broker:
 
     def offsets(self, key: TopicPartitionId, leader_epoch: int) -> OffsetLookup:
         """Looks up offsets of a partition; raises as `find`."""
-        return OffsetLookup(self.find(key, leader_epoch), self._disk)
+        return OffsetLookup(self.find(key, leader_epoch), self._ports.disk)
 
     def find(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
         """The partition, if consumers may read it here in that epoch (-1: any)."""
