@@ -12,17 +12,29 @@ from logd_wire.errors import ConfigError, LogdError, OutOfOrderSequenceError
 from logd_client._engine.envelope import Outgoing
 from logd_client._engine.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
+from logd_client._sql.destination import Destination
 from logd_client._sql.lane import Lane, is_about_row
+from logd_client._sql.reconciling import delete_sent_rows
 from logd_client._sql.store import Checkpoint, Overtaken, State, Store, logger
 
 
 class JobLane(Lane):
-    """The outbox of a queue."""
+    """The outbox of a queue. With `destination` it skips jobs that the queue's log has."""
 
-    def __init__(self, store: Store, outbox: str, life: Lifecycle[JobSender]) -> None:
+    def __init__(
+        self,
+        store: Store,
+        outbox: str,
+        life: Lifecycle[JobSender],
+        destination: Destination | None = None,
+    ) -> None:
         super().__init__(store, outbox)
         self._life, self._run = life, store.pool.mode.run
         self._cluster_id = ""
+        self._destination = destination
+        #: Nothing in the cluster tells that the database went back, so every start compares.
+        self._has_compared = False
+        self._version = -1
 
     async def step(self) -> bool:
         store, outbox = self._store, self._outbox
@@ -30,7 +42,11 @@ class JobLane(Lane):
         state = await store.state(outbox)
         if state is None:
             await store.take(outbox, "", "")
-        elif state.checkpoint.cluster not in ("", self._cluster_id):
+            return True
+        if state.version < self._version:
+            self._has_compared = False
+        self._version = state.version
+        if state.checkpoint.cluster not in ("", self._cluster_id):
             # In this cluster a noted producer id may be another producer's, and the leader would
             # drop the batch as a repeat.
             logger.warning("outbox %r has sent its earlier jobs to another cluster", outbox)
@@ -42,11 +58,23 @@ class JobLane(Lane):
                 # Some rows may be gone, and the others be in a later plan.
                 raise Overtaken
             await self._send(state, plan, {row.id: row.outgoing() for row in rows})
+        elif self._destination is not None and not self._has_compared:
+            await self._compare(self._destination, state)
         elif rows := await store.oldest(outbox, self._count):
             await self._plan(state, {row.id: row.outgoing() for row in rows})
         else:
             return False
         return True
+
+    async def _compare(self, destination: Destination, state: State) -> None:
+        try:
+            await delete_sent_rows(destination, self._store, state, is_strict=False)
+        except Overtaken:
+            # A relay that is sending has compared before.
+            now = await self._store.state(self._outbox)
+            self._has_compared = now is not None and now.pending is not None
+        else:
+            self._has_compared = True
 
     async def _plan(self, state: State, jobs: dict[int, Outgoing]) -> None:
         sender = self._life.use()

@@ -39,7 +39,7 @@ async def check_nothing_lost(destination: Destination, state: State, *, is_stric
 
     def is_it(record: Any) -> bool:
         nonlocal is_found
-        is_found = digest(record.key, record.value, record.headers) == sent["digest"]
+        is_found = digest(record.key, record.value, record.headers) == str(sent["digest"])
         return is_found
 
     try:

@@ -204,7 +204,7 @@ class Relay:
     def _add_lane(self, name: str) -> None:
         if name not in self.lanes:
             self.lanes[name] = lane = (
-                JobLane(self._store, name, self._jobs)
+                JobLane(self._store, name, self._jobs, self._destination)
                 if name.startswith(JOBS)
                 else RecordLane(self._store, name, self._destination, standby=self._is_standby)
             )

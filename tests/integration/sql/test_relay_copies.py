@@ -1,13 +1,15 @@
 """A relay whose database or cluster was copied, moved or restored."""
 
+import asyncio
 import json
 import subprocess
 import sys
 
 import pytest
-from logd_client import Admin, App
+from logd_client import Admin, App, aio
 from logd_client._sql.modes import finish
 from logd_client._sql.store import Store
+from logd_client.aio import sql as aio_sql
 from logd_client.sql import Database, DatabaseError, Outbox, OutboxDivergedError
 
 from logd.testing import serve
@@ -129,6 +131,28 @@ def test_a_restored_database_skips_what_is_sent(db, address, topic, earlier):
     add(db, topic, "e", headers={"logd-id": "shared"})
     drain(db, Outbox(db), address)
     assert values(address, topic) == [*earlier, *"bcde"]
+
+
+async def test_records_and_jobs_are_skipped_with_asyncio(db, database_url, address, topic):
+    queue = App(address).queue(f"{topic}-q", keep_done=0)
+
+    def add_both(number):
+        add(db, topic, str(number))
+        with db.transaction() as tx:
+            queue.add("work", number, tx=tx)
+
+    add_both(1)
+    dumped = dump(db)
+    await asyncio.to_thread(drain, db, Outbox(db), address)
+    restore(db, dumped)
+    add_both(2)
+    async with aio_sql.Database(database_url) as other, aio.Producer(address) as producer:
+        relay = asyncio.create_task(aio_sql.Outbox(other).relay(producer))
+        await asyncio.to_thread(until, lambda: relay.done() or is_drained(db))
+        relay.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await relay
+    assert values(address, topic) == values(address, queue.name) == ["1", "2"]
 
 
 def test_a_database_may_go_back_under_its_relay(db, address, topic):
