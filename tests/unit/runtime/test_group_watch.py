@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from types import SimpleNamespace
 from typing import Any
 
-from logd.groups import FetchOffsets
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.peers import Bounds, BoundsQuery
@@ -25,12 +24,12 @@ class ManyGroups:
     def listing(self) -> list[Any]:
         return [SimpleNamespace(group_id=f"g{number}") for number in range(self.count)]
 
-    def fetch_offsets(self, request: FetchOffsets) -> list[Any]:
-        self.looked_at.append(request.group_id)
+    def stored_offsets(self, group_id: str) -> list[Any]:
+        self.looked_at.append(group_id)
         return []
 
-    def assigned(self, _group_id: str) -> dict[TopicPartitionId, str]:
-        return {PARTITION: "member"}
+    def owners(self, _group_id: str) -> list[tuple[TopicPartitionId, str]]:
+        return [(PARTITION, "member")]
 
 
 def watch_of(groups: ManyGroups, topics: dict[TopicId, Any]) -> GroupWatch:
