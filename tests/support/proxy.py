@@ -52,6 +52,8 @@ class Proxy:
         self.carried: Counter[str] = Counter()
         self.port = 0
         self._forgotten = 0
+        #: The loop does not keep a task alive whose sockets it no longer reads.
+        self._serving: dict[int, object] = {}
         self._free_at = {"up": 0.0, "down": 0.0}
         self._loop = asyncio.new_event_loop()
         self._ready = threading.Event()
@@ -94,6 +96,7 @@ class Proxy:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.connections += 1
         number, writers = self.connections, [writer]
+        self._serving[number] = asyncio.current_task()
         # A cancelled handler would be logged as an error.
         with suppress(OSError, asyncio.CancelledError):
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._target_port)
@@ -109,6 +112,7 @@ class Proxy:
                 way.cancel()
         for each in writers:
             each.transport.abort()
+        del self._serving[number]
 
     async def _carry(
         self, number: int, way: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter

@@ -91,6 +91,12 @@ class Connection:
     def address(self) -> str:
         return self._channel.address
 
+    @property
+    def is_greeted(self) -> bool:
+        """Whether the node has answered Hello, and no loss was noticed since."""
+        task = self._hello
+        return task is not None and task.done() and not task.cancelled() and not task.exception()
+
     async def ready(self) -> log_pb2.HelloResponse:
         """Return what the node said of itself; asks it unless the connection stands."""
         task = self._hello
@@ -199,17 +205,21 @@ class Cluster:
         """The answer, and the address that it came from; `node_timeout_ms`: with one node, while
         there are others."""
         causes: dict[str, LogdError] = {}
-        waiting = self._in_order()
-        while waiting:
-            address = waiting.pop(0)
+        waiting, stale = self._in_order(), list[str]()
+        while waiting or stale:
+            address = (waiting or stale).pop(0)
             limit_ms = min(timeout_ms, node_timeout_ms) if waiting else timeout_ms
+            connection = self.connection(address)
+            has_stood = connection.is_greeted and address not in causes
             try:
-                connection = self.connection(address)
                 answer = await connection.call(method, request, timeout_ms=limit_ms)
             except LogdError as error:
                 if error.code not in _ELSEWHERE:
                     raise
                 causes[address] = error
+                if has_stood and error.code is ErrorCode.NETWORK:
+                    # Perhaps only the connection is gone. A new one is tried after the other nodes.
+                    stale.append(address)
                 if self.go_elsewhere(address, error):
                     waiting = [each for each in self._in_order() if each not in causes]
                 continue
@@ -251,8 +261,11 @@ class Cluster:
     async def any_connection(self) -> Connection:
         """A connection that answered just now; raises BootstrapError when there is none."""
         causes: dict[str, LogdError] = {}
-        for address in self._in_order():
+        waiting = self._in_order()
+        while waiting:
+            address = waiting.pop(0)
             connection = self.connection(address)
+            has_stood = connection.is_greeted and address not in causes
             # What stood for a while may be gone without anybody having noticed.
             connection.lost()
             try:
@@ -261,6 +274,8 @@ class Cluster:
                 if error.code not in _ELSEWHERE:
                     raise
                 causes[address] = error
+                if has_stood and error.code in (ErrorCode.NETWORK, ErrorCode.TIMEOUT):
+                    waiting.append(address)
                 self._candidates.failed(address)
                 continue
             self._candidates.answered(address)

@@ -10,7 +10,7 @@ from logd_wire.errors import LogdError, NetworkError
 from logd_wire.joined import Outgoing
 
 from logd_client._engine.cluster import Connection
-from logd_client._transport.api import Stream
+from logd_client._transport.api import Progressing, Stream
 
 
 class Conversation:
@@ -47,6 +47,10 @@ class Conversation:
         self._task = self._loop.create_task(
             self._run(), name=f"logd-client {what} stream of {connection.address}"
         )
+
+    def is_moving(self) -> bool:
+        """Whether a slow link is still carrying a message, so that the node's answers are late."""
+        return isinstance(self.stream, Progressing) and self.stream.is_moving()
 
     def news(self) -> None:
         """There may be something to write."""

@@ -39,7 +39,7 @@ SILENCE_MS: Final = 1_000.0
 SILENCE_AGAIN_MS: Final = 500.0
 #: By then somebody else leads, if there is anybody: what goes on waiting asks more rarely.
 SILENCE_LONG_MS: Final = 5_000.0
-#: How long a close waits for a node to read what was sent with acks=0.
+#: How long a close waits for a node to read what was sent with acks=0, unless that still moves.
 READ_TIMEOUT_S: Final = 3.0
 #: The id of each batch on a lent stream, where one is in flight at most.
 LENT_ID: Final = 2**63
@@ -174,8 +174,11 @@ class ProduceLink:
         last = log_pb2.ProduceBatch(id=self._next_id, topic_id=bytes(16), acks=1)
         self._last_request = log_pb2.ProduceRequest(batches=[last])
         self._conversation.news()
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._all_read.wait(), READ_TIMEOUT_S)
+        while not self._all_read.is_set():
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._all_read.wait(), READ_TIMEOUT_S)
+            if not self._conversation.is_moving():
+                return
 
     def _due(self) -> Outgoing | None:
         if rest := self._rest:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from google.protobuf.message import Message
 from logd_wire.joined import Outgoing
@@ -24,6 +24,15 @@ class Stream(Protocol):
         ...
 
 
+@runtime_checkable
+class Progressing(Protocol):
+    """A stream whose messages take time to travel."""
+
+    def is_moving(self) -> bool:
+        """Whether a message has lately been arriving in parts, here or at the peer."""
+        ...
+
+
 class Channel(Protocol):
     """A connection to one address. It reconnects by itself; calls fail while it cannot."""
 
@@ -33,7 +42,7 @@ class Channel(Protocol):
         """Call `method` ("/logd.v1.Log/Hello").
 
         Raises the LogdError that the node answered with, NetworkError when there was no answer,
-        TimeoutError after `timeout_ms`.
+        TimeoutError after `timeout_ms` in which no part of the request or the response has arrived.
         """
         ...
 

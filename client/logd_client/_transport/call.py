@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import binascii
+import math
 from collections import deque
 from collections.abc import Mapping
 from typing import Final
@@ -28,6 +29,7 @@ class Call(StreamState):
         "headers",
         "is_unary",
         "messages",
+        "moved_at",
         "status",
     )
 
@@ -40,6 +42,8 @@ class Call(StreamState):
         self.messages: deque[bytes] = deque()
         #: None until it has ended.
         self.status: Status | None = None
+        #: When a part of a message has last arrived, here or at the peer. The driver sets it.
+        self.moved_at = -math.inf
         self._has_headers = False
         self._prefix = b""
         self._missing = 0

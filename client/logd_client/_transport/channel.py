@@ -17,13 +17,19 @@ from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd_client._transport import sockets
 from logd_client._transport.call import Call
-from logd_client._transport.connection import Connection, Patience
+from logd_client._transport.connection import BULK_BYTES, Connection, Patience
 from logd_client._transport.diagnosis import diagnose
 from logd_client._transport.dialer import Dialer, Resolve
 from logd_client._transport.errors import Code, Status, translate
 from logd_client._transport.frames import header_block
 from logd_client._transport.lent import LentStream
-from logd_client._transport.methods import HELLO, RESPONSES
+from logd_client._transport.methods import (
+    COMMIT_OFFSETS,
+    GROUP_HEARTBEAT,
+    HELLO,
+    QUEUE_RENEW,
+    RESPONSES,
+)
 from logd_client._transport.security import (
     PLAINTEXT,
     Certificates,
@@ -40,6 +46,8 @@ _TIMEOUT_MAX: Final = 10**8 - 1
 _CANCELLED: Final = Status(Code.CANCELLED, "the call was cancelled")
 _LATE: Final = Status(Code.DEADLINE_EXCEEDED)
 _PATIENCE: Final = Patience()
+#: Calls that must not wait behind records, not even behind those that are sent after the request.
+_URGENT: Final = frozenset({GROUP_HEARTBEAT, COMMIT_OFFSETS, QUEUE_RENEW})
 
 
 class Http2Transport:
@@ -60,19 +68,19 @@ class Http2Transport:
 
     def connect(self, address: str, client_id: str = "") -> Http2Channel:
         security = PLAINTEXT if is_socket_file(address) else self._security
-        dialer = self._dialer(address, partial(_certificates, security))
-        return Http2Channel(address, self._responses, security, dialer, client_id)
+        new_dialer = partial(self._dialer, address, partial(_certificates, security))
+        return Http2Channel(address, self._responses, security, new_dialer, client_id)
 
 
 class Http2Channel:
-    """See `Channel`."""
+    """See `Channel`. It opens a side connection for calls that would wait behind bulk."""
 
     def __init__(
         self,
         address: str,
         responses: Mapping[str, type[Message]],
         security: Security,
-        dialer: Dialer,
+        new_dialer: Callable[[], Dialer],
         client_id: str = "",
     ) -> None:
         self.address = address
@@ -80,7 +88,7 @@ class Http2Channel:
         self._naming = {"logd-client-id": _percent_encoded(client_id)} if client_id else {}
         self._responses = responses
         self._security = security
-        self._dialer = dialer
+        self._dialer, self._side_dialer = new_dialer(), new_dialer()
         self._accepted: Metadata | None = None
         self._header_blocks: dict[str, bytes] = {}
 
@@ -103,7 +111,10 @@ class Http2Channel:
         return Http2Stream(self, self._dialer, call, method, sent)
 
     async def close(self) -> None:
-        await self._dialer.close()
+        try:
+            await self._dialer.close()
+        finally:
+            await self._side_dialer.close()
 
     def parse(self, method: str, message: bytes) -> Message:
         try:
@@ -156,7 +167,7 @@ class Http2Channel:
                 method == HELLO
                 and outcome.code is Code.DEADLINE_EXCEEDED
                 and sent != self._accepted
-                and self._dialer.ready() is not None
+                and self._dialer.standing is not None
             )
             if held_back or await self.has_new_password(outcome, sent):
                 sent = self._metadata()
@@ -165,6 +176,11 @@ class Http2Channel:
             self._accepted = sent
         return outcome
 
+    def _dialer_for(self, method: str, message: bytes) -> Dialer:
+        main = self._dialer.standing
+        would_wait = main is not None and main.is_loaded and len(message) < BULK_BYTES
+        return self._side_dialer if would_wait or method in _URGENT else self._dialer
+
     async def _call(
         self, method: str, message: bytes, timeout_ms: float, metadata: Metadata
     ) -> bytes | Status:
@@ -172,16 +188,19 @@ class Http2Channel:
         if len(message) > MESSAGE_BYTES_MAX:
             return _too_large(message)
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + min(timeout_ms / 1000, _TIMEOUT_MAX)
-        headers = self._headers(method, metadata)
+        timeout_s = min(timeout_ms / 1000, _TIMEOUT_MAX)
+        deadline = loop.time() + timeout_s
+        headers, dialer = self._headers(method, metadata), self._dialer_for(method, message)
         try:
-            async with asyncio.timeout_at(deadline):
-                for _ in range(2):
-                    connection = self._dialer.ready() or await self._dialer.connection()
-                    call = Call(headers + _timeout(deadline - loop.time()), is_unary=True)
-                    outcome = await _exchange(connection, call, message)
-                    if isinstance(outcome, bytes) or not outcome.is_unseen:
-                        break
+            for _ in range(2):
+                if (connection := dialer.ready()) is None:
+                    async with asyncio.timeout_at(deadline):
+                        connection = await dialer.connection()
+                call = Call(headers + _timeout(deadline - loop.time()), is_unary=True)
+                call.queue(message)
+                outcome = await _exchange(connection, call, deadline, timeout_s)
+                if isinstance(outcome, bytes) or not outcome.is_unseen:
+                    break
         except builtins.TimeoutError:
             return _LATE
         except ConnectionError as error:
@@ -229,6 +248,10 @@ class Http2Stream:
                 raise await self._error()
         return self._channel.parse(self._method, connection.read(call))
 
+    def is_moving(self) -> bool:
+        """See `Progressing`."""
+        return self._connection is not None and self._connection.is_moving
+
     def lend(self, recall: Callable[[], None]) -> LentStream | None:
         """See `Connection.lend`. A `read` waits meanwhile."""
         return None if self._connection is None else self._connection.lend(self._call, recall)
@@ -267,12 +290,21 @@ class Http2Stream:
         return translate(status, address, self._method)
 
 
-async def _exchange(connection: Connection, call: Call, message: bytes) -> bytes | Status:
-    call.queue(message)
+async def _exchange(
+    connection: Connection, call: Call, deadline: float, timeout_s: float
+) -> bytes | Status:
+    """The timeout begins again whenever a part of the request or of the response arrives."""
     connection.start(call)
     try:
         while call.status is None:
-            await connection.change(call)
+            try:
+                async with asyncio.timeout_at(deadline):
+                    while call.status is None:
+                        await connection.change(call)
+            except builtins.TimeoutError:
+                if call.moved_at + timeout_s <= deadline:
+                    raise
+                deadline = call.moved_at + timeout_s
     finally:
         connection.cancel(call, _CANCELLED)
     if call.status.code is not Code.OK:

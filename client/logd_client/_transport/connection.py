@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -15,6 +16,13 @@ from logd_client._transport.lent import LentStream
 from logd_client._transport.wire import Cipher, Wire, reason_of
 
 _RECEIVE_BYTES: Final = 2**20
+#: From this size on, a message holds others up on a slow link.
+BULK_BYTES: Final = 32 * 2**10
+#: Between two receipts. A node pings after a minute of silence.
+_RECEIPT_S: Final = 5.0
+#: Bytes may stay unacknowledged for so long while messages move: a proxy before a slow link takes
+#: them in bursts.
+_SLOW_RETRANSMISSION_S: Final = 120.0
 
 
 class Patience(NamedTuple):
@@ -30,6 +38,8 @@ class Patience(NamedTuple):
     #: For one attempt to connect. A busy node needs time, and a network that comes back in between
     #: is found by the next attempt.
     connect_s: float = 3.0
+    #: An idle connection that answers a ping so much later than it has greeted is replaced.
+    probe_s: float = 0.4
 
 
 class Connection(Wire):
@@ -43,26 +53,62 @@ class Connection(Wire):
         ended: Callable[[Connection], None],
     ) -> None:
         super().__init__(connected, tls, Http2())
-        sockets.limit_retransmission(connected, patience.ping_s)
+        self._retransmission_s = 0.0
+        self._limit_retransmission(patience.ping_s)
         #: While it is lent: has it given back at once.
         self.recall: Callable[[], None] | None = None
         self._calls: set[Call] = set()
         self._patience = patience
         self._ended = ended
         self._loop = asyncio.get_running_loop()
-        self._greeted = asyncio.Event()
+        #: Set by any word from the peer once it has sent its settings, and by the end.
+        self._spoken = asyncio.Event()
+        self._greeting_s = 0.0
         self._waiters: dict[Call, list[asyncio.Future[None]]] = {}
         self._awaits_room = False
-        self._heard_at = 0.0
+        self._heard_at = self._receipt_at = self._loop.time()
+        self._moved_at = self._bulk_written_at = -math.inf
+        #: Of the bytes sent: how many the peer's host has, and how many precede the latest ping.
+        self._acknowledged = self._before_ping = 0
         self._watch: asyncio.TimerHandle | None = None
         self._loop.add_reader(connected.fileno(), self._receive)
         self._flush()
 
     async def greeted(self) -> None:
         """Wait for the peer's settings. Raises ConnectionError."""
-        await self._greeted.wait()
+        began = self._loop.time()
+        await self._spoken.wait()
+        self._greeting_s = self._loop.time() - began
         if self.http2.refusal is not None:
             raise ConnectionError(self.http2.refusal.details)
+
+    @property
+    def is_moving(self) -> bool:
+        """Whether a message has lately been arriving in parts, here or at the peer."""
+        return self._loop.time() - self._moved_at < self._patience.quiet_s
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether a new call might wait behind the messages of others."""
+        loaded_at = max(self._moved_at, self._bulk_written_at)
+        return bool(self._calls) and self._loop.time() - loaded_at < self._patience.quiet_s
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether a balancer or a NAT could have dropped it without anybody noticing."""
+        return not self._calls and self._loop.time() - self._heard_at >= self._patience.quiet_s
+
+    async def probe(self) -> None:
+        """Ping an idle connection, and close it unless the peer answers soon."""
+        self._spoken.clear()
+        self.http2.ping()
+        self._flush()
+        try:
+            async with asyncio.timeout(self._greeting_s + self._patience.probe_s):
+                await self._spoken.wait()
+        except TimeoutError:
+            if not self._spoken.is_set():
+                self.close("ping timeout")
 
     def start(self, call: Call) -> None:
         if self.recall is not None:
@@ -80,6 +126,8 @@ class Connection(Wire):
             self._fail(error)
         else:
             if not has_left:
+                if len(message) >= BULK_BYTES:
+                    self._bulk_written_at = self._loop.time()
                 self._flush()
 
     def read(self, call: Call) -> bytes:
@@ -138,12 +186,13 @@ class Connection(Wire):
             self.recall()
         if not self._socket.is_open:
             return
+        self._limit_retransmission(self._patience.ping_s)
         sockets.close(self._socket, self._loop)
         if self._watch is not None:
             self._watch.cancel()
         self._backlog = []
         self.http2.close(Status(Code.UNAVAILABLE, details))
-        self._greeted.set()
+        self._spoken.set()
         self._wake()
         self._ended(self)
 
@@ -172,8 +221,23 @@ class Connection(Wire):
             return False
         self._heard_at = self._loop.time()
         if self.http2.is_ready:
-            self._greeted.set()
+            self._spoken.set()
+        if self.http2.moved:
+            self._note_movement(self._heard_at)
         return True
+
+    def _note_movement(self, now: float) -> None:
+        for call in self.http2.moved:
+            call.moved_at = self._moved_at = now
+        self.http2.moved.clear()
+        if self.http2.missing_bytes and now - self._receipt_at >= _RECEIPT_S:
+            self._receipt_at = now
+            self.http2.send_receipt()
+
+    def _limit_retransmission(self, seconds: float) -> None:
+        if seconds != self._retransmission_s:
+            self._retransmission_s = seconds
+            sockets.limit_retransmission(self._socket, seconds)
 
     def _flush(self) -> None:
         if not self._socket.is_open:
@@ -200,12 +264,17 @@ class Connection(Wire):
         self.close(reason_of(error))
 
     def _ping_if_quiet(self) -> None:
+        self._limit_retransmission(
+            _SLOW_RETRANSMISSION_S if self.is_moving else self._patience.ping_s
+        )
         left_s = self._heard_at + self._patience.quiet_s - self._loop.time()
         if not self.http2.has_calls:
             self._watch = None
         elif left_s > 0:
             self._watch = self._loop.call_later(left_s, self._ping_if_quiet)
         else:
+            self._acknowledged, waiting = sockets.upload_progress(self._socket)
+            self._before_ping = self._acknowledged + waiting + sum(map(len, self._backlog))
             self._expect_word(self._heard_at, self._patience.ping_s)
             self.http2.ping()
             self._flush()
@@ -221,7 +290,15 @@ class Connection(Wire):
             return
         if self._heard_at != heard_at:
             self._ping_if_quiet()
+        elif self._has_ping_advanced():
+            self._expect_word(heard_at, self._patience.ping_s)
         elif left_s > 0:
             self._expect_word(heard_at, left_s)
         else:
             self.close("ping timeout")
+
+    def _has_ping_advanced(self) -> bool:
+        """Whether bytes ahead of the ping have left. Proxies and older nodes send no receipts."""
+        before = self._acknowledged
+        self._acknowledged, _ = sockets.upload_progress(self._socket)
+        return before < min(self._acknowledged, self._before_ping)

@@ -51,10 +51,16 @@ class Dialer:
         self._doubted_until = -math.inf
         self._is_closed = False
 
-    def ready(self) -> Connection | None:
-        """The connection, if one takes calls."""
+    @property
+    def standing(self) -> Connection | None:
+        """The connection, if it is not known to refuse calls."""
         current = self._current
         return current if current is not None and current.http2.refusal is None else None
+
+    def ready(self) -> Connection | None:
+        """The connection, if it takes calls without a probe."""
+        current = self.standing
+        return None if current is None or current.is_idle else current
 
     async def connection(self) -> Connection:
         """Raises ConnectionError."""
@@ -63,7 +69,7 @@ class Dialer:
                 self._attempt = asyncio.create_task(self._dial(), name="logd-client connect")
             is_doubted = asyncio.get_running_loop().time() < self._doubted_until
             await asyncio.wait([self._attempt], timeout=_BRIEF_S if is_doubted else None)
-        if connection := self.ready():
+        if connection := self.standing:
             return connection
         raise ConnectionError(_CLOSED if self._is_closed else self._failure or "Socket closed")
 
@@ -76,6 +82,11 @@ class Dialer:
             await asyncio.wait([self._attempt])
 
     async def _dial(self) -> None:
+        if idle := self.standing:
+            # A call that is lost on a dropped connection could not always be repeated.
+            await idle.probe()
+            if self.standing:
+                return
         now = asyncio.get_running_loop().time
         began, what = now(), f"DNS resolution failed for {self._address}"
         try:

@@ -28,6 +28,8 @@ class Http2(Multiplexer[Call]):
         self.refusal: Status | None = None
         #: Whether the peer has complained of too many pings.
         self.is_pinged_too_often = False
+        #: Calls with a message that has partly arrived, here or at the peer. The driver clears it.
+        self.moved: set[Call] = set()
         #: An ordered set: the calls that wait for a stream.
         self._waiting: dict[Call, None] = {}
         self._next_id = first_id
@@ -129,7 +131,15 @@ class Http2(Multiplexer[Call]):
         elif len(call.messages) > had:
             self.changed.append(call)
         else:
+            if content:
+                self.moved.add(call)
             self._acknowledge(call)
+
+    def _on_receipt(self, call: Call) -> None:
+        self.moved.add(call)
+
+    def _on_ack(self) -> None:
+        """The driver takes any byte for a sign of life."""
 
     def _on_headers(self, stream: int, block: bytes, *, is_last: bool) -> None:
         self._check_opened(stream)

@@ -23,6 +23,8 @@ TURN_BYTES: Final = 2**20
 _TURN_PIECES: Final = 512
 #: The window of the connection never holds a stream back.
 _CONNECTION_WINDOW: Final = 2**30
+#: The increment of a WINDOW_UPDATE that only says that bytes arrive.
+RECEIPT: Final = 1
 _HEAD_BYTES: Final = HEAD.size
 #: The head of a DATA frame, and the prefix of the message that it begins with.
 SOLE_HEAD: Final = struct.Struct(">IBIBI")
@@ -124,6 +126,13 @@ class Multiplexer(ABC, Generic[S]):
     def _on_sent(self, call: S, pieces: list[Piece]) -> None:
         """The last unsent byte of `call` has gone into `pieces`."""
 
+    @abstractmethod
+    def _on_receipt(self, call: S) -> None: ...
+
+    @abstractmethod
+    def _on_ack(self) -> None:
+        """The peer has answered a ping or the settings."""
+
     @property
     def missing_bytes(self) -> int:
         """What the DATA frame under way still lacks."""
@@ -131,6 +140,14 @@ class Multiplexer(ABC, Generic[S]):
 
     def ping(self) -> None:
         self._control.append(frame(frames.PING, 0, 0, bytes(8)))
+
+    def send_receipt(self) -> None:
+        """Tell the peer that its DATA frame is arriving. Its ping would wait behind that frame."""
+        if call := self._open.get(self._data[0]):
+            self._renew_window(call, RECEIPT)
+        elif self._unacknowledged:
+            self._control.append(_window_update(0, RECEIPT))
+            self._unacknowledged -= RECEIPT
 
     def _reset(self, stream: int, reason: int) -> None:
         self._control.append(frame(frames.RST_STREAM, 0, stream, reason.to_bytes(4)))
@@ -330,11 +347,14 @@ class Multiplexer(ABC, Generic[S]):
             window = self._send_window = self._send_window + increment
         elif call := self._open.get(stream):
             window = call.send_window = call.send_window + increment
+            if increment == RECEIPT:
+                self._on_receipt(call)
         if window > UINT31_MAX:
             raise ProtocolError("a window overflows")
 
     def _on_settings(self, flags: int, payload: memoryview) -> None:
         if flags & frames.ACK:
+            self._on_ack()
             return
         if len(payload) % frames.SETTING.size:
             raise ProtocolError(f"SETTINGS has {len(payload)} bytes")
@@ -353,7 +373,9 @@ class Multiplexer(ABC, Generic[S]):
     def _on_ping(self, flags: int, payload: memoryview) -> None:
         if len(payload) != 8:
             raise ProtocolError(f"PING has {len(payload)} bytes")
-        if not flags & frames.ACK:
+        if flags & frames.ACK:
+            self._on_ack()
+        else:
             self._control.append(frame(frames.PING, frames.ACK, 0, bytes(payload)))
 
 

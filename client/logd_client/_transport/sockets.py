@@ -8,6 +8,8 @@ import contextlib
 import os
 import re
 import socket
+import struct
+import sys
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
@@ -16,6 +18,8 @@ from logd_client._transport.security import is_socket_file
 
 #: Prefixes of gRPC's naming that an address may have.
 _SCHEME: Final = re.compile(r"^(dns://[^/]*/|(dns|ipv4|ipv6):(?=.*:))")
+#: Of Linux's `tcp_info`: `tcpi_bytes_acked` and `tcpi_notsent_bytes`.
+_TCP_INFO: Final = struct.Struct("=120xQ16xI")
 
 
 class Socket(_socket.socket):
@@ -125,6 +129,19 @@ def limit_retransmission(connected: Socket, seconds: float) -> None:
     # Only TCP on Linux has the option.
     with contextlib.suppress(OSError, AttributeError):
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(seconds * 1000))
+
+
+def upload_progress(connected: Socket) -> tuple[int, int]:
+    """The bytes that the peer's host has acknowledged, and those that wait to leave this one.
+
+    Both are 0 where the system does not tell.
+    """
+    acknowledged = waiting = 0
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError, struct.error):
+            info = connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+            acknowledged, waiting = _TCP_INFO.unpack(info)
+    return acknowledged, waiting
 
 
 def close(connected: Socket, loop: asyncio.AbstractEventLoop) -> None:

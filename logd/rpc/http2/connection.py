@@ -26,6 +26,7 @@ from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGo
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto
 from logd.rpc.http2.machine import Http2Server, ServedCall
+from logd.rpc.http2.windows import WindowBudget, WindowSizer
 from logd.tls.names import hosts_of
 
 _logger = logging.getLogger("logd.rpc")
@@ -33,6 +34,8 @@ _logger = logging.getLogger("logd.rpc")
 #: Beyond the DATA frame under way. It bounds the frames that one turn of the loop handles.
 _RECEIVE_BYTES: Final = 64 * KIB
 _PIECES_MAX: Final = 1024
+#: Between two receipts. A client pings after 1.5 s of silence.
+_RECEIPT_S: Final = 0.25
 _OK: Final = Status(Code.OK)
 
 
@@ -61,12 +64,14 @@ class ServerConnection:
         methods: Mapping[str, BoundMethod],
         streams_max: int,
         timeouts: Timeouts,
+        windows: WindowBudget,
         ended: Callable[[socket.socket], None],
     ) -> None:
         self.peer = share.peer
         self.share = share
-        self.http2 = Http2Server(streams_max)
         self.loop = asyncio.get_running_loop()
+        self.http2 = Http2Server(streams_max, sizer=WindowSizer(windows, self.loop.time))
+        self._receipt_at = 0.0
         self._socket = accepted
         self._tls = tls
         self._methods = methods
@@ -106,7 +111,14 @@ class ServerConnection:
                     self._socket.sendmsg(self._tls.encrypt([]), (), socket.MSG_NOSIGNAL)
             self.close()
             return
+        if self.http2.missing_bytes and not self._backlog:
+            self._send_receipt_if_due()
         self.flush()
+
+    def _send_receipt_if_due(self) -> None:
+        if (now := self.loop.time()) - self._receipt_at >= _RECEIPT_S:
+            self._receipt_at = now
+            self.http2.send_receipt()
 
     def write(self, state: ServedCall, message: bytes) -> bool:
         """Whether `message` has left at once. If not, `flush` goes on."""

@@ -21,6 +21,7 @@ from logd.rpc.binding import BoundMethod
 from logd.rpc.http2.connection import ServerConnection, Timeouts
 from logd.rpc.http2.opening import OPENING_BYTES_MAX, is_own_plaintext, is_own_tls
 from logd.rpc.http2.proxy import Proxy
+from logd.rpc.http2.windows import WindowBudget
 
 _logger = logging.getLogger("logd.rpc")
 
@@ -55,6 +56,7 @@ class Listener:
         self._streams_max = streams_max
         self._sockets_max = sockets_max
         self._timeouts = timeouts
+        self._windows = WindowBudget()
         self._tls: Callable[[], SSLContext] | None = None
         self._listening: list[socket.socket] = []
         self._acceptors: list[Acceptor] = []
@@ -154,6 +156,7 @@ class Listener:
             methods=self._methods,
             streams_max=self._streams_max,
             timeouts=self._timeouts,
+            windows=self._windows,
             ended=self._forget,
         )
 

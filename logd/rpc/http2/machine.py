@@ -12,6 +12,8 @@ from logd_client._transport.frames import Piece, ProtocolError, frame, header_bl
 from logd_client._transport.multiplexer import PREFIX, Limits, Multiplexer, StreamState
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
 
+from logd.rpc.http2.windows import Growth, WindowSizer
+
 LIMITS: Final = Limits(
     window_bytes=256 * KIB,
     message_bytes=MESSAGE_BYTES_MAX,
@@ -29,13 +31,23 @@ _SUCCESS: Final = header_block((("grpc-status", "0"),))
 class ServedCall(StreamState):
     """The state of one call that a client has begun. `Http2Server` moves it on."""
 
-    __slots__ = ("buffer", "has_responded", "headers", "is_ended", "is_whole", "trailers", "wanted")
+    __slots__ = (
+        "buffer",
+        "growth",
+        "has_responded",
+        "headers",
+        "is_ended",
+        "is_whole",
+        "trailers",
+        "wanted",
+    )
 
     def __init__(self, headers: dict[bytes, bytes], *, is_whole: bool) -> None:
         super().__init__()
         self.headers = headers
         #: Received and not read: at most a window, beyond the message that a read waits for.
         self.buffer = bytearray()
+        self.growth = Growth()
         #: The length of `buffer` at which a read gets further.
         self.wanted = _PREFIX_BYTES
         #: Whether the client has sent everything.
@@ -50,10 +62,17 @@ class ServedCall(StreamState):
 class Http2Server(Multiplexer[ServedCall]):
     """The machine of a node's connection. A call is among the `changed` first when it begins."""
 
-    def __init__(self, streams_max: int, limits: Limits = LIMITS) -> None:
+    def __init__(
+        self, streams_max: int, limits: Limits = LIMITS, sizer: WindowSizer | None = None
+    ) -> None:
+        """Without a `sizer`, windows keep their initial size."""
         super().__init__(limits, b"", {frames.MAX_CONCURRENT_STREAMS: streams_max})
         #: Calls whose last unsent byte has been returned by `outgoing`.
         self.sent: list[ServedCall] = []
+        self._sizer = sizer
+        if sizer is not None:
+            # The client acknowledges the settings.
+            sizer.begin_sample()
         self._open_max = streams_max
         self._preface = frames.PREFACE
         self._is_draining = False
@@ -75,10 +94,17 @@ class Http2Server(Multiplexer[ServedCall]):
         if len(buffer) >= end:
             message = bytes(memoryview(buffer)[_PREFIX_BYTES:end])
             del buffer[:end]
+            call.growth.read_bytes += end
             call.wanted, owed = _PREFIX_BYTES, call.unacknowledged - len(buffer)
         else:
             call.wanted, owed = end, call.unacknowledged + end - len(buffer)
+        owed += call.growth.held_bytes
         if owed * 4 >= self._limits.window_bytes and not (call.is_whole or call.is_ended):
+            if self._sizer is not None:
+                owed += self._sizer.resize(call.growth, owed)
+                if self._sizer.begin_sample():
+                    # Before the new window, so that the answer does not wait behind its bytes.
+                    self.ping()
             self._renew_window(call, owed)
         return message
 
@@ -127,6 +153,8 @@ class Http2Server(Multiplexer[ServedCall]):
     def _end(self, call: ServedCall) -> None:
         call.is_ended = True
         call.buffer.clear()
+        if self._sizer is not None:
+            self._sizer.release(call.growth)
         self.changed.append(call)
 
     def _refusal(self, is_compressed: int, size: int) -> Status:
@@ -165,6 +193,13 @@ class Http2Server(Multiplexer[ServedCall]):
         call.unsent.clear()
         self._sending.pop(call, None)
         del self._open[call.id]
+
+    def _on_receipt(self, call: ServedCall) -> None:
+        """The driver takes any byte for a sign of life."""
+
+    def _on_ack(self) -> None:
+        if self._sizer is not None:
+            self._sizer.end_sample()
 
     def _on_goaway(self, payload: memoryview) -> None:
         """It concerns only streams that a server begins."""

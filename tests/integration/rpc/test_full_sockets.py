@@ -12,6 +12,7 @@ from logd_client._transport.sockets import Socket
 
 from logd.node.scheduler import Scheduler
 from logd.rpc.http2.connection import ServerConnection, Timeouts
+from logd.rpc.http2.windows import WindowBudget
 
 MESSAGES = [bytes([number]) * 1_000 for number in range(100)]
 
@@ -43,6 +44,7 @@ async def test_every_message_arrives_in_order(echo):
         methods={"/echo": SimpleNamespace(serve=echo)},
         streams_max=1,
         timeouts=Timeouts(handshake_s=60),
+        windows=WindowBudget(),
         ended=lambda _: None,
     )
     client = Connection(Socket(near.family, near.detach()), None, Patience(60), lambda _: None)
