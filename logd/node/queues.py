@@ -140,6 +140,14 @@ class QueueService:
         link = dispatcher.attach(attach, first, budget or self._broker.budgets["fetch"])
         return WorkerLink(caller, partition.topic, link, self._access)
 
+    async def renew(
+        self, caller: Caller, name: str, partition: int, session: int, attempt: int
+    ) -> bool:
+        """As `Sessions.renew`."""
+        led = self._partition(caller, Operation.READ, name, partition)
+        dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
+        return dispatcher.queue.sessions.renew(session, attempt, dispatcher.clock.monotonic_ms())
+
     async def counts(self, caller: Caller, name: str, partition: int) -> Counts:
         return await (await self._inspect(caller, Operation.DESCRIBE, name, partition)).counts()
 

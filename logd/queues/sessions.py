@@ -110,6 +110,14 @@ class Sessions:
             self.consumers.pop(session.id, None)
         return session
 
+    def renew(self, session_id: int, attempt: int, now_ms: int) -> bool:
+        """Restart a session's timeout. False: it is not attached by the stream of `attempt`."""
+        session = self.by_id.get(session_id)
+        if session is None or not session.attached or session.attempt != attempt:
+            return False
+        session.deadline_ms = now_ms + session.timeout_ms
+        return True
+
     def tiers(self, *, single: bool) -> list[dict[Session, None]]:
         """The sessions with capacity, by priority. `single`: of the consumers only the oldest."""
         if not (single or self._has_priorities):

@@ -37,7 +37,12 @@ class Certificate(NamedTuple):
 CLIENT_ID_HEADER = "logd-client-id"
 #: Calls that keep a member or a worker alive. Their steps never wait for a turn.
 URGENT_METHODS = frozenset(
-    {"/logd.v1.Group/Heartbeat", "/logd.v1.Queue/Work", "/logd.v1.Queue/WorkMany"}
+    {
+        "/logd.v1.Group/Heartbeat",
+        "/logd.v1.Queue/Renew",
+        "/logd.v1.Queue/Work",
+        "/logd.v1.Queue/WorkMany",
+    }
 )
 
 

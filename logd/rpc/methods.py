@@ -91,6 +91,7 @@ def build_methods(edge: Edge) -> Methods:
 
 def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:
     return {
+        "Renew": UnaryMethod(queue_pb2.RenewRequest, queue.renew),
         "Describe": UnaryMethod(queue_pb2.DescribeQueueRequest, queue.describe),
         "Jobs": UnaryMethod(queue_pb2.JobsRequest, queue.jobs),
         "Change": UnaryMethod(queue_pb2.ChangeQueueRequest, queue.change),

@@ -53,6 +53,14 @@ class QueueHandlers:
         """Serve one stream of several sessions."""
         await WorkLanes(self._queues, stream).serve()
 
+    async def renew(
+        self, request: queue_pb2.RenewRequest, caller: Caller
+    ) -> queue_pb2.RenewResponse:
+        renewed = await self._queues.renew(
+            caller, request.queue, request.partition, request.session, request.attempt
+        )
+        return queue_pb2.RenewResponse(renewed=renewed)
+
     async def describe(
         self, request: queue_pb2.DescribeQueueRequest, caller: Caller
     ) -> queue_pb2.DescribeQueueResponse:

@@ -136,6 +136,7 @@ GRPC = {
     "Queue/Events": needs("READ topic t", queue="t"),
     "Queue/Jobs": needs("READ topic t", queue="t", state="waiting"),
     "Queue/Jobs one": needs("READ topic t", queue="t", history=True),
+    "Queue/Renew": needs("READ topic t", queue="t", session=1, attempt=1),
     "Queue/Await": needs("READ topic t", queue="t", offsets=[0]),
     "Queue/Change retry": needs("WRITE topic t", queue="t", action="retry", offsets=[0]),
     "Queue/Change discard": needs("DELETE topic t", queue="t", action="discard", offsets=[0]),

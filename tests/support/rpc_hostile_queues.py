@@ -29,7 +29,7 @@ def faulty_queues():
 
 def _faults():
     for place in ({"queue": TOPIC}, {"partition": -1}, {"partition": -(2**31)}):
-        yield from ((method, place) for method in ("Describe", "Jobs", "Await", "Events"))
+        yield from ((method, place) for method in ("Describe", "Jobs", "Await", "Events", "Renew"))
         yield "Change", {"action": "pause", **place}
     for text in ("gone", "a\0b", "\x1b[31m", "a\u202eb", "a" * 500_000):
         yield "Jobs", {"state": text}

@@ -201,6 +201,8 @@ class Session:
         #: Sequence -> when it was sent, for pings that are not heard yet.
         self._pings: dict[int, float] = {}
         self._pinged_ms = -math.inf
+        #: Responses are late on the stream, so answers do not wait for confirmations.
+        self._is_congested = False
         self._recovering = False
         #: What the leader allows, and until when settlements wait.
         self._linger_ms = 0
@@ -271,7 +273,7 @@ class Session:
         """A new stream begins. No response of an earlier one may be passed in from here on."""
         self.disconnect()
         self.connected = True
-        self.attached = self._leave_sent = False
+        self.attached = self._leave_sent = self._is_congested = False
         self._attempt += 1
         self._sequence = self._told_window = 0
 
@@ -310,6 +312,7 @@ class Session:
         if (sent_ms := self._pings.get(response.heard)) is not None:
             self.trusted_until_ms = sent_ms + self.timeout_ms * TRUSTED_SHARE
             self._pings = {n: at_ms for n, at_ms in self._pings.items() if n > response.heard}
+            self._is_congested = False
         while self._unconfirmed and self._unconfirmed[0][0].sequence <= response.confirmed:
             self._unconfirmed.popleft()
             self.attached = True
@@ -322,6 +325,20 @@ class Session:
         if response.cancelled:
             self._cancel(response.cancelled)
         return runs
+
+    @property
+    def attempt(self) -> int:
+        """The number of the latest stream."""
+        return self._attempt
+
+    def renewed(self, attempt: int, sent_ms: float, now_ms: float) -> None:
+        """The leader has granted a `Queue.Renew`, which stands for all pings before it."""
+        if self.connected and attempt == self._attempt:
+            self._check_clock(now_ms)
+            until_ms = sent_ms + self.timeout_ms * TRUSTED_SHARE
+            self.trusted_until_ms = max(self.trusted_until_ms, until_ms)
+            self._pings = {n: at_ms for n, at_ms in self._pings.items() if at_ms > sent_ms}
+            self._is_congested = True
 
     def _cancel(self, offsets: Sequence[int]) -> None:
         for run in filter(None, map(self.held.get, offsets)):
@@ -399,7 +416,7 @@ class Session:
         if self.limited and self._received != self._told_received:
             return True
         if self._answers or self._progress.by_job:
-            return len(self._unconfirmed) < UNCONFIRMED_FRAMES_MAX
+            return len(self._unconfirmed) < UNCONFIRMED_FRAMES_MAX or self._is_congested
         if self._leaving:
             return True
         held = len(self.held)
@@ -455,6 +472,10 @@ class Session:
     def silent_ms(self, now_ms: float) -> float:
         """For how long the leader has owed a `heard`."""
         return now_ms - next(iter(self._pings.values()), now_ms)
+
+    def needs_renewal(self, now_ms: float) -> bool:
+        """Whether a `heard` is so late that the driver should try `Queue.Renew`."""
+        return self.silent_ms(now_ms) >= min(SILENT_MS, self.timeout_ms / PINGS_PER_TIMEOUT)
 
     def next_ms(self, now_ms: float) -> float:
         """When a ping is due, the leases expire, a linger ends, or the leader counts as silent."""

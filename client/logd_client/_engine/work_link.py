@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
@@ -14,10 +16,11 @@ from logd_wire.limits import BATCH_BYTES_MAX
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff
 from logd_client._core.metadata import Leader
 from logd_client._core.work_session import SILENT_MS, Frame, Run, Session
-from logd_client._engine.cluster import Cluster
+from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Rng
 from logd_client._engine.work_streams import Lane, LaneCallbacks, WorkStreams
+from logd_client._transport.methods import QUEUE_RENEW
 
 #: A failover is over within so many quick tries; later ones are further apart.
 _QUICK_TRIES: Final = 100
@@ -51,7 +54,8 @@ class WorkLink:
         self._owner = owner
         self._stream: Lane | Conversation | None = None
         self._leader: Leader | None = None
-        self._retry_ms = 0.0
+        self._retry_ms = self._renew_ms = 0.0
+        self._renewal: asyncio.Task[None] | None = None
 
     def attend(self, now_ms: float) -> float:
         """Open, feed or give up the stream, and return when to be called again."""
@@ -62,8 +66,11 @@ class WorkLink:
             has_moved = leader is not None and leader.address != self._leader.address
             # A leader ends the session soon after a break, so mere silence is given its full time.
             stream = self._stream
-            if session.silent_ms(now_ms) >= session.timeout_ms:
-                (stream.stream.conversation if isinstance(stream, Lane) else stream).cancel()
+            silent_ms = session.silent_ms(now_ms)
+            if silent_ms and session.needs_renewal(now_ms) and _conversation(stream).is_moving():
+                self._begin_renewal(self._leader.address, now_ms)
+            if silent_ms >= session.timeout_ms:
+                _conversation(stream).cancel()
             elif has_moved:
                 stream.cancel()
             elif session.has_frame(now_ms):
@@ -78,6 +85,29 @@ class WorkLink:
         """Whether newer metadata could help."""
         is_down = self._stream is None or (self.failures > 0 and not self.session.attached)
         return is_down or self.session.silent_ms(now_ms) >= SILENT_MS
+
+    def _begin_renewal(self, address: str, now_ms: float) -> None:
+        if now_ms >= self._renew_ms and (self._renewal is None or self._renewal.done()):
+            self._renewal = asyncio.create_task(self._renew(address), name="logd-client renewal")
+
+    async def _renew(self, address: str) -> None:
+        """Keep the session by a call that passes the jobs or results on its stream."""
+        session, owner = self.session, self._owner
+        request = queue_pb2.RenewRequest(
+            queue=session.queue,
+            partition=session.partition,
+            session=session.number,
+            attempt=session.attempt,
+        )
+        sent_ms = owner.now_ms()
+        # The stream reports whatever is wrong with the leader or the session.
+        with contextlib.suppress(LogdError):
+            connection = owner.cluster.connection(address)
+            if (await connection.call(QUEUE_RENEW, request, timeout_ms=ASK_TIMEOUT_MS)).renewed:
+                session.renewed(request.attempt, sent_ms, owner.now_ms())
+                owner.attend_by(self, owner.now_ms())
+                return
+        self._renew_ms = owner.now_ms() + SILENT_MS
 
     def _open(self, leader: Leader) -> None:
         self._leader = leader
@@ -123,6 +153,13 @@ class WorkLink:
     async def close(self) -> None:
         if self._stream is not None:
             await self._stream.close()
+        if self._renewal is not None:
+            self._renewal.cancel()
+            await asyncio.wait([self._renewal])
+
+
+def _conversation(stream: Lane | Conversation) -> Conversation:
+    return stream.stream.conversation if isinstance(stream, Lane) else stream
 
 
 def request_of(

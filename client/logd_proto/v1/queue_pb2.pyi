@@ -153,6 +153,24 @@ class LaneResponse(_message.Message):
     error: _common_pb2.Error
     def __init__(self, lane: _Optional[int] = ..., response: _Optional[_Union[WorkResponse, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
 
+class RenewRequest(_message.Message):
+    __slots__ = ("queue", "partition", "session", "attempt")
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    SESSION_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    queue: str
+    partition: int
+    session: int
+    attempt: int
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ...) -> None: ...
+
+class RenewResponse(_message.Message):
+    __slots__ = ("renewed",)
+    RENEWED_FIELD_NUMBER: _ClassVar[int]
+    renewed: bool
+    def __init__(self, renewed: bool = ...) -> None: ...
+
 class DescribeQueueRequest(_message.Message):
     __slots__ = ("queue", "partition", "workers", "priorities")
     QUEUE_FIELD_NUMBER: _ClassVar[int]

@@ -208,3 +208,26 @@ def test_a_ping_can_go_ahead_of_the_answers():
     ping = session.frame(5_000, only_ping=True)
     assert (ping.ping, ping.settled) == (True, {})
     assert session.frame(5_000).settled == {1: b"large"}
+
+
+def test_a_renewal_counts_from_when_it_was_sent_and_only_for_its_stream():
+    session, runs = holding(1)
+    session.frame(5_000)
+    assert (session.needs_renewal(5_499), session.needs_renewal(5_500)) == (False, True)
+    session.renewed(1, 5_500, 6_000)
+    assert not session.needs_renewal(6_000)
+    session.connect()
+    session.renewed(1, 20_000, 20_000)
+    assert session.expire(32_499) == []
+    session.renewed(2, 32_000, 32_500)
+    assert session.expire(32_500) == runs
+
+
+def test_settlements_do_not_wait_for_confirmations_that_wait_behind_jobs():
+    session, runs = holding(1, 2, 3)
+    for run in runs:
+        session.answer(run, b"")
+        frame = session.frame(1_000)
+    assert frame is None
+    session.renewed(1, 1_000, 1_100)
+    assert session.frame(1_100).settled == {3: b""}
