@@ -90,6 +90,7 @@ bench: $(DEV) ## this project beside its peers, which it installs for itself, in
 	$(BIN)/python -m bench.steady
 	$(BIN)/python -m bench.single
 	$(BIN)/python -m bench.crowd
+	$(BIN)/python -m bench.links
 	$(BIN)/python -m bench.transactions
 	$(BIN)/python -m bench.console
 
@@ -102,6 +103,7 @@ bench-full: $(DEV) ## the same with every setting, for about four hours, and wha
 	$(BIN)/python -m bench.steady --seconds 5
 	$(BIN)/python -m bench.single --seconds 5
 	$(BIN)/python -m bench.crowd --seconds 5
+	$(BIN)/python -m bench.links
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.growth

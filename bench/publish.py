@@ -21,6 +21,7 @@ from bench.figures import Document, by_name, load
 from bench.flows import tables as flows_tables
 from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
+from bench.links import tables as links_tables
 from bench.single import tables as single_tables
 from bench.steady import tables as steady_tables
 from bench.transactions import tables as transactions_tables
@@ -32,6 +33,7 @@ _PARTS = {
     "amqp": amqp_tables,
     "steady": steady_tables,
     "single": single_tables,
+    "links": links_tables,
     "crowd": crowd_tables,
     "transactions": transactions_tables,
 }

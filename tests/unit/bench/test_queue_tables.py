@@ -1,4 +1,4 @@
-"""The tables of the benchmarks of BullMQ, of flows, and of jobs beside a baseline."""
+"""The tables of the benchmarks of BullMQ, of flows, of links, and of jobs beside a baseline."""
 
 import json
 import shutil
@@ -48,3 +48,13 @@ def test_a_baseline_is_compared_round_by_round():
     }
     rows = beside_baseline({"runs": runs}).splitlines()[2:]
     assert rows == ["| logd-blocking: send | 200 | 50 | 3.00 | 0.50 | 4.00 |"]
+
+
+def test_a_link_has_goals_for_both_rates_and_for_the_commit(tmp_path):
+    runs = {
+        "1mbit logd": [{"produce": 9.1, "consume": 8.9, "commit": 1.1}],
+        "1mbit confluent-kafka": [{"produce": 10, "consume": 10, "commit": 0.1}],
+    }
+    verdicts, page = published("links", runs, tmp_path)
+    assert verdicts == ["met", "MISSED", "MISSED"]
+    assert "| 1 Mbit/s, 40 ms, 6 partitions: logd | 9.1 | 8.9 | 1.1 |" in page

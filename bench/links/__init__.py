@@ -1,0 +1,1 @@
+"""logd's client beside confluent-kafka on slow and on distant links."""
