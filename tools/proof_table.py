@@ -407,6 +407,11 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/deploy/test_kubernetes.py"),
     ),
     Proof(
+        "slow-replicas",
+        "a record of 900 kB reaches three replicas over links of 1 Mbit/s, without an election",
+        tests("tests/acceptance/test_distant_replicas.py"),
+    ),
+    Proof(
         "proxies",
         "clients work through nginx and HAProxy with the settings of docs/proxies.md",
         tests("tests/integration/deploy/test_proxies.py"),
