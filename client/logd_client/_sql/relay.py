@@ -29,6 +29,8 @@ from logd_client._sql.store import Overtaken, Store, logger
 
 #: SQLite tells nobody of new rows, so a relay looks so often.
 _POLL_S: Final = 0.01
+#: The pause between looks at PostgreSQL while all senders are busy.
+_BUSY_S: Final = 0.002
 #: An idle relay notices a stop within so long.
 _STOP_S: Final = 0.1
 #: So often a relay looks whether another has taken over, and whether the cluster answers.
@@ -196,7 +198,7 @@ class Relay:
         await self._store.vacuum(is_idle=not self._waiting)
         if self._waiting and not has_woken:
             # A busy sender finds its rows itself, so a look for each commit would be wasted.
-            await self._mode.sleep(_POLL_S)
+            await self._mode.sleep(_BUSY_S)
         while self._goes_on() and (left_s := self._check_at_s - time.monotonic()) > 0:
             if await self._listener.heard(min(left_s, _STOP_S)):
                 return

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from logd_client._sql.modes import finish
 from logd_client._sql.relay import Relay
 from logd_client._sql.store import Backlog, Store
-from logd_wire.errors import LogdError
+from logd_wire.errors import ConfigError, LogdError
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
@@ -20,6 +20,7 @@ from prometheus_client.registry import Collector
 from logd.http.exposition import process_metrics
 from logd.http.messages import Request, Response, json_response, text_response
 from logd.http.server import HttpServer
+from logd.model.addresses import parse_address
 
 
 class RelayEndpoints(Collector):
@@ -91,7 +92,11 @@ def serving(endpoints: RelayEndpoints, address: str) -> Iterator[str]:
     """Answer from a thread, and yield the address with its real port. Raises ConfigError."""
     with contextlib.closing(asyncio.new_event_loop()) as loop:
         server = HttpServer(endpoints)
-        bound = loop.run_until_complete(server.start(address))
+        try:
+            bound = loop.run_until_complete(server.start(parse_address(address)))
+        except LogdError as error:
+            hint = "give --admin a free HOST:PORT of this machine"
+            raise ConfigError(error.message, hint=hint) from error
         thread = threading.Thread(target=loop.run_forever, name="logd admin port", daemon=True)
         thread.start()
         try:

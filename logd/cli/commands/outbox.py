@@ -88,12 +88,10 @@ def relay(
 
     from logd.cli.connection.connect import open_producer
     from logd.cli.process.signals import stop_requests
-    from logd.model.addresses import parse_address
 
     invocation = invocation_of(ctx)
     if invocation.timeout_seconds is not None:
         raise UsageProblem("a relay runs until a signal stops it; leave out --timeout")
-    admin = parse_address(admin)
     names = list(dict.fromkeys(map(checked_outbox, outboxes))) if outboxes else None
     with (
         stop_requests(20) as is_stopped,
@@ -110,7 +108,7 @@ def relay(
         if _is_missing(db):
             logger.warning("database %s does not exist, and is created", db._pool.source.where)
         running = Relay(db._pool, names, producer, is_stopped, standby=standby)
-        if admin:
+        if admin.strip():
             from logd.cli.actions.relay_port import RelayEndpoints, serving
 
             bound = stack.enter_context(serving(RelayEndpoints(running, Store(db._pool)), admin))
