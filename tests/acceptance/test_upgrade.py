@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import sqlite3
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -269,6 +271,56 @@ def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path)
                     old_cli(earlier, cluster, *health)
                     load.wait_for_progress()
         assert load.acknowledged
+
+
+#: Adds a row to the outbox, and takes what the topic has. All releases with SQL tables run it.
+_SHOP = """
+import sys
+from logd_client import Consumer
+from logd_client.sql import Database, Outbox
+address, url, value = sys.argv[1:]
+with Database(url) as db:
+    with db.transaction() as tx:
+        tx.execute("CREATE TABLE IF NOT EXISTS taken (value TEXT)")
+        Outbox(db, "shop").add(tx, "orders", value)
+    take = lambda tx, record: tx.execute("INSERT INTO taken VALUES (%s)", (record.value.decode(),))
+    options = {"group_id": "shop", "auto_offset_reset": "earliest", "consumer_timeout_ms": 3000}
+    with Consumer("orders", bootstrap_servers=address, **options) as consumer:
+        consumer.run(take, database=db)
+"""
+
+
+def test_the_backup_and_the_tables_of_the_last_release_go_on(last_release, tmp_path):
+    url, backup = f"sqlite:///{tmp_path}/shop.db", tmp_path / "backup"
+
+    def run(python, *arguments):
+        subprocess.run([python, *arguments], cwd=tmp_path, env=installed_environment(), check=True)
+
+    def rows(table):
+        with closing(sqlite3.connect(tmp_path / "shop.db")) as shop:
+            return [row[0] for row in shop.execute(f"SELECT * FROM {table}")]
+
+    def relay_and_take(python, node, value):
+        command = [python, "-m", "logd", "outbox", "relay", url, "-b", node.address]
+        with subprocess.Popen(command, cwd=tmp_path, env=installed_environment()) as relay:
+            try:
+                wait_for("the outbox is empty", lambda: not rows("logd_outbox"))
+            finally:
+                relay.terminate()
+        run(python, "-c", _SHOP, node.address, url, value)
+
+    earlier = RealNode(tmp_path / "earlier")
+    earlier.installation = last_release
+    with earlier:
+        run(last_release, "-m", "logd", "topic", "create", "orders", "-b", earlier.address)
+        run(last_release, "-c", _SHOP, earlier.address, url, "1")
+        relay_and_take(last_release, earlier, "2")
+        run(last_release, "-m", "logd", "backup", "create", backup, "-b", earlier.address)
+    with RealNode(tmp_path / "later") as later:
+        run(sys.executable, "-m", "logd", "backup", "restore", backup, "-b", later.address)
+        for value, python in enumerate([sys.executable, last_release, sys.executable], 3):
+            relay_and_take(python, later, str(value))
+    assert rows("taken") == [*"1234"]
 
 
 def serve(node: RealNode, installation: Path | None, loads: list[Load]) -> None:
