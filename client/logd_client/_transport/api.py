@@ -25,7 +25,7 @@ class Stream(Protocol):
 
 
 @runtime_checkable
-class Progressing(Protocol):
+class Progressing(Stream, Protocol):
     """A stream whose messages take time to travel."""
 
     def is_moving(self) -> bool:
