@@ -14,7 +14,7 @@ from logd_proto.v1 import admin_pb2
 from logd_wire import deferred
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, TopicExistsError
 
-from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster, ClusterConfig
+from logd_client._engine.cluster import ASK_TIMEOUT_MS, ClusterConfig, ForgettingCluster
 from logd_client._engine.descriptions import (
     cluster_info,
     compacted,
@@ -65,7 +65,7 @@ class AdminEngine:
     def __init__(self, transport: Transport, clock: Clock, rng: Rng, config: ClusterConfig) -> None:
         self.clock = clock
         self.rng = rng
-        self.cluster = Cluster(transport, clock, rng, config)
+        self.cluster = ForgettingCluster(transport, clock, rng, config)
         self.calls = RetryingCalls(self.cluster, clock, rng, config.request_timeout_ms)
 
     @cached_property

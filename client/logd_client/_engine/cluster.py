@@ -50,6 +50,8 @@ METADATA_TIMEOUT_MS: Final = 2_000.0
 ASK_TIMEOUT_MS: Final = 5_000.0
 #: Topics that are asked for in one request; a node answers for ten times as many.
 REFRESH_TOPICS_MAX: Final = 1_000
+#: Far longer than a worker goes without a refresh of its queues.
+_SWEEP_MS: Final = 600_000
 
 #: Answers after which another node may do better.
 _ELSEWHERE: Final = frozenset(
@@ -399,6 +401,28 @@ class Cluster:
         connections, self._connections = list(self._connections.values()), {}
         for connection in connections:
             await connection.close()
+
+
+class ForgettingCluster(Cluster):
+    """A Cluster that drops old metadata, for callers that look a topic up when they lack it."""
+
+    def __init__(self, transport: Transport, clock: Clock, rng: Rng, config: ClusterConfig) -> None:
+        super().__init__(transport, clock, rng, config)
+        self._swept_ms = clock.monotonic_ms()
+        #: The cache as the last sweep left it. Each answer replaces the states of its topics.
+        self._swept: dict[str, TopicState] = {}
+
+    async def refresh(
+        self, topics: Iterable[str], *, allow_auto_create: bool = False, all_topics: bool = False
+    ) -> None:
+        names = list(topics)
+        await super().refresh(names, allow_auto_create=allow_auto_create, all_topics=all_topics)
+        if (now_ms := self._clock.monotonic_ms()) - self._swept_ms >= _SWEEP_MS and not all_topics:
+            cached = self.metadata.topics
+            for name in self._swept.keys() - names:
+                if cached[name] is self._swept[name]:
+                    del cached[name]
+            self._swept, self._swept_ms = dict(cached), now_ms
 
 
 def _no_node(causes: Mapping[str, LogdError]) -> LogdError:

@@ -29,3 +29,21 @@ def test_only_options_and_handlers_outlast_the_use_of_a_queue(monkeypatch):
         assert (await app.queue("a").counts()).waiting == 2
 
     run(scenario)
+
+
+def test_the_metadata_of_queues_that_were_looked_at_is_dropped(monkeypatch):
+    monkeypatch.setattr("logd_client._engine.cluster._SWEEP_MS", 1_000)
+
+    async def scenario(cluster):
+        app = cluster.app()
+        for name in "abca":
+            await app.queue(name).add("job", {})
+            await asyncio.sleep(2)
+            counts = await app.queue(name).counts()
+
+        async def cached(engine):
+            return list(engine.admin.cluster.metadata.topics)
+
+        assert (await app._connection.arun(cached), counts.waiting) == (["a"], 2)
+
+    run(scenario)
