@@ -26,6 +26,9 @@ CLOSE_POLL_S = 0.0005
 class CrashError(BaseException):
     """The simulated process ends here. Not an Exception: no handler of the node may catch it."""
 
+    #: Ends the process, if a callback of the loop raises this and not a task or the disk.
+    end_process: Callable[[BaseException], None] | None = None
+
 
 @dataclass(frozen=True, slots=True)
 class DiskLatency:

@@ -18,6 +18,8 @@ from concurrent.futures import Executor
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, ClassVar, NoReturn, TypeVar, TypeVarTuple, Unpack
 
+from logd.testing.disk import CrashError
+
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
@@ -310,6 +312,10 @@ def _frames(coroutine: Any) -> list[str]:
 
 def _collect_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     assert isinstance(loop, VirtualLoop)
+    error = context.get("exception")
+    if "handle" in context and isinstance(error, CrashError) and error.end_process:
+        error.end_process(error)
+        return
     subject = context.get("task") or context.get("future") or context.get("handle")
     name = subject.get_name() if isinstance(subject, asyncio.Task) else repr(subject)
-    loop.failures.append(f"{context.get('message')} {name}: {context.get('exception')!r}")
+    loop.failures.append(f"{context.get('message')} {name}: {error!r}")

@@ -98,7 +98,11 @@ class SimProcess:
             raise CrashError(f"{operation} {path}: the process is gone")
         self.trace(f"file {operation} {path}")
         if self.on_file_operation is not None:
-            self.on_file_operation(operation, path)
+            try:
+                self.on_file_operation(operation, path)
+            except CrashError as error:
+                error.end_process = self._on_crash
+                raise
 
     def set_latency(self, latency: DiskLatency) -> None:
         """Make the disks slower or faster, now and for starts to come."""

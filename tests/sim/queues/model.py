@@ -97,6 +97,8 @@ class World:
         self.rng = rng = SimRng(f"queues/{seed}")
         self.loop = VirtualLoop()
         self.clock = SimClock(self.loop)
+        # It is the node's steady clock too, and nobody sets it.
+        self.clock.calendar_offset_ms = lambda: 0
         self.trace = Trace(self.loop.time, sink=sink)
         self.sometimes = Sometimes(STATES, ())
         self.problems = []
