@@ -62,11 +62,11 @@ def test_s01_a_producer_needs_no_consumer(node: RealNode) -> None:
 def test_s05_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
     tmp_path: Path,
 ) -> None:
-    pieces = {"up": 0}
+    pieces, is_sending = {"up": 0}, True
 
     def break_when(direction: str, _total: int) -> bool:
         pieces[direction] = pieces.get(direction, 0) + 1
-        return direction == "up" and pieces["up"] > 20 and pieces["up"] % 25 == 0
+        return is_sending and direction == "up" and pieces["up"] > 20 and pieces["up"] % 25 == 0
 
     node = RealNode(tmp_path / "data")
     with Proxy(node.port, break_when) as proxy:
@@ -80,6 +80,8 @@ def test_s05_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
                     sent += 1
                     time.sleep(0.001)
                 producer.flush(30)
+            # A client whose very first connection is cut gives up, by design.
+            is_sending = False
             with Producer(proxy.address) as producer:
                 end = producer.send_and_wait("at-most-once", b"end").offset
             values = [record.value for record in _consume(node, "at-most-once", end + 1)]

@@ -256,8 +256,8 @@ BUGS = (
     Bug(
         "a session counts from the response",
         CLIENT,
-        "sent_ms + self.timeout_ms",
-        "now_ms + self.timeout_ms",
+        "trusted_until_ms = sent_ms + self.timeout_ms",
+        "trusted_until_ms = now_ms + self.timeout_ms",
         "trusted-too-long",
         "freeze,cut_off,stall",
     ),
