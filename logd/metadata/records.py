@@ -26,7 +26,10 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 14
+METADATA_VERSION: Final = 15
+#: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
+#: the logs of queues.
+CONTROLS_VERSION: Final = 15
 #: Adds the settings of consumer groups.
 GROUP_CONFIG_VERSION: Final = 14
 #: Adds schedules, flows, and the changes cancel, reschedule and throttle to the logs of queues.

@@ -16,26 +16,32 @@ from logd.runtime.queues.roles import Demand
 
 
 class MetadataLacksError(InvalidRecordError):
-    """A refusal for what this node's metadata lacks. It is final only after `reach_flows`."""
+    """A refusal for what this node's metadata lacks. It is final only after `reach_level`."""
+
+    #: The cluster level that the batch needs.
+    level = FLOWS_VERSION
 
 
-async def reach_flows(broker: Broker) -> None:
+async def reach_level(broker: Broker, level: int) -> None:
     """Raise the level if need be, and wait for all metadata that the controller has.
 
     Raises LogdError, which names the nodes that are too old.
     """
-    await broker.submit(RaiseLevel(FLOWS_VERSION))
+    await broker.submit(RaiseLevel(level))
 
 
 def admit_roles(
-    broker: Broker, access: Access, caller: Caller, demands: Mapping[str, Demand]
+    broker: Broker, access: Access, caller: Caller, demands: Mapping[str, Demand], level: int
 ) -> None:
     """An `Admit`. A flow's parents are in the batch's own queue or in those of `demands`."""
     for name in demands:
         access.check_topic(caller, Operation.WRITE, name)
     image = broker.image
-    if image.level < FLOWS_VERSION:
-        raise MetadataLacksError(f"schedules and flows need cluster level {FLOWS_VERSION}")
+    if image.level < level:
+        what = "schedules and flows" if level == FLOWS_VERSION else "the options of these jobs"
+        error = MetadataLacksError(f"{what} need cluster level {level}")
+        error.level = level
+        raise error
     for name, (partition, size) in demands.items():
         if image.stored_name(name) not in image.topic_ids:
             raise MetadataLacksError(

@@ -7,7 +7,7 @@ from typing import Final
 
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd.metadata.records import FLOWS_VERSION
+from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
 from logd.model.access import Operation, Resource
 from logd.model.ids import TopicPartitionId
@@ -16,7 +16,7 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range
-from logd.node.flows import reach_flows
+from logd.node.flows import reach_level
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.steps import UNCHANGED, JobState
@@ -54,6 +54,13 @@ _RIGHTS_AT_LEVEL: Final = {
     "throttle": Operation.READ,
     "unschedule": Operation.WRITE,
 }
+#: The same, for the level `CONTROLS_VERSION`.
+_RIGHTS_OF_CONTROLS: Final = {
+    "prepare_controls": Operation.WRITE,
+}
+_LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
+    _RIGHTS_OF_CONTROLS, CONTROLS_VERSION
+)
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
 
@@ -270,7 +277,7 @@ class QueueService:
         least = 0 if report.is_log else 1
         check_range("the size of a progress", len(report.value), least, work.PROGRESS_BYTES_MAX)
         if self._broker.image.level < FLOWS_VERSION:
-            await reach_flows(self._broker)
+            await reach_level(self._broker, FLOWS_VERSION)
         dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
         dispatcher.check_writable()
         count = dispatcher.queue.report(report, dispatcher.clock.wall_ms())
@@ -291,15 +298,15 @@ class QueueService:
         schedule: bytes = b"",
     ) -> int:
         """Returns how many jobs are changed."""
-        rights = _RIGHTS | _RIGHTS_AT_LEVEL
+        rights = _RIGHTS | _RIGHTS_AT_LEVEL | _RIGHTS_OF_CONTROLS
         led = self._partition(caller, rights.get(action, Operation.ALTER), name, partition)
         _one_of("action", action, rights)
         check_count("offsets", len(offsets), CHANGED_JOBS_MAX)
         allowed = _UNLEASED if action == "purge" else _ENDED
         which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
-        if action in _RIGHTS_AT_LEVEL and self._broker.image.level < FLOWS_VERSION:
-            await reach_flows(self._broker)
+        if self._broker.image.level < _LEVELS.get(action, 0):
+            await reach_level(self._broker, _LEVELS[action])
         dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
         dispatcher.check_writable()
         queue, wall_ms, count = dispatcher.queue, dispatcher.clock.wall_ms(), 0

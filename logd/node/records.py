@@ -36,7 +36,7 @@ from logd.node.checks import (
     check_range,
     check_topic_id,
 )
-from logd.node.flows import MetadataLacksError, admit_roles, reach_flows
+from logd.node.flows import MetadataLacksError, admit_roles, reach_level
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import Poller
 from logd.node.write_pass import WritePass
@@ -198,8 +198,8 @@ class RecordService:
             produce = partial(self._broker.produce, leader_epoch=-1, acks=acks or -1, admit=admit)
             self._check_again(caller, Operation.WRITE, name)
             outcome = produce(topic.topic_id, partition, batch)
-            if outcome.done() and isinstance(outcome.exception(), MetadataLacksError):
-                await reach_flows(self._broker)
+            if outcome.done() and isinstance(lack := outcome.exception(), MetadataLacksError):
+                await reach_level(self._broker, lack.level)
                 self._check_again(caller, Operation.WRITE, name)
                 outcome = produce(topic.topic_id, partition, batch)
         except BaseException:

@@ -26,6 +26,7 @@ from logd_wire.limits import (
 )
 from logd_wire.records import Buffer
 
+from logd.metadata import METADATA_VERSION
 from logd.model.access import Operation
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.queue_config import is_queue
@@ -42,7 +43,7 @@ from logd.node.checks import (
     check_partition,
     check_topic_id,
 )
-from logd.node.flows import MetadataLacksError, admit_roles, reach_flows
+from logd.node.flows import MetadataLacksError, admit_roles, reach_level
 from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
 from logd.node.write_pass import WritePass
@@ -103,6 +104,8 @@ class Writer:
         self._broker = broker
         self._access = access
         self._admit = partial(admit_roles, broker, access, caller)
+        #: The cluster level that the first deferred batch needs.
+        self._lacking_level = 0
         self._now_ns = clock.monotonic_ns
         self._writes = writes
         #: The caller has named a queue, or a topic that this node did not know.
@@ -155,24 +158,26 @@ class Writer:
         if not at_once:
             self._writes.add(self._hand_over, accepted)
             return None
-        deferred = self._produce(accepted, may_defer=True)
+        deferred = self._produce(accepted, asked_level=0)
         return self._write_deferred(deferred) if deferred else None
 
     async def _write_in_budget(self, accepted: list[Batch]) -> None:
         accepted = await self._wait_for_budget(accepted)
-        if deferred := self._produce(accepted, may_defer=True):
+        if deferred := self._produce(accepted, asked_level=0):
             await self._write_deferred(deferred)
 
     async def _write_deferred(self, batches: list[Batch]) -> None:
         """The first needs a higher level or later metadata, and the others keep their order."""
-        refusal = None
-        try:
-            await reach_flows(self._broker)
-        except LogdError as error:
-            refusal = error
-        self._follow_rights()
-        accepted = await self._wait_for_budget([each for each in batches if self._passes(each)])
-        self._produce(accepted, refusal=refusal)
+        while batches:
+            level, refusal = self._lacking_level, None
+            try:
+                await reach_level(self._broker, level)
+            except LogdError as error:
+                refusal = error
+            self._follow_rights()
+            accepted = await self._wait_for_budget([each for each in batches if self._passes(each)])
+            # A batch behind the first may need a still higher level, and is deferred again.
+            batches = self._produce(accepted, asked_level=level, refusal=refusal)
 
     async def _wait_for_budget(self, accepted: list[Batch]) -> list[Batch]:
         """Put the batches on the account; returns those that still pass afterwards."""
@@ -278,23 +283,24 @@ class Writer:
             self._authorized[topic_id] = True
 
     def _produce(
-        self, batches: list[Batch], *, may_defer: bool = False, refusal: LogdError | None = None
+        self, batches: list[Batch], *, asked_level: int, refusal: LogdError | None = None
     ) -> list[Batch]:
         """As `_hand_over`, at once and behind the writes that wait for their pass."""
         closed = self._writes.flush()
-        return self._hand_over(batches, self._now_ns(), closed, may_defer, refusal)
+        return self._hand_over(batches, self._now_ns(), closed, asked_level, refusal)
 
     def _hand_over(
         self,
         batches: list[Batch],
         begun_ns: int,
         closed: LogdError | None,
-        may_defer: bool = False,
+        asked_level: int = METADATA_VERSION,
         refusal: LogdError | None = None,
     ) -> list[Batch]:
         """Hand batches over to the broker, unless it is `closed`; their bytes are on the account.
 
-        Returns those that are deferred, which are off it. `refusal`: why `reach_flows` has failed.
+        Returns those that are deferred, which are off it. A batch that lacks metadata is deferred
+        if it needs more than `asked_level`, for which `reach_level` has run or failed (`refusal`).
         """
         broker = self._broker
         if closed is not None:
@@ -322,7 +328,8 @@ class Writer:
                         transactional=batch.transactional,
                     )
             except MetadataLacksError as error:
-                if may_defer:
+                if error.level > asked_level:
+                    self._lacking_level = error.level
                     batch.records, index = records, batches.index(batch)
                     self._budget.release_each([len(each.records) for each in batches[index:]])
                     return batches[index:]

@@ -43,7 +43,8 @@ export class SharedQueue {
   readonly meta = new Map<string, string>();
   private readonly writers: Writer[] = [];
   private discards?: { places: Place[]; done: Deferred<number> };
-  private preparedId?: string;
+  /** For each action that has succeeded, the id of the topic at that time. */
+  private readonly prepared = new Map<string, string>();
   private turn = Math.floor(Math.random() * 2 ** 20);
 
   constructor(cluster: Cluster, name: string) {
@@ -80,12 +81,15 @@ export class SharedQueue {
     return this.writers[partition].append(units);
   }
 
-  /** Fails on a cluster that would take schedules and flows for plain jobs. */
-  async prepare(): Promise<void> {
+  /**
+   * Fails on a cluster that would take schedules and flows for plain jobs, or with
+   * `prepare_controls` on one that would ignore the headers and fields of level 15.
+   */
+  async prepare(action: "prepare" | "prepare_controls" = "prepare"): Promise<void> {
     await this.topic.ready();
-    if (this.preparedId === this.topic.id) return;
-    await this.topic.call(0, "Queue.Change", { action: "prepare" });
-    this.preparedId = this.topic.id;
+    if (this.prepared.get(action) === this.topic.id) return;
+    await this.topic.call(0, "Queue.Change", { action });
+    this.prepared.set(action, this.topic.id);
   }
 
   /** Returns how many of the jobs are changed. */

@@ -46,7 +46,8 @@ _PARTITIONS_AT_ONCE: Final = 16
 _PAGE_MAX: Final = 1_000
 _DISCARD_FAILED: Final = "discard_failed"
 #: The changes and states that a node before cluster level 12 does not know.
-_NEWER: Final = ("cancel", "reschedule", "unschedule", "prepare", "held", "scheduled", "children")
+_PREPARING: Final = ("prepare", "prepare_controls")
+_NEWER: Final = ("cancel", "reschedule", "unschedule", *_PREPARING, "held", "scheduled", "children")
 
 
 class QueueCalls:
@@ -177,9 +178,9 @@ class QueueCalls:
         count, resent = await self._change(partition, "unschedule", name=name)
         return bool(count) or resent
 
-    async def prepare(self, partition: int) -> None:
-        """Make sure that the cluster knows the records of schedules and flows."""
-        await self._change(partition, "prepare")
+    async def prepare(self, partition: int, *, controls: bool = False) -> None:
+        """Make sure that the cluster knows schedules and flows, or the headers of level 15."""
+        await self._change(partition, "prepare_controls" if controls else "prepare")
 
     async def cancel(self, partition: int, offset: int, topic_id: bytes | None = None) -> bool:
         """False if the job had ended. `topic_id`: the topic that `offset` belongs to."""
@@ -326,7 +327,7 @@ def _is_too_old(request: Any, error: LogdError) -> bool:
     field = "action" if isinstance(request, queue_pb2.ChangeQueueRequest) else "state"
     word = getattr(request, field, "")
     if isinstance(error, AuthError):
-        return word in ("prepare", _DISCARD_FAILED) and "may not ALTER" in error.message
+        return word in (*_PREPARING, _DISCARD_FAILED) and "may not ALTER" in error.message
     is_unknown = error.message.startswith(f"{field} is {word!r}")
     is_newer = word in _NEWER or word == _DISCARD_FAILED
     return is_newer and is_unknown and isinstance(error, InvalidRequestError)
@@ -337,6 +338,8 @@ def _too_old(request: Any, error: LogdError) -> LogdError:
     what = "events" if is_events else "schedules, flows, cancel and reschedule"
     if getattr(request, "action", "") == _DISCARD_FAILED:
         what = "discarding by condition"
+    elif getattr(request, "action", "") == "prepare_controls":
+        what = "these options of jobs or schedules"
     return LogdError(
         f"the node is too old for {what}",
         hint="upgrade every node of the cluster",

@@ -33,6 +33,7 @@ from logd.runtime.queues.roles import (
     check_schedules,
     forwarded_roles,
     has_many_schedules,
+    level_of,
     produced_roles,
 )
 from logd.runtime.queues.turns import TurnScheduler
@@ -238,7 +239,7 @@ class QueueCoordinator:
         elif admit is None:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")
         elif has_many_schedules(records):
-            admit({})
+            admit({}, level_of(records))
             return check_schedules(records, options, place, self._context.clock.wall_ms)
         else:
             options.roles = produced_roles(records, place, admit)

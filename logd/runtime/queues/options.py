@@ -19,8 +19,11 @@ from logd.queues.arrivals import Options, used
 
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
-#: A record with one of these headers may have a role.
-_MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every")
+#: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
+_CONTROLS: Final = ("amends",)
+CONTROL_HEADERS: Final = frozenset(f"logd-{name}" for name in _CONTROLS)
+#: A record with one of these headers may have a role, or need a level.
+_MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every", *_CONTROLS)
 _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
 _OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|%s)" % "|".join(_MARKS).encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")

@@ -9,13 +9,13 @@ from typing import Final, NamedTuple
 from logd_wire import Buffer, iter_records
 from logd_wire.errors import InvalidRecordError
 
-from logd.metadata.records import FLOWS_VERSION
+from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Declaration, Options, Outbound, Role
 from logd.runtime.queues import flows
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import FLOW_HEADERS, Place
-from logd.runtime.queues.options import options_of
+from logd.runtime.queues.options import CONTROL_HEADERS, options_of
 from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of, with_first_tick
 from logd.runtime.records.large_level import size_of
 
@@ -35,8 +35,9 @@ class Demand(NamedTuple):
     record_bytes: int = 0
 
 
-#: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues.
-Admit = Callable[[Mapping[str, Demand]], None]
+#: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues,
+#: and which needs this cluster level.
+Admit = Callable[[Mapping[str, Demand], int], None]
 
 
 def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]:
@@ -51,9 +52,15 @@ def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]
         most = demands.get(queue, Demand())
         size = size_of(fields.record)
         demands[queue] = Demand(max(most.partition, partition), max(most.record_bytes, size))
-    if roles:
-        admit(demands)
+    if (level := level_of(batch)) > FLOWS_VERSION or roles:
+        admit(demands, level)
     return roles
+
+
+def level_of(batch: Buffer) -> int:
+    """The cluster level that a batch with roles or control headers needs."""
+    names = (name for record in iter_records(batch) for name, _ in record.headers)
+    return FLOWS_VERSION if CONTROL_HEADERS.isdisjoint(names) else CONTROLS_VERSION
 
 
 def _check_produced(fields: Fields) -> None:

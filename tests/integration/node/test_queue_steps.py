@@ -120,7 +120,7 @@ async def test_cron_lines_are_searched_in_steps_and_later_batches_keep_their_pla
 
     def produce(records):
         where = raw.topic.topic_id, 0, batch_of(records)
-        return raw.node.broker.produce(*where, leader_epoch=-1, acks=-1, admit=lambda _: None)
+        return raw.node.broker.produce(*where, leader_epoch=-1, acks=-1, admit=lambda *_: None)
 
     def searches():
         return sum(schedules._cron_tick.cache_info()[:2])

@@ -110,7 +110,7 @@ def test_a_malformed_batch_is_refused_before_it_is_admitted(text):
 def test_a_batch_may_mix_flows_schedules_and_plain_jobs():
     demands = {}
     records = [record(), ROOT, X, Y, schedule(every=1_000), *chain(100), record()]
-    roles = produced_roles(batch_of(records), PLACE, demands.update)
+    roles = produced_roles(batch_of(records), PLACE, lambda asked, _: demands.update(asked))
     assert list(roles) == list(range(1, 105))
     assert {name: each.partition for name, each in demands.items()} == {"q": 0, "other": 1}
 
