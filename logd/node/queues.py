@@ -216,6 +216,8 @@ class QueueService:
         check_range("limit", limit, 0, PAGE_JOBS_MAX)
         if state == "unreported":
             return await inspection.unreported(limit or PAGE_JOBS), ()
+        if state == "stranded":
+            return await inspection.stranded_chains(limit or PAGE_JOBS), ()
         check_range("skip", skip, 0, INT64_MAX)
         which = JobState(_one_of("state", state, (JobState.LEASED, *_UNLEASED, JobState.SCHEDULED)))
         if which is JobState.SCHEDULED and schedule:
@@ -325,7 +327,7 @@ class QueueService:
             case "throttle":
                 queue.throttle(delay_ms, wall_ms)
             case "unschedule":
-                count = queue.unschedule(schedule)
+                count = queue.unschedule(schedule, wall_ms)
             case "pause" | "resume":
                 queue.pause(paused=action == "pause")
             case _:

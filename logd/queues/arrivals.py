@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
 from logd.queues import steps
+from logd.queues.chains import Link, LinkedJob, delayed_job
 from logd.queues.state import State
 from logd.queues.steps import Arrived, Member, Outcome, Step
 
@@ -45,7 +46,7 @@ class ChildReport(NamedTuple):
 
 #: What a record is, unless it is a plain job. A `Member` has no offset yet, and the flow of a root
 #: lacks the root's offset, which is added to it.
-Role = Declaration | Member | Outbound | ChildReport
+Role = Declaration | Link | LinkedJob | Member | Outbound | ChildReport
 
 
 @dataclass(slots=True, eq=False)
@@ -108,6 +109,12 @@ class _Batch(NamedTuple):
                 yield from self._jobs(run[0], run[-1] + 1, roles)
             elif kind is Declaration:
                 yield from self._declared(_of(Declaration, found))
+            elif kind is Link:
+                links = _of(Link, found).items()
+                yield from filter(None, (link.step(self.state, at) for at, link in links))
+            elif kind is LinkedJob:
+                if all(job.arrives(self.state, at) for at, job in _of(LinkedJob, found).items()):
+                    yield from self._jobs(run[0], run[-1] + 1, {})
             elif kind is Outbound:
                 yield from self._staged(_of(Outbound, found))
             else:
@@ -142,7 +149,10 @@ class _Batch(NamedTuple):
         for offset, (name, digest, tick_after) in found.items():
             before = schedules.by_offset.get(schedules.names.get(name, -1))
             since_ms = self.at_ms + schedules.calendar_offset_ms
-            if before:
+            if delayed := delayed_job(self.state, schedules.names.get(name, -1)):
+                yield steps.Discarded(self.at_ms, delayed)
+            # A chain's job that is due has been added, so its tick is not lost.
+            if before and (delayed or not before.is_chain):
                 # A replacement loses no tick that is due, and repeats none. A new leader may find
                 # a record that is older than the last tick, or have a clock that is behind.
                 due_ms = before.next_ms - 1 if before.next_ms else since_ms

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from itertools import chain
 
 from logd.model.work import JobProgress
-from logd.queues import steps
+from logd.queues import chains, steps
 from logd.queues.decisions import Decisions, cancellations
 from logd.queues.steps import UNCHANGED, JobState
 
@@ -26,9 +26,12 @@ class Changes(Decisions):
         """A queue that parents name does not exist."""
         self._do(steps.Orphaned(wall_ms, queue_id))
 
-    def unschedule(self, name: bytes) -> int:
+    def unschedule(self, name: bytes, wall_ms: int = 0) -> int:
+        """The delayed job of a chain goes with it, at the time `wall_ms`."""
         offset = self.state.schedules.names.get(name)
         if offset is not None:
+            if delayed := chains.delayed_job(self.state, offset):
+                self._do(steps.Discarded(wall_ms, delayed))
             self._do(steps.Unscheduled(offset))
         return int(offset is not None)
 

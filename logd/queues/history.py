@@ -17,7 +17,7 @@ EVENTS_MAX: Final = 200
 def ended_in(turn: Turn) -> Iterator[int]:
     """The jobs that a turn ends by name."""
     for step in turn.steps:
-        if isinstance(step, steps.Settled | steps.Discarded):
+        if isinstance(step, steps.Settled | steps.Discarded | steps.Chained):
             yield from step.offsets
         elif isinstance(step, steps.Failed):
             yield from (job.offset for job in step.jobs)

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.records import WireRecord
 
+from logd.queues import chains
 from logd.queues.queue import Queue
 from logd.queues.state import State
 from logd.queues.steps import JobState
@@ -111,13 +112,19 @@ def _described(state: State, which: JobState, offset: int, due_ms: int) -> JobDe
         job.ended_ms = state.ended(which).ending(offset).at_ms
     elif which is JobState.SCHEDULED:
         schedule = state.schedules.by_offset[offset]
-        job.due_ms, job.ticks = schedule.next_ms, schedule.ticks
+        job.due_ms = 0 if chains.is_stranded(state, offset) else schedule.next_ms
+        job.ticks = schedule.ticks
     return job
 
 
 def schedule_named(state: State, name: bytes) -> JobDescription | None:
     offset = state.schedules.names.get(name)
     return None if offset is None else _described(state, JobState.SCHEDULED, offset, 0)
+
+
+def stranded_chains(state: State, limit: int) -> list[JobDescription]:
+    offsets = islice(chains.stranded(state), limit)
+    return [_described(state, JobState.SCHEDULED, offset, 0) for offset in offsets]
 
 
 def page(

@@ -28,7 +28,7 @@ from logd.model.work import (
     WorkRequest,
     reports_to_log,
 )
-from logd.queues import steps
+from logd.queues import chains, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
@@ -284,11 +284,15 @@ class Queue(Changes):
             case _:
                 return len(state.ended(which))
 
+    def droppable(self, which: JobState) -> int:
+        """How many jobs a purge of this state removes."""
+        return self.count(which) - len(chains.spared(self.state, which))
+
     def drop(self, which: JobState, at_most: int) -> int:
         """Remove the first jobs of a state other than leased, up to `BULK_MAX`."""
         if which is JobState.FAILED and self.state.move:
             return 0
-        size = min(at_most, self.count(which), BULK_MAX)
+        size = min(at_most, self.droppable(which), BULK_MAX)
         if size:
             self._do(steps.Dropped(which, size))
         return size

@@ -8,6 +8,8 @@ from typing import Final
 
 _SET_BACK_MS: Final = 1_000
 _LEADERS_APART_MS: Final = 3_600_000
+#: The digest of a chain. That of a declaration is never negative.
+CHAIN: Final = -1
 
 
 @dataclass(slots=True)
@@ -22,6 +24,11 @@ class Schedule:
     ticks: int = 0
     #: The latest tick with a job, also of the schedules that it has replaced; 0: none.
     last_ms: int = 0
+
+    @property
+    def is_chain(self) -> bool:
+        """Whether clients add its jobs, so that it never ticks; see `logd.queues.chains`."""
+        return self.digest == CHAIN
 
 
 class Schedules:
@@ -44,7 +51,7 @@ class Schedules:
 
     def follow_calendar(self, offset_ms: int) -> None:
         if offset_ms < self.calendar_offset_ms - _SET_BACK_MS:
-            self.doubted = list(self.by_offset)
+            self.doubted = [at for at, each in self.by_offset.items() if not each.is_chain]
         self.calendar_offset_ms = offset_ms
 
     def doubt_future_ticks(self, wall_ms: int) -> None:
@@ -55,7 +62,7 @@ class Schedules:
     def add(self, offset: int, schedule: Schedule) -> None:
         if schedule.name in self.names:
             before = self.names[schedule.name]
-            schedule.last_ms = self.by_offset[before].last_ms
+            schedule.last_ms = 0 if schedule.is_chain else self.by_offset[before].last_ms
             self.remove(before)
         self.by_offset[offset], self.names[schedule.name] = schedule, offset
         self.set_next(offset, schedule.next_ms)
@@ -64,9 +71,14 @@ class Schedules:
         del self.names[self.by_offset.pop(offset).name]
         self.suspended.discard(offset)
 
+    def pending_job(self, offset: int) -> int | None:
+        """The offset of the latest job of the chain at this offset, unless the chain has ended."""
+        found = self.by_offset.get(offset)
+        return offset + 1 if found and found.is_chain and found.next_ms else None
+
     def set_next(self, offset: int, next_ms: int) -> None:
         self.by_offset[offset].next_ms = next_ms
-        if next_ms:
+        if next_ms and not self.by_offset[offset].is_chain:
             heappush(self._heap, (next_ms, offset))
         if len(self._heap) > 2 * len(self.by_offset):
             self._heap = list(filter(self._holds, self._heap))

@@ -19,14 +19,14 @@ from itertools import compress, islice
 from typing import Any, Final
 
 from logd.model.machines import InconsistentLogError
-from logd.queues import steps
+from logd.queues import chains, steps
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import DUPLICATE, Forwards, Owed
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.rate import START_MS
-from logd.queues.schedules import Schedule, Schedules
+from logd.queues.schedules import CHAIN, Schedule, Schedules
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
 from logd.queues.timers import Timers
 from logd.queues.totals import Totals
@@ -208,6 +208,12 @@ class State:
             self._note_duplicates([step.offset], [step.offset - before])
         else:
             self.schedules.add(step.offset, Schedule(step.name, step.digest, step.next_ms))
+
+    def _chained(self, step: steps.Chained) -> None:
+        self._see(step.offset, 1)
+        if step.offsets:
+            self._discarded(steps.Discarded(0, step.offsets))
+        self.schedules.add(step.offset, Schedule(step.name, CHAIN, step.next_ms, step.ticks))
 
     def _ticked(self, step: steps.Ticked) -> None:
         self.work += 5 * len(step.ticks)
@@ -409,11 +415,11 @@ class State:
     def _dropped(self, step: steps.Dropped) -> None:
         if step.state is JobState.WAITING:
             self.waiting.unpark_all()
-            offsets = self.waiting.first(step.size)
+            offsets = chains.first_waiting(self, step.size)
             self.waiting.remove(offsets)
             self.waiting.end(offsets)
         elif step.state is JobState.DELAYED:
-            offsets = self.timers.pop(step.size)
+            offsets = chains.take_delayed(self, step.size)
             self.waiting.end(offsets)
         elif step.state is JobState.HELD:
             offsets = self.flows.release(list(islice(self.flows.held, step.size)))
@@ -472,6 +478,7 @@ _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {
     steps.Cancelled: State._cancelled,
     steps.Rescheduled: State._rescheduled,
     steps.Declared: State._declared,
+    steps.Chained: State._chained,
     steps.Unscheduled: lambda state, step: state.schedules.remove(step.offset),
     steps.Ticked: State._ticked,
     steps.Staged: State._staged,

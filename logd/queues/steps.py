@@ -222,6 +222,16 @@ class Declared(NamedTuple):
     next_ms: int
 
 
+class Chained(NamedTuple):
+    """The step by which a record becomes the chain of its name. The jobs in `offsets` are gone."""
+
+    offset: int
+    name: bytes
+    next_ms: int
+    ticks: int
+    offsets: tuple[int, ...]
+
+
 class Unscheduled(NamedTuple):
     """The step that removes a schedule."""
 
@@ -312,6 +322,7 @@ Step = (
     | Cancelled
     | Rescheduled
     | Declared
+    | Chained
     | Unscheduled
     | Ticked
     | Staged
@@ -362,6 +373,7 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Failed: lambda step: sum([90 + 4 * (len(job.error) + len(job.traceback)) for job in step.jobs]),
     Progressed: lambda step: sum([20 + len(job.value) for job in step.jobs]),
     Declared: lambda step: len(step.name),
+    Chained: lambda step: len(step.name),
     Ticked: lambda step: 32 * len(step.ticks),
     Staged: lambda step: 4 * len(step.policies) + sum(map(len, step.policies)),
     Reported: lambda step: sum([48 + 4 * len(report.error) for report in step.reports]),

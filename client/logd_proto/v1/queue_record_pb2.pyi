@@ -20,7 +20,7 @@ class QueueTurn(_message.Message):
     def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ...) -> None: ...
 
 class QueueStep(_message.Message):
-    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded")
+    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded")
     class Member(_message.Message):
         __slots__ = ("offset", "flow", "is_child", "policies", "places", "queues")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -223,6 +223,19 @@ class QueueStep(_message.Message):
         digest: int
         next_ms: int
         def __init__(self, offset: _Optional[int] = ..., name: _Optional[bytes] = ..., digest: _Optional[int] = ..., next_ms: _Optional[int] = ...) -> None: ...
+    class Chained(_message.Message):
+        __slots__ = ("offset", "name", "next_ms", "ticks", "offsets")
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        NEXT_MS_FIELD_NUMBER: _ClassVar[int]
+        TICKS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        offset: int
+        name: bytes
+        next_ms: int
+        ticks: int
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, offset: _Optional[int] = ..., name: _Optional[bytes] = ..., next_ms: _Optional[int] = ..., ticks: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
     class Unscheduled(_message.Message):
         __slots__ = ("offset",)
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -320,6 +333,7 @@ class QueueStep(_message.Message):
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
     RESCHEDULED_FIELD_NUMBER: _ClassVar[int]
     DECLARED_FIELD_NUMBER: _ClassVar[int]
+    CHAINED_FIELD_NUMBER: _ClassVar[int]
     UNSCHEDULED_FIELD_NUMBER: _ClassVar[int]
     TICKED_FIELD_NUMBER: _ClassVar[int]
     STAGED_FIELD_NUMBER: _ClassVar[int]
@@ -345,6 +359,7 @@ class QueueStep(_message.Message):
     cancelled: QueueStep.Cancelled
     rescheduled: QueueStep.Rescheduled
     declared: QueueStep.Declared
+    chained: QueueStep.Chained
     unscheduled: QueueStep.Unscheduled
     ticked: QueueStep.Ticked
     staged: QueueStep.Staged
@@ -352,7 +367,7 @@ class QueueStep(_message.Message):
     orphaned: QueueStep.Orphaned
     forwarding: QueueStep.Forwarding
     forwarded: QueueStep.Forwarded
-    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ...) -> None: ...
+    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ...) -> None: ...
 
 class QueueCheckpointPart(_message.Message):
     __slots__ = ("last", "names", "pieces")

@@ -323,7 +323,7 @@ class Dispatcher:
 
     async def purge(self, which: JobState) -> int:
         """Remove as many jobs as the state has at this moment, turn by turn."""
-        count = left = self.queue.count(which)
+        count = left = self.queue.droppable(which)
         steps = 0
         while dropped := self.queue.drop(which, left):
             left, steps = left - dropped, steps + 1

@@ -83,6 +83,9 @@ class Inspection:
         found = listing.schedule_named(self._state, name)
         return await self._completed([found] if found else [], records=True)
 
+    async def stranded_chains(self, limit: int) -> list[JobDescription]:
+        return await self._completed(listing.stranded_chains(self._state, limit), records=True)
+
     async def children(self, offset: int, start: int, limit: int) -> tuple[list[JobChild], int]:
         """A page of a job's children, and where the next begins; 0 after the last."""
         parent = self._state.flows.parents.get(offset)

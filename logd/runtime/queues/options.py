@@ -20,7 +20,10 @@ from logd.queues.arrivals import Options, used
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
 #: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
-_CONTROLS: Final = ("amends",)
+_CONTROLS: Final = (
+    "ticks",
+    "amends",
+)
 CONTROL_HEADERS: Final = frozenset(f"logd-{name}" for name in _CONTROLS)
 #: A record with one of these headers may have a role, or need a level.
 _MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every", *_CONTROLS)

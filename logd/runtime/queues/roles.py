@@ -12,7 +12,7 @@ from logd_wire.errors import InvalidRecordError
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Declaration, Options, Outbound, Role
-from logd.runtime.queues import flows
+from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import FLOW_HEADERS, Place
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
@@ -128,6 +128,9 @@ def _fields(batch: Buffer) -> list[Fields]:
 
 def _roles(records: list[Fields], place: Place) -> Iterator[tuple[int, Role]]:
     start = 0
+    if records and chains.is_link(records[0]):
+        yield from enumerate(chains.roles_of_chain(records))
+        return
     while start < len(records):
         first, end = records[start], start + 1
         if "logd-children" in first and "logd-from" not in first:
@@ -150,6 +153,8 @@ def _check_flow(records: list[Fields]) -> None:
 
 
 def _single(fields: Fields, place: Place) -> Role | None:
+    if chains.is_link(fields):
+        raise fields.refusal("is a chain among other records", "send it in a batch with its job")
     kind = fields.word("logd-kind", _KINDS)
     if kind == "report":
         return flows.role_of_report(fields)
