@@ -50,13 +50,19 @@ def long_functions(source: Source) -> dict[str, int]:
     }
 
 
-def _length(node: Function) -> int:
+def _length(node: ast.stmt) -> int:
     return (node.end_lineno or node.lineno) - node.lineno + 1
 
 
 def long_file(source: Source) -> dict[str, int]:
-    """Return path -> lines, when over the limit."""
-    count = len(source.lines)
+    """Return path -> lines, when over the limit. Comments and docstrings do not count."""
+    if len(source.lines) <= FILE_LINES_MAX:
+        return {}
+    prose = {at for at, line in enumerate(source.lines, 1) if line.lstrip().startswith("#")}
+    for node in statements(source.tree):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            prose.update(range(node.lineno, node.lineno + _length(node)))
+    count = len(source.lines) - len(prose)
     return {source.path: count} if count > FILE_LINES_MAX else {}
 
 

@@ -64,6 +64,10 @@ def test_a_long_file_is_seen() -> None:
     assert shape.long_file(_of("a = 1\n" * 501)) == {"logd/x.py": 501}
 
 
+def test_an_explanation_does_not_lengthen_a_file() -> None:
+    assert shape.long_file(_of('"""Why.\n\nAnd how.\n"""\n' + "# Because.\na = 1\n" * 500)) == {}
+
+
 @pytest.mark.parametrize(
     ("measured", "allowed", "said"),
     [
