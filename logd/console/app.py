@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 import os
+import re
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
+from dataclasses import replace
 from typing import Final
+from urllib.parse import urlencode
 
 from logd_wire.errors import ConfigError, LogdError
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import PlainTextResponse, RedirectResponse, Response
+from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from logd.console import guard, paths
@@ -20,11 +24,14 @@ from logd.console.problems import Problem, problem_of
 from logd.console.rendering import static_files
 from logd.console.routes import ROUTES
 from logd.console.sessions import Sessions
-from logd.console.streaming import Update
+from logd.console.streaming import POLL_HEADER, Update
 from logd.console.visit import Route, Site, Visit
 
 _log = logging.getLogger("logd.console")
 _PAGE_TIMEOUT_S: Final = 20
+#: An EventSource cannot set headers, so the script sends these in the query.
+_HEADERS_IN_QUERY: Final = {"last_event_id": "last-event-id", "poll": POLL_HEADER}
+_FORWARDED_PREFIX: Final = re.compile(r"(?:/(?!\.+(?:/|$))[\w.~-]+)+", re.ASCII)
 
 
 def create_app(
@@ -40,7 +47,7 @@ def create_app(
     """The console of a cluster, by default that of LOGD_BOOTSTRAP. It connects at its first page.
 
     `hosts` are the names under which it answers, beside those of loopback. `prefix` is the path
-    that it is served under, if the server or the mount does not say so in `root_path`.
+    that it is served under, if neither `root_path` nor a proxy's X-Forwarded-Prefix says so.
     `require_login` asks for a login even if the cluster does not. `ssl_cafile` and
     `security_protocol` are the client's. No login or certificate is taken from the environment.
 
@@ -99,7 +106,7 @@ class Console:
         await self.site.sessions.close()
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        visit = Visit(self.site, Request(_with_cursor(scope), receive))
+        visit = Visit(self.site, Request(_with_prefix(_with_headers(scope)), receive))
         try:
             response = await _answer(visit)
         except ClientDisconnect:
@@ -110,12 +117,22 @@ class Console:
             await _guarded(_error_page(visit, busy))(scope, receive, send)
 
 
-def _with_cursor(scope: Scope) -> Scope:
-    """A new EventSource cannot set Last-Event-ID, so the script sends it in the query."""
-    cursor = Request(scope).query_params.get("last_event_id")
-    if cursor is None:
+def _with_headers(scope: Scope) -> Scope:
+    """Move the script's fields into headers. In the query they would end up in the page's links."""
+    query = Request(scope).query_params
+    moved = [(to.encode(), query[n].encode()) for n, to in _HEADERS_IN_QUERY.items() if n in query]
+    if not moved:
         return scope
-    return {**scope, "headers": [*scope["headers"], (b"last-event-id", cursor.encode())]}
+    rest = urlencode([each for each in query.multi_items() if each[0] not in _HEADERS_IN_QUERY])
+    return {**scope, "query_string": rest.encode(), "headers": [*scope["headers"], *moved]}
+
+
+def _with_prefix(scope: Scope) -> Scope:
+    """Take the path that a proxy has removed, unless the server or a mount names one."""
+    removed = Request(scope).headers.get("x-forwarded-prefix", "").rstrip("/")
+    if scope.get("root_path") or not _FORWARDED_PREFIX.fullmatch(removed):
+        return scope
+    return {**scope, "root_path": removed}
 
 
 def _guarded(response: Response) -> Response:
@@ -179,7 +196,8 @@ async def _handle(visit: Visit) -> Response:
     route = _route(visit)
     if changing:
         visit.form = await guard.read_form(visit.request)
-        guard.check_token(visit.form.get("token", ""), visit.cookie)
+        sent_cookie = visit.cookie_name in visit.request.cookies
+        guard.check_token(visit.form.get("token", ""), visit.cookie, sent_cookie=sent_cookie)
     if visit.session is not None and not visit.wants_events:
         visit.session.used_s = visit.site.sessions.clock()
     if route.public:
@@ -215,31 +233,58 @@ async def _admit_reader(visit: Visit, route: Route) -> None:
 
 async def _follow(visit: Visit, route: Route) -> AsyncGenerator[Update, None]:
     """The page whenever it has changed. A slow page waits longer between two looks."""
-    last, took_s = None, 0.0
+    last = visit.request.headers.get("last-event-id") if visit.is_poll else None
+    wait_s = 0.0 if last else 0.5
     while True:
-        await asyncio.sleep(max(route.live_s, min(took_s, 2 * route.live_s)) if last else 0.5)
-        began_s = time.monotonic()
+        await asyncio.sleep(wait_s)
+        began_s, wait_s = time.monotonic(), route.live_s
         try:
             update = Update("page", html=bytes((await _page(visit, route)).body).decode())
-            took_s = time.monotonic() - began_s
+            wait_s = max(wait_s, min(time.monotonic() - began_s, 2 * wait_s))
         except (LogdError, Problem) as error:
             problem = problem_of(error, reading=True)
             if problem.status == 401:
                 yield Update("reload")
                 return
             update = visit.banner(problem)
-        if update != last:
-            yield update
-        last = update
+        digest = hashlib.sha256(update.encode()).hexdigest()[:16]
+        # The script takes a poll without a problem for the end of that problem.
+        if digest != last or (visit.is_poll and update.op == "problem"):
+            yield replace(update, cursor=digest)
+        last = digest
+        if visit.is_poll:
+            yield Update("again", wait_s=wait_s)
+
+
+async def _failed_poll(visit: Visit, problem: Problem) -> AsyncGenerator[Update, None]:
+    yield Update("reload") if problem.status == 401 else visit.banner(problem)
+    if problem.status == 503:
+        yield Update("again", wait_s=2)
+
+
+def _to_login(visit: Visit, problem: Problem) -> Response:
+    """Lead to the login. A script that does not follow must not take this for an empty result."""
+    wanted = visit.here() if visit.here() != visit.url() else None
+    location = visit.url("login", next=wanted)
+    return PlainTextResponse(f"{problem.message} See {location}\n", 303, {"location": location})
+
+
+def _is_export(visit: Visit) -> bool:
+    """Whether a program asks for records. It would save the page of the login as its result."""
+    is_data = len(visit.segments) > 2 and visit.segments[-1] in ("download", "value", "tail")
+    is_browser = "text/html" in visit.request.headers.get("accept", "")
+    return not is_browser and (is_data or bool(visit.text("search")))
 
 
 def _error_page(visit: Visit, problem: Problem) -> Response:
     reading = visit.request.method in ("GET", "HEAD")
+    if visit.is_poll and reading and problem.status != 429:
+        return visit.events(_failed_poll(visit, problem))
     if problem.status == 401:
-        if reading and not visit.wants_events:
-            wanted = visit.here() if visit.here() != visit.url() else None
-            return RedirectResponse(visit.url("login", next=wanted), 303)
-        problem = Problem(403, problem.message, hint="Nothing was changed.")
+        if reading and not (visit.wants_events or _is_export(visit)):
+            return _to_login(visit, problem)
+        hint = "A script posts to `/login`, and sends the cookie that it gets."
+        problem = Problem(403, problem.message, hint=hint if reading else "Nothing was changed.")
     visit.live = False
     response = visit.page("error.html", status=problem.status, problem=problem, reading=reading)
     if problem.status == 405:

@@ -9,31 +9,10 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
+from logd.reports.spellings import text as text  # noqa: PLC0414  (it is one of the filters)
 from logd.reports.times import format_bytes, format_duration, format_time
 
 NOTHING: Final = "\N{EN DASH}"
-#: Not printable to Python, but part of ordinary text.
-_KEPT: Final = frozenset("\n\t\N{NO-BREAK SPACE}\N{IDEOGRAPHIC SPACE}\u200c\u200d\u202f")
-_UNUSUAL: Final = re.compile(r"[^ -~\n\t]+")
-
-
-def _escaped(found: re.Match[str]) -> str:
-    run = found[0]
-    if run.isprintable():
-        return run
-    return "".join(each if each.isprintable() or each in _KEPT else _escape(each) for each in run)
-
-
-def _escape(character: str) -> str:
-    if "\udc80" <= character <= "\udcff":
-        return f"\\x{ord(character) - 0xDC00:02x}"
-    return ascii(character)[1:-1]
-
-
-def text(value: str | bytes) -> str:
-    """`value` with control characters and invalid UTF-8 as escapes. Lines and tabs stay."""
-    decoded = value.decode(errors="backslashreplace") if isinstance(value, bytes) else value
-    return decoded if decoded.isprintable() else _UNUSUAL.sub(_escaped, decoded)
 
 
 def clip(value: str | bytes, length: int = 120) -> str:

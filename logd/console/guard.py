@@ -57,9 +57,19 @@ def check_origin(request: Request) -> None:
     # A proxy may have ended TLS, so https is this origin in any case.
     schemes = {"https", request.scope.get("scheme", "http")}
     own = {f"{scheme}://{headers['host']}".lower() for scheme in schemes}
-    foreign = source is not None and "/".join(source.lower().split("/")[:3]) not in own
-    if foreign or headers.get("sec-fetch-site", "none") not in ("same-origin", "none"):
+    origin = "/".join((source or "").lower().split("/")[:3])
+    foreign = source is not None and origin not in own
+    if headers.get("sec-fetch-site", "none") not in ("same-origin", "none"):
         raise Problem(403, "This form comes from another origin.", hint="Nothing was changed.")
+    if foreign:
+        raise Problem(
+            403,
+            f"This form comes from another origin: `{origin[:200]}`, while its Host header is "
+            f"`{headers['host']}`.",
+            hint="Nothing was changed. A proxy must pass the browser's Host on with its port, as "
+            "nginx does with `proxy_set_header Host $http_host`, and keep its Origin. Name that "
+            "host with `logd console --allow-host NAME`.",
+        )
 
 
 def token_of(cookie: str) -> str:
@@ -67,15 +77,19 @@ def token_of(cookie: str) -> str:
     return hashlib.sha256(f"form {cookie}".encode()).hexdigest()
 
 
-def check_token(token: str, cookie: str) -> None:
+def check_token(token: str, cookie: str, *, sent_cookie: bool) -> None:
     """Refuse a form that was not made for this browser."""
     if not hmac.compare_digest(token.encode(), token_of(cookie).encode()):
-        raise Problem(
-            403,
-            "This form has no valid token.",
-            hint="Load its page again. A script sends that page's cookie, and its field `token` in "
-            "a URL-encoded form.",
+        hint = (
+            "Load its page again. A script sends that page's cookie, and its field `token` in a "
+            "URL-encoded form."
         )
+        if not sent_cookie:
+            hint += (
+                " No cookie has arrived: a proxy must pass cookies on, and if it serves the console"
+                " under a path, give that with `logd console --prefix PATH`."
+            )
+        raise Problem(403, "This form has no valid token.", hint=hint)
 
 
 def parse_form(text: str) -> list[tuple[str, str]]:

@@ -39,7 +39,7 @@ def environment() -> jinja2.Environment:
     )
     for name in ("ago", "clip", "duration", "number", "prose", "rate", "size", "text", "time"):
         made.filters[name] = getattr(formats, name)
-    made.filters["shown"] = values.shown
+    made.filters.update(shown=values.shown, raw=values.raw)
     made.globals.update(command=command, command_on=command_on)
     made.globals.update(chart=charts.chart, sparkline=charts.sparkline)
     made.globals["static_version"] = _static_version()

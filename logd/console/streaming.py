@@ -23,24 +23,28 @@ LIFETIME_S: Final = 3_600.0
 _CHECK_S: Final = 0.5
 _KEEP_ALIVE_S: Final = 15.0
 EVENTS: Final = "text/event-stream"
+POLL_HEADER: Final = "logd-poll"
 
 
 @dataclass(frozen=True, slots=True)
 class Update:
     """A change to the element of a page whose id is `target`.
 
-    A section's `op` is prepend. A browser that connects again sends the last `cursor` as the
-    header Last-Event-ID. The console's own ops are page, problem, reload and end.
+    A section's `op` is prepend or replace. A browser that connects again sends the last `cursor` as
+    the header Last-Event-ID. The console's own ops are page, problem, reload and end. The op again
+    ends the answer to a poll, and has the next one follow after `wait_s`.
     """
 
     op: str
     target: str = ""
     html: str = ""
     cursor: str = ""
+    wait_s: float = 0
 
     def encode(self) -> bytes:
         """The event. JSON has no line breaks, so no text can begin another."""
-        data = json.dumps({"op": self.op, "target": self.target, "html": self.html})
+        fields = {"op": self.op, "target": self.target, "html": self.html}
+        data = json.dumps({**fields, "wait_s": self.wait_s} if self.wait_s else fields)
         name = f"id: {self.cursor}\n" if self.cursor and self.cursor.isprintable() else ""
         return f"{name}data: {data}\n\n".encode()
 

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass
 from typing import Final
 
 from markupsafe import Markup, escape
 
-from logd.console.formats import clip, text
-from logd.reports import exact_json
+from logd.console.formats import clip
+from logd.reports.spellings import HEX_BYTES_MAX, hex_rows, stored, text, unescaped
 
 SHOWN_BYTES_MAX: Final = 16 * 1024
-_HEX_BYTES_MAX: Final = 1024
+RAW_BYTES_MAX: Final = 256 * 1024
+#: Indenting grows with the square of the depth.
+_DEPTH_MAX: Final = 32
 _COLOURED_MAX: Final = 4 * 1024
 _LINE: Final = 100
 _TOKEN: Final = re.compile(r'("(?:[^"\\]|\\.)*"?)(:)?|([-\w.+]+)')
+_JSON_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[][{},:]|[-\w.+]+')
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 
 
@@ -30,15 +34,15 @@ class Shown:
     clipped_size: int = 0
 
 
+def raw(value: object) -> Shown:
+    """A value as text, with its own white space and escapes."""
+    data = stored(value)
+    return Shown("text", "", text(data[:RAW_BYTES_MAX]), len(data) * (len(data) > RAW_BYTES_MAX))
+
+
 def shown(value: object) -> Shown:
-    """Bytes and text are shown as what they hold, and anything else as JSON."""
-    if isinstance(value, str):
-        value = value.encode(errors="backslashreplace")
-    if not isinstance(value, bytes):
-        try:
-            value = exact_json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
-        except (TypeError, ValueError, RecursionError):
-            value = repr(value).encode(errors="backslashreplace")
+    """A value as what it holds."""
+    value = stored(value)
     if len(value) <= SHOWN_BYTES_MAX and (found := _json(value)):
         return found
     start = value[:SHOWN_BYTES_MAX]
@@ -64,25 +68,34 @@ def _json(value: bytes) -> Shown | None:
     if value.lstrip()[:1] not in (b"{", b"["):
         return None
     try:
-        parsed = exact_json.loads(value.decode())
-        # Indenting grows with the square of the depth.
-        if value.count(b"[") + value.count(b"{") > 64 and _deeper_than(parsed, 32):
-            return None
-        full = exact_json.dumps(parsed, ensure_ascii=False, indent=2)
+        json.loads(value.decode(), parse_int=str)
+        full = _indented(unescaped(value).decode())
     except (ValueError, RecursionError):
         return None
     line = clip(re.sub(r"(,?)\n *", lambda found: ", " if found[1] else "", full), _LINE)
-    if not parsed:
+    if "\n" not in full:
         return Shown("json", line)
     body = text(full)
     return Shown("json", _coloured(line), _coloured(body) if len(body) <= _COLOURED_MAX else body)
 
 
-def _deeper_than(value: object, depth: int) -> bool:
-    if not isinstance(value, dict | list):
-        return False
-    inner = value.values() if isinstance(value, dict) else value
-    return depth == 0 or any(_deeper_than(each, depth - 1) for each in inner)
+def _indented(source: str) -> str:
+    """Valid JSON with other white space. A parser would drop repeated keys and respell numbers."""
+    parts, depth = [], 0
+    for token in _JSON_TOKEN.findall(source):
+        if token in ("{", "[", ","):
+            depth += token != ","
+            if depth > _DEPTH_MAX:
+                raise ValueError("too deep to indent")
+            parts.append(f"{token}\n{'  ' * depth}")
+        elif token in ("}", "]"):
+            depth -= 1
+            parts.append(f"\n{'  ' * depth}{token}")
+        elif token[0] in "{[":
+            parts.append(token[0] + token[-1])
+        else:
+            parts.append(": " if token == ":" else token)
+    return "".join(parts)
 
 
 def _coloured(source: str) -> Markup:
@@ -96,10 +109,5 @@ def _coloured(source: str) -> Markup:
 
 
 def _binary(value: bytes) -> Shown:
-    rows = []
-    for start in range(0, min(len(value), _HEX_BYTES_MAX), 16):
-        row = value[start : start + 16]
-        letters = "".join(chr(byte) if 32 <= byte < 127 else "." for byte in row)
-        rows.append(f"{start:04x}  {row.hex(' '):47}  {letters}")
     line = value[:16].hex(" ") + " …" * (len(value) > 16)
-    return Shown("binary", line, "\n".join(rows), len(value) * (len(value) > _HEX_BYTES_MAX))
+    return Shown("binary", line, hex_rows(value), len(value) * (len(value) > HEX_BYTES_MAX))

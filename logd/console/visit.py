@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, aclosing
 from dataclasses import dataclass, field
@@ -21,7 +22,8 @@ from logd.console import formats, guard, paths
 from logd.console.problems import Problem, problem_of
 from logd.console.rendering import environment
 from logd.console.sessions import Sessions, new_cookie
-from logd.console.streaming import EVENTS, Slots, Stream, Update, attachment
+from logd.console.streaming import EVENTS, POLL_HEADER, Slots, Stream, Update, attachment
+from logd.console.typed import plain
 
 T = TypeVar("T")
 _COOKIE: Final = re.compile(r"[\w-]{43}", re.ASCII)
@@ -44,6 +46,8 @@ class Site:
     logins: Slots = field(default_factory=lambda: Slots(8, "logins"))
     #: By cookie: what the next page says was done, and the command that does the same.
     flashes: dict[str, tuple[str, str]] = field(default_factory=dict)
+    #: By cookie: how many pages of searches are still arriving.
+    searches: Counter[str] = field(default_factory=Counter)
     stopping: bool = False
 
 
@@ -98,6 +102,11 @@ class Visit:
         return EVENTS in self.request.headers.get("accept", "")
 
     @property
+    def is_poll(self) -> bool:
+        """Whether the script asks for one round of events, so that it holds no connection."""
+        return self.wants_events and POLL_HEADER in self.request.headers
+
+    @property
     def is_cross_site(self) -> bool:
         """Whether another site has led here. The browser then holds its cookie back."""
         return self.request.headers.get("sec-fetch-site") == "cross-site"
@@ -126,7 +135,7 @@ class Visit:
         self, name: str, default: int | None = None, *, low: int = 0, high: int = 2**63 - 1
     ) -> int | None:
         """The whole number in a field, or `default` if it is empty."""
-        if not (value := self.text(name).strip()):
+        if not (value := plain(self.text(name))):
             return default
         if re.fullmatch(r"-?[0-9]{1,19}", value) and low <= int(value) <= high:
             return int(value)
@@ -225,6 +234,8 @@ class Visit:
             async with aclosing(updates):
                 async for update in updates:
                     yield update.encode()
+                    if update.op == "again":
+                        return
         except (LogdError, Problem) as error:
             problem = problem_of(error)
             yield self.banner(problem).encode()

@@ -14,6 +14,8 @@ times        the notation of times, durations and sizes
 places       the notation of places in a log
 trim         the offsets before which a trim removes records
 exact_json   JSON whose numbers keep their digits
+spellings    the ways in which stored bytes are written for people
+search       the search for a text under all those spellings
 the others   the documents of what they are named after
 
 This module imports nothing, so that a short command loads only what it uses.

@@ -22,6 +22,7 @@ that enforces logins, or --insecure. GET /healthz answers probes.
 Examples:
   logd console
   logd console -b node-1:7171 --port 8080 --read-only
+  logd console --allow-host tools.example.com --prefix /logd
   logd console --host 0.0.0.0 --allow-host logd.example.com --tls-cert c.pem --tls-key c.key
 """
 _WILDCARDS = ("0.0.0.0", "::")
@@ -45,6 +46,10 @@ def console(
             help="A name that browsers use for it, beside localhost and --host; repeatable.",
         ),
     ] = None,
+    prefix: Annotated[
+        str,
+        typer.Option("--prefix", metavar="PATH", help="The path under which a proxy serves it."),
+    ] = "",
     tls_cert: Annotated[
         str | None, typer.Option("--tls-cert", metavar="FILE", help="Certificate for HTTPS, PEM.")
     ] = None,
@@ -67,7 +72,9 @@ def console(
     _check_flags(host, tls_cert, tls_key, guarded=guarded)
     cluster = _cluster_options(invocation)
     hosts = [*(allow_host or ()), *([] if host in _WILDCARDS else [host])]
-    app = create_app(**cluster, read_only=read_only, hosts=hosts, require_login=guarded)
+    app = create_app(
+        **cluster, read_only=read_only, hosts=hosts, prefix=prefix, require_login=guarded
+    )
     if guarded:
         _check_logins(host, cluster)
     try:
@@ -79,6 +86,7 @@ def console(
         ) from None
     name = "localhost" if host in _WILDCARDS else f"[{host}]" if ":" in host else host
     url = f"{'https' if tls_cert else 'http'}://{name}:{listener.getsockname()[1]}"
+    url += app.site.prefix
     log_to_stderr(invocation)
     with listener:
         serve(app, listener, cert=tls_cert, key=tls_key, ready=lambda: print(url, flush=True))

@@ -57,6 +57,8 @@ function apply({ op, target, html }) {
   if (op === "page") {
     newest = new DOMParser().parseFromString(html, "text/html");
     showNewest();
+  } else if (element && op === "replace") {
+    swap(element, html);
   } else if (element && op === "prepend") {
     element.insertAdjacentHTML("afterbegin", html);
     while (element.children.length > Number(element.dataset.keep ?? 1000)) element.lastElementChild.remove();
@@ -64,16 +66,20 @@ function apply({ op, target, html }) {
   reveal();
 }
 
-// An event stream that connects again until it ends or is stopped.
+// Asks for one round of events after another, until they end or it is stopped. A browser has only six
+// connections for all tabs of a host, so no page may keep one.
 function listen(address, onEnd = () => {}) {
-  let source, timer, cursor, failures = 0;
+  let source, timer, cursor, troubled, failures = 0;
   const stop = () => {
     clearTimeout(timer);
     source?.close();
   };
   const start = () => {
     stop();
+    const wasTroubled = troubled;
+    troubled = false;
     const url = new URL(address, location.href);
+    url.searchParams.set("poll", "1");
     if (cursor) url.searchParams.set("last_event_id", cursor);
     source = new EventSource(url);
     source.onopen = () => {
@@ -83,9 +89,14 @@ function listen(address, onEnd = () => {}) {
     source.onmessage = (event) => {
       const update = JSON.parse(event.data);
       cursor = event.lastEventId || cursor;
-      if (update.op !== "end") return apply(update);
+      if (update.op !== "end" && update.op !== "again") {
+        troubled = update.op === "problem";
+        return apply(update);
+      }
       stop();
-      onEnd();
+      if (update.op === "end") return onEnd();
+      if (!troubled && wasTroubled) banner("");
+      timer = setTimeout(start, update.wait_s * 1000);
     };
     source.onerror = () => {
       stop();
@@ -97,7 +108,7 @@ function listen(address, onEnd = () => {}) {
   return { start, stop };
 }
 
-// A hidden tab gives its connection back: a browser has only six for each host.
+// A hidden tab asks for nothing.
 function followPage() {
   const button = byId("live");
   const stream = listen(location.pathname + location.search);

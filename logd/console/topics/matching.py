@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from typing import Final
 
 from logd_client import Record
+
+from logd.reports.search import TextSearch
 
 RawRecord = Record[bytes, bytes]
 
@@ -40,60 +41,49 @@ class Match:
 
 
 class Search:
-    """A text to find in keys, values and headers, whatever the case of its ASCII letters.
-
-    The text is also found as JSON escapes it, since pages show JSON without the escapes.
-    """
+    """A text to find in the keys, values and headers of records."""
 
     def __init__(self, text: str) -> None:
-        spellings = (text, json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1])
-        encoded = (each.encode("utf-8", "surrogateescape").lower() for each in spellings)
-        self._needles = tuple(dict.fromkeys(encoded))
+        self._text = TextSearch(text)
 
     def matching(self, records: Sequence[RawRecord]) -> list[RawRecord]:
         """The records that have the text."""
+        may_be_in, is_in = self._text.may_be_in, self._text.is_in
         found: list[RawRecord] = []
         for first in range(0, len(records), _RECORDS_JOINED):
             some = records[first : first + _RECORDS_JOINED]
             hits: set[int] = set()
             for field in (_KEY, _VALUE):
-                if self._is_in(_joined(map(field, some))):
-                    hits.update(at for at, data in enumerate(map(field, some)) if self._is_in(data))
-            if self._may_be_in_headers(some):
-                hits.update(at for at, record in enumerate(some) if self._is_in_headers(record))
+                if may_be_in(_joined(map(field, some))):
+                    hits.update(at for at, data in enumerate(map(field, some)) if is_in(data))
+            if may_be_in(_joined(_header_lines(chain.from_iterable(map(_HEADERS, some))))):
+                lines = (_header_lines(record.headers) for record in some)
+                hits.update(at for at, each in enumerate(lines) if any(map(is_in, each)))
             found += [some[at] for at in sorted(hits)]
         return found
 
     def locate(self, record: RawRecord) -> Match | None:
         """Where the text is in a record."""
         fields = [("value", record.value), ("key", record.key)]
-        for name, value in record.headers:
-            fields += [("header", name.encode()), ("header", value)]
-        for field, data in fields:
-            lowered = (data or b"").lower()
-            for needle in self._needles:
-                if data and (at := lowered.find(needle)) >= 0:
-                    end = at + len(needle)
-                    before = data[max(at - _BYTES_BEFORE_MATCH, 0) : at]
-                    if at > _BYTES_BEFORE_MATCH:
-                        before = "…".encode() + before.lstrip(bytes(range(0x80, 0xC0)))
-                    return Match(field, before, data[at:end], head(data[end:], _BYTES_AFTER_MATCH))
+        fields += [("header", line) for line in _header_lines(record.headers)]
+        for field, stored in fields:
+            if stored and (place := self._text.place_in(stored)):
+                data, start, end = place.spelling, place.start, place.end
+                before = data[max(start - _BYTES_BEFORE_MATCH, 0) : start]
+                if start > _BYTES_BEFORE_MATCH:
+                    before = "…".encode() + before.lstrip(bytes(range(0x80, 0xC0)))
+                marked = head(data[start:end], VALUE_BYTES)
+                return Match(field, before, marked, head(data[end:], _BYTES_AFTER_MATCH))
         return None
 
-    def _is_in(self, data: bytes | None) -> bool:
-        return data is not None and any(map(data.lower().__contains__, self._needles))
 
-    def _may_be_in_headers(self, records: Sequence[RawRecord]) -> bool:
-        headers = list(chain.from_iterable(map(_HEADERS, records)))
-        names = "".join(set(map(itemgetter(0), headers)))
-        return self._is_in(names.encode()) or self._is_in(_joined(map(itemgetter(1), headers)))
-
-    def _is_in_headers(self, record: RawRecord) -> bool:
-        return any(self._is_in(name.encode()) or self._is_in(data) for name, data in record.headers)
+def _header_lines(headers: Iterable[tuple[str, bytes | None]]) -> list[bytes]:
+    """Each header as a page shows it: its name, and its value beside that."""
+    return [b"%b %b" % (name.encode(), value or b"") for name, value in headers]
 
 
 def _joined(parts: Iterable[bytes | None]) -> bytes:
-    return b"".join(filter(None, parts))
+    return b"\0".join(filter(None, parts))
 
 
 @dataclass(frozen=True, slots=True)

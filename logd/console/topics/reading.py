@@ -74,12 +74,43 @@ class Reader:
                     hint="see `logd cluster health`, or choose other partitions",
                 )
 
+    async def starts_of_last(self, spans: Spans, count: int) -> dict[int, int]:
+        """Where the last `count` records of each span begin.
+
+        It reads them, because markers, aborted records and compaction leave offsets without one.
+        """
+        if not count:
+            return {number: span.stop for number, span in spans.items()}
+        starts = {number: span.start for number, span in spans.items()}
+        missing, step = dict.fromkeys(spans, count), 2 * count
+        unread = dict(spans)
+        while unread := {n: span for n, span in unread.items() if len(span) > missing[n] > 0}:
+            # Runs of consecutive offsets, so that a large count takes little memory.
+            runs: dict[int, list[range]] = {number: [] for number in unread}
+            async for records in self.read({n: span[-step:] for n, span in unread.items()}):
+                runs[records[0].partition].extend(_runs_of(records))
+            for number, found in runs.items():
+                while found and missing[number]:
+                    last = found.pop()[-missing[number] :]
+                    missing[number] -= len(last)
+                    if not missing[number]:
+                        starts[number] = last.start
+            unread, step = {n: span[:-step] for n, span in unread.items()}, 8 * step
+        return starts
+
     def _fit_polls_to(self, batches: Mapping[TopicPartition, list[RawRecord]]) -> None:
         """Decode fewer records at a time where they are large, which compression hides."""
         sizes = [len(each.value or b"") for some in batches.values() for each in some[::64]]
         if sizes:
             fitting = BUFFER_BYTES // (max(sizes) + 1) + 1
             self._records_per_poll = min(fitting, 8 * self._records_per_poll, _RECORDS_PER_POLL)
+
+
+def _runs_of(records: list[RawRecord]) -> list[range]:
+    first, last = records[0].offset, records[-1].offset
+    if last - first + 1 == len(records):
+        return [range(first, last + 1)]
+    return [range(each.offset, each.offset + 1) for each in records]
 
 
 def _inside(records: list[RawRecord], span: range) -> list[RawRecord]:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncGenerator
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -13,7 +15,7 @@ from logd_wire.errors import AuthenticationError, AuthError, LogdError, TimeoutE
 from logd.console.sampling import activity
 from logd.console.topics.matching import Excerpt
 from logd.console.topics.reading import Scan
-from logd.console.topics.view import PARTITIONS_MAX, View, reader_of
+from logd.console.topics.view import PARTITIONS_MAX, Gaps, View, reader_of
 from logd.console.web import Response, Visit
 from logd.reports.topics import summary_document
 
@@ -24,6 +26,8 @@ SEARCH_S: Final = 60.0
 #: How long a page looks for records among offsets that hold none.
 _BROWSE_S: Final = 5.0
 PROGRESS_S: Final = 0.25
+#: A browser has six connections to a host, and each running search holds one of them.
+SEARCHES_OF_A_BROWSER: Final = 3
 #: Where the template leaves room for later matches. Escaping keeps it out of users' text.
 _GAP: Final = "<!--matches-->"
 
@@ -35,6 +39,7 @@ class _Found:
     scan: Scan | None = None
     records: list[Excerpt] = field(default_factory=list)
     ends: dict[int, int] = field(default_factory=dict)
+    spans: dict[int, range] = field(default_factory=dict)
     error: LogdError | None = None
 
 
@@ -47,23 +52,20 @@ async def topic_page(visit: Visit) -> Response:
     is_tail = view.backward and bool(visit.text("tail"))
     with visit.slot():
         found = await _first_look(visit, view)
-    scan = found.scan
+    scan, gaps = found.scan, view.gaps(found.ends, found.spans)
     goes_on = bool(view.text and scan and not (scan.is_done or found.error or is_tail))
+    goes_on &= visit.site.searches[visit.cookie] < SEARCHES_OF_A_BROWSER
     context = {
         **await _about(visit, view),
-        **_progress(view, scan, running=goes_on, error=found.error),
+        **_progress(view, scan, gaps, running=goes_on, error=found.error),
         "records": found.records,
         "is_tail": is_tail,
         "ends": view.cursor(found.ends),
-        "held_back": sum(
-            max(each.end_offset - found.ends.get(each.partition, each.end_offset), 0)
-            for each in view.partitions
-        ),
     }
     if scan is None or not goes_on:
         return visit.page("topics/topic.html", status=_status_of(found.error), **context)
     head, tail = str(visit.render("topics/topic.html", **context)).split(_GAP)
-    return visit.stream(_search_on(visit, view, scan, head, tail), "text/html")
+    return visit.stream(_search_on(visit, view, scan, gaps, head=head, tail=tail), "text/html")
 
 
 async def _first_look(visit: Visit, view: View) -> _Found:
@@ -71,8 +73,8 @@ async def _first_look(visit: Visit, view: View) -> _Found:
     try:
         async with reader_of(visit, view.topic.name) as reader:
             found.ends = await view.ends(reader)
-            spans = view.behind(visit.text("cursor"), await view.spans(reader, found.ends))
-            found.scan = view.scan(spans)
+            found.spans = await view.spans(reader, found.ends)
+            found.scan = view.scan(view.behind(visit.text("cursor"), found.spans))
             await found.scan.run(reader, FIRST_LOOK_S if view.text else _BROWSE_S)
     except AuthenticationError:
         raise
@@ -84,13 +86,13 @@ async def _first_look(visit: Visit, view: View) -> _Found:
 
 
 async def _search_on(
-    visit: Visit, view: View, scan: Scan, head: str, tail: str
+    visit: Visit, view: View, scan: Scan, gaps: Gaps, *, head: str, tail: str
 ) -> AsyncGenerator[bytes, None]:
     """The page in parts. Each has the new matches and the progress, with a link to continue."""
     yield head.encode()
     deadline = time.monotonic() + SEARCH_S
     running = True
-    async with reader_of(visit, view.topic.name) as reader:
+    async with _counted(visit), reader_of(visit, view.topic.name) as reader:
         while running:
             error = None
             try:
@@ -99,18 +101,29 @@ async def _search_on(
                 error = failure
             records = scan.take()
             running = not (scan.is_done or error) and time.monotonic() < deadline
-            progress = _progress(view, scan, running=running, error=error)
+            progress = _progress(view, scan, gaps, running=running, error=error)
             yield visit.render("topics/part.html", records=records, **progress).encode()
     yield tail.encode()
 
 
+@asynccontextmanager
+async def _counted(visit: Visit) -> AsyncIterator[None]:
+    one = Counter([visit.cookie])
+    visit.site.searches += one
+    try:
+        yield
+    finally:
+        visit.site.searches -= one
+
+
 def _progress(
-    view: View, scan: Scan | None, *, running: bool, error: LogdError | None
+    view: View, scan: Scan | None, gaps: Gaps, *, running: bool, error: LogdError | None
 ) -> dict[str, Any]:
     rest = {} if scan is None else scan.rest()
     total = 0 if scan is None else scan.total
     return {
         "view": view,
+        "gaps": gaps,
         "running": running,
         "error": error,
         "taken": 0 if scan is None else scan.taken,
@@ -138,5 +151,6 @@ async def _about(visit: Visit, view: View) -> dict[str, Any]:
         "rate": None if figures is None else figures.rate,
         "series": seen.series("records", topic.name),
         "groups": sorted(groups, key=lambda each: (-(each.lag or 0), each.name)),
+        "knows_groups": "groups" in seen.sampled and "groups" not in seen.failures,
         "further": f"{further[0]}-{further[-1]}" if further else None,
     }

@@ -11,9 +11,11 @@ from collections.abc import AsyncGenerator
 from dataclasses import replace
 from typing import Final
 
-from logd.console.topics.reading import Reader
-from logd.console.topics.view import RECORDS_PER_PAGE, View, reader_of
+from markupsafe import escape
+
+from logd.console.topics.view import RECORDS_PER_PAGE, Gaps, View, reader_of
 from logd.console.web import Response, Update, Visit
+from logd.reports.places import START, Selection
 
 #: The pause between two rounds.
 PAUSE_S: Final = 0.4
@@ -28,32 +30,41 @@ async def tail(visit: Visit) -> Response:
     ends = {each.partition: each.end_offset for each in view.partitions if each.end_offset >= 0}
     # A partition that a cursor does not know is new, and read from its start.
     seen = view.offsets_in(cursor) if cursor else ends
-    return visit.events(_updates(visit, view.topic.name, seen))
+    return visit.events(_updates(visit, view, seen))
 
 
-async def _updates(visit: Visit, topic: str, seen: dict[int, int]) -> AsyncGenerator[Update, None]:
-    async with reader_of(visit, topic) as reader:
-        while True:
-            if update := await _round(visit, reader, seen):
-                yield update
-            await asyncio.sleep(PAUSE_S)
+async def _updates(visit: Visit, view: View, seen: dict[int, int]) -> AsyncGenerator[Update, None]:
+    # A poll does not know which note its page shows.
+    noted = None if visit.is_poll else ""
+    while True:
+        news, gaps = await _round(visit, view, seen)
+        if news:
+            yield news
+        if (note := " ".join(gaps.sentences())) != noted:
+            noted = note
+            yield Update("replace", "tail-gaps", escape(note))
+        if visit.is_poll:
+            yield Update("again", cursor=view.cursor(seen), wait_s=PAUSE_S)
+        await asyncio.sleep(PAUSE_S)
+        # Partitions may have been added, or have got a leader.
+        view = await View.of(visit)
 
 
-async def _round(visit: Visit, reader: Reader, seen: dict[int, int]) -> Update | None:
+async def _round(visit: Visit, view: View, seen: dict[int, int]) -> tuple[Update | None, Gaps]:
     """The newest records behind `seen`, which it advances to the ends."""
-    # Partitions may have been added, or have got a leader.
-    view = replace(await View.of(visit), offset="", limit=RECORDS_PER_PAGE)
+    view = replace(view, offset="", selection=Selection(START), limit=RECORDS_PER_PAGE)
     grown = [each for each in view.partitions if each.end_offset != seen.get(each.partition, 0)]
-    ends = await replace(view, partitions=grown).ends(reader) if grown else {}
+    if not grown:
+        return None, view.gaps({})
     starts = {each.partition: each.start_offset for each in grown}
-    scan = view.scan(
-        {number: range(max(seen.get(number, 0), starts[number]), ends[number]) for number in ends}
-    )
-    await scan.run(reader, _ROUND_S)
+    async with reader_of(visit, view.topic.name) as reader:
+        ends = await replace(view, partitions=grown).ends(reader)
+        scan = view.scan({n: range(max(seen.get(n, 0), starts[n]), ends[n]) for n in ends})
+        await scan.run(reader, _ROUND_S)
     records = scan.take()
     skipped = sum(map(len, scan.rest().values()))
     seen.update(ends)
     if not records and not skipped:
-        return None
+        return None, view.gaps(ends)
     html = visit.render("topics/news.html", view=view, records=records, skipped=skipped)
-    return Update("prepend", "records", html, cursor=view.cursor(seen))
+    return Update("prepend", "records", html, cursor=view.cursor(seen)), view.gaps(ends)

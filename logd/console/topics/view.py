@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from logd_client import PartitionInfo, TopicInfo, TopicPartition
+from logd_wire.words import counted
 
 from logd.console.places import partition_numbers, partition_options, selection_of, spelled
 from logd.console.topics.matching import Search
@@ -33,6 +34,29 @@ async def reader_of(visit: Visit, topic: str) -> AsyncIterator[Reader]:
     )
     async with consumer:
         yield Reader(consumer, topic)
+
+
+@dataclass(frozen=True, slots=True)
+class Gaps:
+    """The parts of a view that were not read, and that make an answer partial."""
+
+    #: How many offsets lie behind the start of an open transaction.
+    held_back: int
+    #: The partitions whose leader has not answered.
+    silent: Sequence[int]
+    #: How many partitions are beyond those that one page reads.
+    left_out: int
+
+    def sentences(self) -> list[str]:
+        """One sentence for each kind of gap; none if the answer is whole."""
+        said = []
+        if self.held_back:
+            said.append(f"An open transaction holds back {counted(self.held_back, 'offset')}.")
+        if self.silent:
+            said.append(f"No leader answers for partition {', '.join(map(str, self.silent[:20]))}.")
+        if self.left_out:
+            said.append(f"This page leaves out {counted(self.left_out, 'partition')}.")
+        return said
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +113,17 @@ class View:
         found = await reader.consumer.end_offsets(self._answering())
         return {partition.partition: offset for partition, offset in found.items()}
 
+    def gaps(self, ends: Mapping[int, int], spans: Spans | None = None) -> Gaps:
+        """What the view lacks, given its `ends` and `spans`."""
+        until, held_back = self.selection.until, 0
+        for each in self.partitions:
+            end, wanted = ends.get(each.partition, each.end_offset), each.end_offset
+            if until is not None and until.kind is BoundKind.OFFSET:
+                wanted = min(wanted, until.value)
+            if not spans or spans.get(each.partition, range(end)).stop >= end:
+                held_back += max(wanted - end, 0)
+        return Gaps(held_back, self.silent, len(self.left_out))
+
     async def spans(self, reader: Reader, ends: Mapping[int, int]) -> dict[int, range]:
         """The offsets that the view covers."""
         since = await self._offsets(reader, self.selection.since, ends)
@@ -136,7 +171,7 @@ class View:
     def command(self, *, tail: bool = False) -> str:
         """The command that prints these records. Its search covers only values."""
         where = ("-o", "end") if tail else ("-o", self.offset or "start", "-e")
-        grep = ("--grep", f"(?i){re.escape(self.text)}") if self.text else ()
+        grep = ("--grep", f"(?i){_as_pattern(self.text)}") if self.text else ()
         options = (*partition_options(self.numbers), *where, *grep, "-J")
         return command_on(("consume",), self.topic.name, *options)
 
@@ -150,13 +185,25 @@ class View:
         self, reader: Reader, bound: Bound, ends: Mapping[int, int]
     ) -> dict[int, int]:
         times = await offsets_at(reader, self._answering(), bound)
+        last = {}
+        if bound.kind is BoundKind.END:
+            starts = {each.partition: each.start_offset for each in self.partitions}
+            whole = {number: range(starts[number], end) for number, end in ends.items()}
+            last = await reader.starts_of_last(whole, -bound.value)
         offsets = {}
         for each in self.partitions:
             if (end := ends.get(each.partition)) is not None:
                 start, at = min(each.start_offset, end), times.get(each.partition)
                 offset = place(bound, start_offset=start, end_offset=end, time_offset=at)
+                if bound.kind is BoundKind.END:
+                    offset = last[each.partition]
                 offsets[each.partition] = min(max(offset, start), end)
         return offsets
+
+
+def _as_pattern(text: str) -> str:
+    """A regular expression for a text that may have been copied from indented JSON."""
+    return r"\s*".join(map(re.escape, text.split() or [text]))
 
 
 async def offsets_at(

@@ -67,7 +67,8 @@ async def test_nothing_is_shown_or_changed_without_a_login(secured, monkeypatch)
     monkeypatch.setenv("LOGD_SECURITY_PROTOCOL", "SASL_PLAINTEXT")
     async with console_at(secured.address) as visitor:
         for path in ["/who", *paths("GET")]:
-            assert (await visitor.get(path)).url.path == "/login"
+            page = await visitor.http.get(path, headers={"accept": "text/html"})
+            assert page.url.path == "/login"
         for path in ["/who", *paths("POST")]:
             refused = await visitor.post(path, confirm="yes")
             assert refused.status_code == 403 and "needs a login" in refused.text
