@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Sequence
+from typing import Final
+
+#: One word of a shell's line, with its quotes.
+_WORD: Final = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\S)+""")
+_SEPARATORS: Final = ("|", "&&", ";")
+#: Options come before these.
+_ENDINGS: Final = ("--", "<", ">", "#", *_SEPARATORS)
 
 
 def quoted(word: str | bytes | int) -> str:
@@ -31,3 +39,23 @@ def command_on(words: Sequence[str], name: str, *options: str | bytes | int | No
     if name.startswith("-"):
         return command(*words, *options, "--", name)
     return command(*words, name, *options)
+
+
+def with_options(line: str, options: Sequence[str]) -> str:
+    """`line` with these options behind those of each `logd` command in it.
+
+    `options` begin with `-b ADDRESS`. A command that has that already stays as it is.
+    """
+    added = "".join(f" {quoted(each)}" for each in options)
+    parts, copied, end = [], 0, 0
+    is_first, lacks = True, False
+    for word in _WORD.finditer(line):
+        if lacks and word[0] in _ENDINGS:
+            parts += [line[copied:end], added]
+            copied, lacks = end, False
+        if is_first:
+            lacks = word[0] == "logd"
+        elif word[0] == "-b" and line[word.end() :].lstrip().startswith(quoted(options[1])):
+            lacks = False
+        is_first, end = word[0] in _SEPARATORS, word.end()
+    return "".join([*parts, line[copied:], added * lacks])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import inspect
 import signal
+import sys
 import threading
 from collections.abc import Iterable, Mapping
 from functools import cache
@@ -89,19 +90,31 @@ def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> di
 
 
 def security_options(invocation: Invocation) -> dict[str, Any]:
-    """The certificates and the login of this run. The password `-` is asked for, once."""
+    """The certificates and the login of this run.
+
+    The password `-` is asked for, once. At a terminal, so is a missing one of `-X sasl.username`.
+    """
     return _security_options(invocation, client_settings(invocation))
 
 
 def _security_options(invocation: Invocation, settings: ClientSettings) -> dict[str, Any]:
     found = settings.properties
     options = {name: str(found[name][0]) for name in DOTTED if found.get(name, ("",))[0] != ""}
-    if options.get("sasl_plain_password") == "-":
+    is_flag = "sasl_plain_username" in options and found["sasl_plain_username"][1].startswith(
+        "flag"
+    )
+    is_missing = is_flag and "sasl_plain_password" not in options
+    if options.get("sasl_plain_password") == "-" or (is_missing and _may_ask(invocation)):
         from logd.cli.input.passwords import ask_password
 
-        invocation.password = invocation.password or ask_password("Password")
+        invocation.password = invocation.password or ask_password("Password", typed=is_missing)
         options["sasl_plain_password"] = invocation.password
     return options
+
+
+def _may_ask(invocation: Invocation) -> bool:
+    """Whether a person reads stderr. A shell that completes a word must not be asked."""
+    return sys.stderr.isatty() and "_LOGD_COMPLETE" not in invocation.environ
 
 
 def _log_to_stderr() -> None:

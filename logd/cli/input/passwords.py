@@ -21,9 +21,12 @@ def random_password() -> str:
     return "".join(secrets.choice(alphabet) for _ in range(_RANDOM_CHARACTERS))
 
 
-def ask_password(prompt: str, *, twice: bool = False) -> str:
-    """Ask at the terminal without an echo, or read all of stdin. Raises ConfigError."""
-    if not sys.stdin.isatty():
+def ask_password(prompt: str, *, twice: bool = False, typed: bool = False) -> str:
+    """Ask at the terminal without an echo. Unless it must be `typed`, a pipe on stdin has it.
+
+    Raises ConfigError.
+    """
+    if not (typed or sys.stdin.isatty()):
         return read_password(None)
     try:
         password = _only_line(getpass.getpass(f"{prompt}: "), "the input")
