@@ -151,6 +151,7 @@ if TYPE_CHECKING:
         Child,
         EventKind,
         FailureGroup,
+        FailureMark,
         Failures,
         JobEvent,
         JobInfo,
@@ -188,7 +189,8 @@ else:
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
         "queue_values": "Child EventKind JobEvent JobInfo JobNotFoundError JobStateError"
-        " FailureGroup Failures QueueCounts QueueEvent QueueTotals Schedule WorkerInfo",
+        " FailureGroup FailureMark Failures QueueCounts"
+        " QueueEvent QueueTotals Schedule WorkerInfo",
         "read_errors": "ReadError",
         "rebalance": "RebalanceListener",
         "serializers": "json_deserializer json_serializer string_deserializer",
@@ -249,6 +251,7 @@ __all__ = [
     "ExchangeInfo",
     "Fail",
     "FailureGroup",
+    "FailureMark",
     "Failures",
     "FencedError",
     "ForkError",

@@ -161,7 +161,8 @@ class WorkerInfo:
     """One worker of a queue, over all partitions. `session` is as in the histories of jobs.
 
     `name` is `HOST:PID`, or `amqp ADDRESS`; it is empty until the worker has reached a new leader.
-    It holds `leased` jobs, and asks for `window`. `jobs` has up to 100 ids of each partition.
+    It holds `leased` jobs, and asks for `window`. `jobs` has up to 100 ids of each partition,
+    and `positions` has `PARTITION-OFFSET` for each of those.
     """
 
     name: str
@@ -171,6 +172,7 @@ class WorkerInfo:
     window: int
     leased: int
     jobs: tuple[str, ...]
+    positions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +259,17 @@ class JobInfo:
 
     def _decoded(self, what: str, raw: bytes | None) -> Any:
         return _decoded(f"the {what} of job {self.id!r} in {self.queue}", raw)
+
+
+@dataclass(frozen=True, slots=True)
+class FailureMark:
+    """A moment in the order of a queue's failures, at which it kept `count` failed jobs.
+
+    `text`, given as `until`, confines a call to those of them that have not run again since.
+    """
+
+    count: int
+    text: str
 
 
 @dataclass(frozen=True, slots=True)

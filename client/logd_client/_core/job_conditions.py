@@ -11,7 +11,7 @@ from logd_wire.errors import ConfigError
 from logd_client.queue_values import JobInfo
 
 Condition = Callable[[JobInfo], bool]
-Where = str | Iterable[str] | None
+Where = str | Condition | Iterable[str | Condition] | None
 
 _FIELDS = (
     r"(?:error|reason|type|pattern)(?:\.digest)?|name|id|key|header\.[^=~!](?:[^=~!]*[^=~!\s])?"
@@ -42,8 +42,8 @@ def condition_of(where: Where) -> Condition:
     """Whether a job meets all conditions of `where`. Raises ConfigError."""
     if where is None:
         where = ()
-    several = isinstance(where, Iterable) and not isinstance(where, str)
-    conditions = [_parse(text) for text in (where if several else [where])]
+    several = where if isinstance(where, Iterable) and not isinstance(where, str) else [where]
+    conditions = [each if callable(each) else _parse(each) for each in several]
     return lambda job: all(holds(job) for holds in conditions)
 
 

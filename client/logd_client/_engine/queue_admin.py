@@ -43,6 +43,7 @@ T = TypeVar("T")
 
 _STATES: Final = get_args(JobState)
 _PARTITIONS_AT_ONCE: Final = 16
+_POSITION: Final = re.compile(r"([0-9]{1,9})-([0-9]{1,18})")
 _PAGE_MAX: Final = 1_000
 _DISCARD_FAILED: Final = "discard_failed"
 #: The changes and states that a node before cluster level 12 does not know.
@@ -119,7 +120,7 @@ class QueueCalls:
             )
         pages = await self.everywhere(lambda part: self.jobs(part, id=raw, history=history))
         found = [job for jobs, _ in pages for job in jobs if partition in (None, job.partition)]
-        position = re.fullmatch(r"([0-9]{1,9})-([0-9]{1,18})", job_id)
+        position = _POSITION.fullmatch(job_id)
         is_there = position and partition in (None, int(position[1]))
         if not found and position and is_there and int(position[1]) < len(pages):
             found, _ = await self.jobs(int(position[1]), offset=int(position[2]), history=history)
@@ -134,7 +135,22 @@ class QueueCalls:
                 f"{len(found)} partitions of {self._name} have a job {job_id!r}",
                 hint=f"name one of {', '.join(job.position for job in found[:10])}",
             )
-        job = found[0]
+        return await self._with_children(found[0])
+
+    async def get_at(self, position: str, *, history: bool) -> JobInfo:
+        """The job at `PARTITION-OFFSET`, whatever ids other jobs have."""
+        if not (isinstance(position, str) and (place := _POSITION.fullmatch(position))):
+            raise ConfigError(
+                f"{position!r:.80} is not a position", hint="write PARTITION-OFFSET, as in 0-17"
+            )
+        found: list[JobInfo] = []
+        if int(place[1]) < await self.partition_count():
+            found, _ = await self.jobs(int(place[1]), offset=int(place[2]), history=history)
+        if not found:
+            raise JobNotFoundError(f"queue {self._name} has no job at {position}")
+        return await self._with_children(found[0])
+
+    async def _with_children(self, job: JobInfo) -> JobInfo:
         if job.header(CHILDREN) is None or job.state == "gone":
             return job
         return replace(job, children=await self.children(job.partition, job.offset))
@@ -224,6 +240,11 @@ class QueueCalls:
         count, _ = await self._change(job.partition, "discard", offsets=[job.offset])
         if not count and await self._state_of(job) in ("leased", "waiting", "delayed"):
             raise self._refusal(job, "leased", "wait until its run ends, or stop its worker")
+
+    async def discard_unleased(self, partition: int, offsets: Sequence[int]) -> int:
+        """Discard those jobs that no worker holds; returns how many they were."""
+        count, resent = await self._change(partition, "discard", offsets=offsets)
+        return len(offsets) if resent and not count else count
 
     async def discard_failed(self, partition: int, offsets: Sequence[int]) -> int:
         """Discard those jobs that are still failed; returns how many they were."""

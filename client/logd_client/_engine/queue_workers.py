@@ -29,6 +29,7 @@ async def workers_of(calls: QueueCalls) -> list[WorkerInfo]:
             window=sum(session.window for _, session, _ in parts),
             leased=sum(session.leased for _, session, _ in parts),
             jobs=tuple(each for _, _, ids in parts for each in ids),
+            positions=tuple(f"{part}-{at}" for part, each, _ in parts for at in each.offsets),
         )
         for number, parts in by_number.items()
     ]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable
 from dataclasses import replace
+from operator import attrgetter
 from typing import Final
 
 from logd_client._config import choice, integer
 from logd_client._core.job_conditions import Where, digest_of, pattern_of, type_of
 from logd_client._engine.queue_admin import QueueCalls
-from logd_client._jobs.listing import Listing
+from logd_client._jobs.listing import PAGE_JOBS, Listing
 from logd_client.queue_values import FailureGroup, Failures, JobInfo
 
 #: Jobs with yet another error are counted together.
@@ -25,12 +27,21 @@ class Grouping:
     """The groups of failed jobs, counted a page at a time from the newest failure back."""
 
     def __init__(
-        self, calls: QueueCalls, by: str, where: Where, limit: int | None, max_bytes: int | None
+        self,
+        calls: QueueCalls,
+        by: str,
+        where: Where,
+        limit: int | None,
+        max_bytes: int | None,
+        *,
+        until: str | None,
+        task_of: Callable[[JobInfo], str] | None,
     ) -> None:
         choice("by", by, ("error", "pattern", "type"))
         self._max_bytes = math.inf if max_bytes is None else integer("max_bytes", max_bytes, 1)
         self._by = by
-        self._listing = Listing(calls, "failed", where, limit)
+        self._task_of = task_of or attrgetter("name")
+        self._listing = Listing(calls, "failed", where, limit, until)
         self._listing.spread(limit if not where else None)
         self._groups: dict[tuple[str, str], _Tally] = {}
         self.counted = self._others = 0
@@ -46,7 +57,7 @@ class Grouping:
             if key not in self._groups and len(self._groups) < GROUPS_MAX:
                 self._groups[key] = _Tally(key, job)
             if tally := self._groups.get(key):
-                tally.add(job)
+                tally.add(job, self._task_of)
             else:
                 self._others += 1
 
@@ -77,15 +88,15 @@ class _Tally:
         #: Of a pattern, while they are few: its errors.
         self._variants: dict[str, _Tally] | None = {} if field == "pattern" else None
 
-    def add(self, job: JobInfo) -> None:
+    def add(self, job: JobInfo, task_of: Callable[[JobInfo], str]) -> None:
         self._count += 1
         self._oldest_ms = job.ended_ms or self._oldest_ms
-        if len(self._tasks) < _TASKS_MAX and (task := job.name):
+        if len(self._tasks) < _TASKS_MAX and (task := task_of(job)):
             self._tasks[task] = None
         if (variants := self._variants) is not None:
             if job.error not in variants:
                 variants[job.error] = _Tally(("error", job.error), job)
-            variants[job.error].add(job)
+            variants[job.error].add(job, task_of)
             self._variants = variants if len(variants) <= _VARIANTS_MAX else None
 
     def groups(self) -> list[FailureGroup]:
@@ -104,9 +115,9 @@ def _conditions(field: str, text: str) -> tuple[str, ...]:
 class Discarding:
     """A bulk discard. Each page goes as it is read, and only its jobs that are still failed."""
 
-    def __init__(self, calls: QueueCalls, where: Where) -> None:
+    def __init__(self, calls: QueueCalls, where: Where, until: str | None) -> None:
         self._calls = calls
-        self._listing = Listing(calls, "failed", where, None)
+        self._listing = Listing(calls, "failed", where, None, until)
         self.discarded = 0
 
     @property
@@ -118,8 +129,21 @@ class Discarding:
         return self._listing.read
 
     async def step(self) -> None:
-        offsets: dict[int, list[int]] = {}
-        for job in await self._listing.step():
-            offsets.setdefault(job.partition, []).append(job.offset)
-        for partition, some in offsets.items():
-            self.discarded += await self._calls.discard_failed(partition, some)
+        for partition, offsets in _by_partition(await self._listing.step()).items():
+            self.discarded += await self._calls.discard_failed(partition, offsets)
+
+
+async def discard_all(calls: QueueCalls, jobs: Iterable[JobInfo]) -> int:
+    """Discard those of the jobs that no worker holds; returns how many they were."""
+    count = 0
+    for partition, offsets in _by_partition(jobs).items():
+        for first in range(0, len(offsets), PAGE_JOBS):
+            count += await calls.discard_unleased(partition, offsets[first : first + PAGE_JOBS])
+    return count
+
+
+def _by_partition(jobs: Iterable[JobInfo]) -> dict[int, list[int]]:
+    offsets: dict[int, list[int]] = {}
+    for job in jobs:
+        offsets.setdefault(job.partition, []).append(job.offset)
+    return offsets

@@ -15,7 +15,7 @@ from logd_client._config import choice, integer
 from logd_client._core.job_conditions import Where, condition_of
 from logd_client._core.job_format import UNITS_MS
 from logd_client._engine.queue_admin import QueueCalls
-from logd_client.queue_values import JobInfo
+from logd_client.queue_values import FailureMark, JobInfo, JobStateError
 
 #: Jobs in one response, and in one change.
 PAGE_JOBS: Final = 500
@@ -25,6 +25,7 @@ PAGE_BYTES_MAX: Final = 8 * 2**20
 #: A listing that is spread over many partitions reads at least so many of each at once.
 _SPREAD_JOBS_MIN: Final = 10
 _PLACE: Final = r"([0-9]{1,9})(?:\.(-?[0-9]{1,18})\.(-?[0-9]{1,18}))?"
+_MARK: Final = r"([0-9a-f]{0,12})((?:\.[0-9]{1,18})+)"
 #: At a rate, one change has the jobs of this much time.
 _STEP_MS: Final = 50
 
@@ -49,11 +50,39 @@ _ORDER: Final[dict[str, Callable[[JobInfo], object]]] = {
 }
 
 
-class Listing:
-    """The jobs in one state, merged from one page of each partition at a time."""
+async def failure_mark(calls: QueueCalls) -> FailureMark:
+    """The queue's id, and how many jobs have ever failed in each partition.
 
-    def __init__(self, calls: QueueCalls, state: str, where: Where, limit: int | None) -> None:
+    A leader numbers its failures by that total, and its cursors are those numbers. So a listing
+    that starts at the total has no later failure, whatever the clocks say.
+    """
+    parts = await calls.everywhere(calls.describe)
+    text = ".".join([_short_id(calls), *(str(part.totals.failed) for part in parts)])
+    return FailureMark(sum(part.failed for part in parts), text)
+
+
+def _short_id(calls: QueueCalls) -> str:
+    return calls.topic_id().hex()[:12]
+
+
+class Listing:
+    """The jobs in one state, merged from one page of each partition at a time.
+
+    `until` is the text of a FailureMark, for a listing of failed jobs.
+    """
+
+    def __init__(
+        self,
+        calls: QueueCalls,
+        state: str,
+        where: Where,
+        limit: int | None,
+        until: str | None = None,
+    ) -> None:
         choice("state", state, _ORDER)
+        self._mark = None if until is None else re.fullmatch(_MARK, str(until))
+        if until is not None and self._mark is None:
+            raise ConfigError(f"{until!r:.80} is not a mark", hint="pass `failure_mark().text`")
         self._calls, self._state = calls, state
         self._wanted = condition_of(where)
         self._left = _most(limit)
@@ -118,6 +147,8 @@ class Listing:
         if self._drained:
             await self._read(self._drained.pop())
         else:
+            if self._mark:
+                await self._start_at(self._mark)
             if self._spread:
                 share = 2 * self._spread // await self._calls.partition_count()
                 self._page_jobs = min(self._page_jobs, max(share, _SPREAD_JOBS_MIN))
@@ -133,6 +164,17 @@ class Listing:
         self._left -= len(found)
         self.finished = not self._drained or not self._left
         return found
+
+    async def _start_at(self, mark: re.Match[str]) -> None:
+        partitions = await self._calls.partition_count()
+        if mark[1] != _short_id(self._calls):
+            raise JobStateError(
+                f"queue {self._calls.name} is not the one whose failures were counted",
+                hint="it was deleted and created again; nothing was changed",
+            )
+        totals = [int(each) for each in mark[2].split(".")[1:]]
+        self._cursors = {partition: [total, 0] for partition, total in enumerate(totals)}
+        self._passed = set(range(len(totals), partitions))
 
     async def _read(self, partition: int) -> None:
         start = cursor = self._cursors.get(partition, [])
@@ -180,10 +222,15 @@ class Retrying:
     """
 
     def __init__(
-        self, calls: QueueCalls, where: Where, limit: int | None, rate: str | float | None
+        self,
+        calls: QueueCalls,
+        where: Where,
+        limit: int | None,
+        rate: str | float | None,
+        until: str | None,
     ) -> None:
         self._calls = calls
-        self._listing = Listing(calls, "failed", where, 0 if limit == 0 else None)
+        self._listing = Listing(calls, "failed", where, 0 if limit == 0 else None, until)
         self._interval_ms = 0.0 if rate is None else _interval_ms(rate)
         #: Partition and offset, newest failure first.
         self._rest: deque[tuple[int, int]] = deque(maxlen=_most(limit))

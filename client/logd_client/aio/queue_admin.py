@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from datetime import datetime
 from typing import Any, Literal, Protocol
+
+from logd_wire.errors import ConfigError
 
 from logd_client._config import choice
 from logd_client._core.job_conditions import Where
@@ -12,12 +14,20 @@ from logd_client._core.job_policy import Duration
 from logd_client._engine.admin import AdminEngine
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_workers import workers_of
-from logd_client._jobs.failures import Discarding, Grouping
-from logd_client._jobs.listing import Listing, Retrying, one_page
+from logd_client._jobs.failures import Discarding, Grouping, discard_all
+from logd_client._jobs.listing import Listing, Retrying, failure_mark, one_page
 from logd_client._jobs.options import rescheduling, text_of
 from logd_client._runtime import Lifecycle
 from logd_client.aio.event_stream import EventStream
-from logd_client.queue_values import Failures, JobInfo, JobState, QueueCounts, Schedule, WorkerInfo
+from logd_client.queue_values import (
+    FailureMark,
+    Failures,
+    JobInfo,
+    JobState,
+    QueueCounts,
+    Schedule,
+    WorkerInfo,
+)
 
 
 class _Client(Protocol):
@@ -57,6 +67,7 @@ class QueueAdmin:
 
         `where` is one condition or several that must all hold: `FIELD=TEXT` (equals) or
         `FIELD~TEXT` (contains), of error, pattern, type, reason, name, id, key or header.NAME.
+        A condition may also be a quick function of a job, which runs on the client's loop.
         """
         listing = Listing(await self._calls(), state, where, limit)
         while not listing.finished:
@@ -79,6 +90,11 @@ class QueueAdmin:
         jobs, behind = await self._life.arun(one_page(calls, state, where, limit, cursor))
         return list(map(self._stored, jobs)), behind
 
+    async def failure_mark(self) -> FailureMark:
+        """The jobs that are failed at this moment, for a question before a retry or a discard."""
+        calls = await self._calls()
+        return await self._life.arun(failure_mark(calls))
+
     async def failures(
         self,
         *,
@@ -87,14 +103,18 @@ class QueueAdmin:
         limit: int | None = None,
         max_bytes: int | None = None,
         on_progress: Callable[[int], object] | None = None,
+        until: str | None = None,
+        task_of: Callable[[JobInfo], str] | None = None,
     ) -> Failures:
         """Count the failed jobs, or the newest `limit`, by their error or by its class.
 
         By `pattern`, more than three errors that differ only in numbers and ids are one group.
         It stops early after about `max_bytes` of data and tracebacks. `on_progress` gets the
-        number of jobs that are counted so far.
+        number of jobs that are counted so far. `until` is the text of a `failure_mark`.
+        `task_of` names the task of a job, in place of its `name`.
         """
-        grouping = Grouping(await self._calls(), by, where, limit, max_bytes)
+        calls = await self._calls()
+        grouping = Grouping(calls, by, where, limit, max_bytes, until=until, task_of=task_of)
         while not grouping.finished:
             await self._life.arun(grouping.step())
             if on_progress is not None:
@@ -111,6 +131,11 @@ class QueueAdmin:
         calls = await self._calls()
         job = await self._life.arun(calls.get(job_id, history=history, partition=partition))
         return self._stored(job)
+
+    async def get_at(self, position: str, /, *, history: bool = False) -> StoredJob:
+        """The job at `PARTITION-OFFSET`, even if another job has that text as its id."""
+        calls = await self._calls()
+        return self._stored(await self._life.arun(calls.get_at(position, history=history)))
 
     def events(
         self, since: str | datetime | None = None, *, timeout: float | None = None
@@ -135,13 +160,15 @@ class QueueAdmin:
         limit: int | None = None,
         rate: str | float | None = None,
         on_progress: Callable[[int, int], object] | None = None,
+        until: str | None = None,
     ) -> int:
         """Retry the jobs that have failed so far, oldest failure first; returns how many.
 
         `where` is as in `jobs`, and `rate` is `10/s` or `100/m`. `on_progress` gets the numbers of
         retried and selected jobs. After an interruption, call it again for the rest.
+        `until`, the text of a `failure_mark`, leaves out the jobs that have failed since.
         """
-        retrying = Retrying(await self._calls(), where, limit, rate)
+        retrying = Retrying(await self._calls(), where, limit, rate, until)
         while not retrying.finished:
             await self._life.arun(retrying.step())
             if on_progress is not None:
@@ -149,19 +176,31 @@ class QueueAdmin:
         return retrying.retried
 
     async def discard_failed(
-        self, *, where: Where = None, on_progress: Callable[[int, int], object] | None = None
+        self,
+        *,
+        where: Where = None,
+        on_progress: Callable[[int, int], object] | None = None,
+        until: str | None = None,
     ) -> int:
         """Discard the jobs that have failed so far and meet `where`; returns how many.
 
         A job that is retried meanwhile stays. `on_progress` gets the numbers of discarded and
-        read jobs.
+        read jobs. `until` is as in `retry_failed`.
         """
-        discarding = Discarding(await self._calls(), where)
+        discarding = Discarding(await self._calls(), where, until)
         while not discarding.finished:
             await self._life.arun(discarding.step())
             if on_progress is not None:
                 on_progress(discarding.discarded, discarding.read)
         return discarding.discarded
+
+    async def discard_many(self, jobs: Iterable[JobInfo]) -> int:
+        """Discard those of these jobs that no worker holds; returns how many."""
+        given = list(jobs)
+        if other := next((job for job in given if job.queue != self.name), None):
+            raise ConfigError(f"job {other.id!r} is of {other.queue}, not of {self.name}")
+        calls = await self._calls()
+        return await self._life.arun(discard_all(calls, given))
 
     async def schedules(self) -> list[Schedule]:
         """The queue's schedules by name, each with its next tick."""
