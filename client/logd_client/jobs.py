@@ -181,8 +181,8 @@ class Job:
         A long function should look, and then raise or return None.
         """
         run = self._run
-        run.saw_cancel = run.cancelled
-        return run.saw_cancel or self._worker.now_ms() >= run.stop_ms
+        run.saw_cancel = run.cancelled or self._worker.now_ms() >= run.stop_ms
+        return run.saw_cancel
 
     def progress(self, value: object) -> Noted:
         """Report how far the job is, as JSON of at most 1 KiB. Raises SerializationError."""

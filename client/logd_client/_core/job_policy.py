@@ -61,6 +61,9 @@ class InvalidJobError(Fail):
 class TimeLimitError(Exception):
     """What hooks and callbacks get for a run that has exceeded its `time_limit`."""
 
+    #: The limit has stopped nothing, so another attempt would repeat finished work.
+    is_final = False
+
 
 class ProcessError(Exception):
     """What hooks and callbacks get for a run whose process has died or used too much memory.
@@ -120,6 +123,8 @@ class Policy(NamedTuple):
         """What becomes of the job whose `run` has raised `error`."""
         if isinstance(error, Fail):
             return _failed("invalid" if isinstance(error, InvalidJobError) else "rejected", error)
+        if isinstance(error, TimeLimitError) and error.is_final:
+            return _failed("time_limit", error)
         asked = error if isinstance(error, Retry) else None
         counts = asked is None or asked.counts
         is_last = asked is None if self.attempts is None else run.failures + 1 >= self.attempts

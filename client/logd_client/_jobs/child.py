@@ -42,9 +42,11 @@ from logd_client._jobs.child_messages import (
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import HookCaller, Hooks, Tracer
-from logd_client._jobs.lifeline import private
+from logd_client._jobs.linux.processes import private
 from logd_client._jobs.loop_guard import guarded
-from logd_client._jobs.slots import Slot, Slots
+from logd_client._jobs.main_thread import MainThread
+from logd_client._jobs.slot import Slot
+from logd_client._jobs.slots import Slots
 from logd_client._runtime import SystemClock
 from logd_client.jobs import Job
 
@@ -64,6 +66,7 @@ class Parent:
         self._input = io.BufferedReader(io.FileIO(self._descriptor, closefd=False))
         self._lock, self._process = _threads.owned_lock(), os.getpid()
         self._run: Run | None = None
+        self._had_alarm = False
         self.ready: deque[Run] = deque()
         self.news: Callable[[], None] = lambda: None
         self.rng, self.now_ms = random.Random(), uptime_ms
@@ -96,6 +99,7 @@ class Parent:
             self.news()
 
     def start(self, run: Run) -> bool:
+        self._had_alarm = any(signal.getitimer(signal.ITIMER_REAL))
         return True
 
     def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
@@ -103,6 +107,9 @@ class Parent:
             self.send(Report(value, is_log))
 
     def answer(self, run: Run, answer: Answer, error: BaseException | None = None) -> None:
+        if not self._had_alarm:
+            # An alarm that this run has left behind would hit the next job.
+            signal.alarm(0)
         ended = Ended(answer)
         if error is not None:
             text = "".join(traceback.format_exception(error))[-_TRACEBACK_CHARACTERS:]
@@ -124,9 +131,14 @@ class _Handlers(Handlers):
 class _Slots(Slots):
     """The slot of a child. Time limits, callbacks and the log of failures are the parent's."""
 
-    def __init__(self, parent: Parent, queues: dict[str, Handlers], hooks: Hooks) -> None:
+    def __init__(
+        self, parent: Parent, queues: dict[str, Handlers], hooks: Hooks, thread: MainThread
+    ) -> None:
         super().__init__(cast("Worker", parent), queues, hooks, 1, threads=True)
-        self._parent = parent
+        self._parent, self._thread = parent, thread
+
+    def _slot_thread(self) -> HandlerThread:
+        return self._thread
 
     def _limit_ms(self, handler: Handler) -> int:
         return 0
@@ -161,7 +173,9 @@ def main(descriptor: int) -> None:
         parent.send(Ready(f"{type(error).__name__}: {error}"))
         return
     child_logging.forward(parent.send, setup.log_levels)
-    own_loop.run(_work(parent, queues, hooks, setup), awaits_leftovers=False)
+    thread = MainThread()
+    work = _work(parent, queues, hooks, setup, thread)
+    own_loop.run(work, awaits_leftovers=False, on_pause=thread.run_calls)
 
 
 def _load(setup: Setup, parent: Parent) -> tuple[dict[str, Handlers], Hooks]:
@@ -196,19 +210,20 @@ def _load(setup: Setup, parent: Parent) -> tuple[dict[str, Handlers], Hooks]:
     return queues, app._hooks
 
 
-async def _work(parent: Parent, queues: dict[str, Handlers], hooks: Hooks, setup: Setup) -> bool:
+async def _work(
+    parent: Parent, queues: dict[str, Handlers], hooks: Hooks, setup: Setup, thread: MainThread
+) -> bool:
     parent.loop = asyncio.get_running_loop()
-    threads = [HandlerThread(in_place=False) for _ in range(2)]
-    caller = HookCaller(threads[0])
+    caller = HookCaller(thread)
     with guarded(parent.loop):
-        slots = _Slots(parent, queues, hooks)
+        slots = _Slots(parent, queues, hooks, thread)
         try:
             await hooks.start(caller)
         except LogdError as error:
             parent.send(Ready(error.message))
             return False
-        parent.send(Ready(missing_hooks=max(0, setup.hooks - len(hooks.all))))
-        await threads[1].call(parent.take_orders)
+        parent.send(Ready(missing_hooks=max(0, setup.hooks - len(hooks.all)), pid=os.getpid()))
+        await HandlerThread(in_place=False).call(parent.take_orders)
         await slots.close(_CANCELLED_S)
         await caller.notify(hooks.on_stop)
     return True

@@ -49,6 +49,7 @@ class Ready(NamedTuple):
     #: Why it cannot work; empty if it can.
     problem: str = ""
     missing_hooks: int = 0
+    pid: int = 0
 
 
 class Report(NamedTuple):

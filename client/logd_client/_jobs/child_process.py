@@ -12,7 +12,6 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextvars import Context
-from pathlib import Path
 from typing import Any, Final
 
 from logd_client import _fork
@@ -29,7 +28,7 @@ from logd_client._jobs.child_messages import (
     Stop,
     framed,
 )
-from logd_client._jobs.lifeline import TiedProcess, described
+from logd_client._jobs.linux.processes import ProcessTree, described, resident_bytes
 from logd_client._jobs.time_limit import exceeded
 from logd_client._shield import shield
 
@@ -69,32 +68,32 @@ class ChildProcess:
         with own_end, its_end:
             flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
             paths = [os.path.abspath(path) for path in sys.path]
-            self._process = TiedProcess(
+            self._process = ProcessTree(
                 [sys.executable, *flags, "-c", _PROGRAM, str(its_end.fileno()), *paths],
-                pass_fds=[its_end.fileno()],
+                its_end.fileno(),
                 stdin=subprocess.DEVNULL,
             )
             link = socket.socket(fileno=_fork.duplicate(own_end.fileno()))
-        self.pid = self._process.pid
+        #: Known once it is ready.
+        self.pid = 0
         #: Done when the process is gone.
         self.ended = self._loop.create_task(self._serve(link, first), context=Context())
 
     async def ready(self) -> Ready:
         """Wait for the end of its imports and of `on_start`."""
         reply = await shield(self._reply)
+        ready = reply if isinstance(reply, Ready) else Ready(str(reply))
+        self.pid = ready.pid
         self._fresh_bytes = self.memory_bytes()
-        return reply if isinstance(reply, Ready) else Ready(str(reply))
+        return ready
 
     @property
     def is_usable(self) -> bool:
-        return not (self.is_ending or self._process.has_ended())
+        return not self.is_ending and self.memory_bytes() > 0
 
     def memory_bytes(self) -> int:
         """Its resident memory; 0 once it has ended."""
-        with contextlib.suppress(OSError):
-            pages = int(Path(f"/proc/{self.pid}/statm").read_bytes().split()[1])
-            return pages * os.sysconf("SC_PAGE_SIZE")
-        return 0
+        return resident_bytes(self.pid)
 
     async def run(
         self,
@@ -166,7 +165,10 @@ class ChildProcess:
                 reader, self._writer = await asyncio.open_unix_connection(sock=link)
                 self._writer.write(first)
                 await self._read(reader)
-            self.kill()
+            if self.is_ending:
+                self._process.release()
+            else:
+                self.kill()
             while not self._process.has_ended():
                 await asyncio.sleep(0.005)
         finally:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextvars import Context, ContextVar
@@ -16,9 +17,10 @@ from functools import partial
 from typing import Any, Final
 
 from logd_client._jobs import django_connections
+from logd_client._jobs.executor_calls import ExecutorCalls
 
 Catcher = Callable[[BaseException], None]
-#: Is given what would end the loop. Tasks and callbacks inherit it.
+#: Is given what would end the loop. Tasks and callbacks inherit it. That of a run has `calls`.
 CATCHER: Final[ContextVar[Catcher | None]] = ContextVar("logd_catcher", default=None)
 
 _workers: Final[Counter[asyncio.AbstractEventLoop]] = Counter()
@@ -90,7 +92,12 @@ def _call(catcher: Catcher, callback: Callable[..., object], arguments: Any) -> 
 
 
 def _run_in_executor(method: Callable[..., Any], executor: Any, func: Any, *arguments: Any) -> Any:
-    """The threads of `asyncio.to_thread` live on too."""
-    if executor is None and CATCHER.get() is not None and django_connections.is_used():
+    """Note the call for its run. The threads of `asyncio.to_thread` live on like a worker's."""
+    catcher = CATCHER.get()
+    if executor is None and catcher is not None and django_connections.is_used():
         func = partial(django_connections.refreshed, func)
-    return method(executor, func, *arguments)
+    calls: ExecutorCalls | None = getattr(catcher, "calls", None)
+    # A loop in debug mode refuses a coroutine function, which it must therefore get to see.
+    if calls is None or inspect.iscoroutinefunction(func):
+        return method(executor, func, *arguments)
+    return calls.start(method, executor, func, *arguments)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import traceback
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 logger = logging.getLogger("logd.client.worker")
@@ -14,32 +14,55 @@ logger = logging.getLogger("logd.client.worker")
 _LEFT_BEHIND_S: Final = 1.0
 
 
-def run(work: Coroutine[Any, Any, bool], *, awaits_leftovers: bool) -> bool:
-    """`awaits_leftovers`: if `work` returns True, wait for the tasks and threads that remain."""
+Loop = asyncio.AbstractEventLoop
+
+
+def run(
+    work: Coroutine[Any, Any, bool],
+    *,
+    awaits_leftovers: bool,
+    on_pause: Callable[[Loop], None] | None = None,
+) -> bool:
+    """`awaits_leftovers`: if `work` returns True, wait for the tasks and threads that remain.
+
+    `on_pause` is called whenever the loop has stopped. What it runs gets another loop from
+    `asyncio.get_event_loop`.
+    """
     loop, is_clean = asyncio.new_event_loop(), False
-    asyncio.set_event_loop(loop)
+    if on_pause is None:
+        asyncio.set_event_loop(loop)
     try:
-        is_clean = _result(loop, work)
+        is_clean = _result(loop, work, on_pause)
         return is_clean
     finally:
         try:
-            _result(loop, _clean_up(None if awaits_leftovers and is_clean else _LEFT_BEHIND_S))
+            timeout_s = None if awaits_leftovers and is_clean else _LEFT_BEHIND_S
+            _result(loop, _clean_up(timeout_s), on_pause)
         finally:
             asyncio.set_event_loop(None)
             loop.close()
 
 
-def _result(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, bool]) -> bool:
+def _result(
+    loop: Loop, work: Coroutine[Any, Any, bool], on_pause: Callable[[Loop], None] | None
+) -> bool:
     task = loop.create_task(work)
     task.add_done_callback(lambda _: loop.stop())
     while not task.done():
-        try:
-            loop.run_forever()
-        except (SystemExit, KeyboardInterrupt) as error:
-            if task.done() or not _is_of_a_callback(error):
-                raise
-            logger.exception("a task or callback outside of any job has raised")
+        run_until_stopped(loop, task)
+        if on_pause is not None:
+            on_pause(loop)
     return task.result()
+
+
+def run_until_stopped(loop: Loop, main: asyncio.Task[bool] | None = None) -> None:
+    """Only logs a SystemExit or KeyboardInterrupt of a callback, or of another task than `main`."""
+    try:
+        loop.run_forever()
+    except (SystemExit, KeyboardInterrupt) as error:
+        if (main is not None and main.done()) or not _is_of_a_callback(error):
+            raise
+        logger.exception("a task or callback outside of any job has raised")
 
 
 def _is_of_a_callback(error: BaseException) -> bool:

@@ -25,6 +25,7 @@ from logd_client._jobs.child_process import ChildProcess
 from logd_client._jobs.connection import HANDLERS_MAX
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import Hooks
+from logd_client._jobs.linux.processes import usable_cores
 from logd_client.jobs import converted
 from logd_client.serializers import json_deserializer
 
@@ -73,7 +74,7 @@ def size_of(concurrency: int | None, options: ProcessOptions) -> Size:
     concurrency = integer("concurrency", concurrency, 1, HANDLERS_MAX)
     return Size(
         concurrency,
-        min(concurrency, count or len(os.sched_getaffinity(0))),
+        min(concurrency, count or usable_cores()),
         None if jobs is None else integer("max_jobs", jobs, 1),
         None if memory is None else _bytes_of(memory),
         options != NO_OPTIONS,

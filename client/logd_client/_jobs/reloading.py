@@ -16,7 +16,7 @@ from typing import Final
 
 from logd_wire.words import printable
 
-from logd_client._jobs.lifeline import TiedProcess, described
+from logd_client._jobs.linux.processes import TiedProcess, described
 
 _VARIABLE: Final = "_LOGD_SUPERVISED"
 _POLL_S: Final = 0.05
@@ -124,7 +124,7 @@ class _Supervisor:
 
     def _run_once(self) -> tuple[int, list[str]]:
         command, environ = [sys.executable, *sys.orig_argv[1:]], os.environ | {_VARIABLE: "1"}
-        process = TiedProcess(command, gracefully=True, env=environ)
+        process = TiedProcess(command, env=environ)
         try:
             changed, sent = self._wait_for_changes(process.has_ended), 0
             while not process.has_ended():

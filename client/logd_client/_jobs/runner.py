@@ -117,10 +117,12 @@ class Runner:
             try:
                 await slots.close(_CANCELLED_S)
             finally:
-                self._worker.stop(abort=True)
+                # A job must not reach another worker while one of its threads goes on.
+                threads = slots.give_up()
+                threads.add_done_callback(lambda _: self._worker.stop(abort=True))
                 if slots.breakers is not None:
                     slots.breakers.close()
-            if not self.started.is_set():
+            if not (self.started.is_set() and threads.done()):
                 working.cancel()
             await asyncio.gather(working, return_exceptions=True)
         if not working.cancelled():

@@ -12,23 +12,27 @@ import contextlib
 import inspect
 import logging
 from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
 from contextvars import Context, copy_context
 from functools import partial
 from typing import Any, Final
 
-from logd_client._core.job_policy import Policy, Retry
+from logd_client._core.job_policy import Policy, Retry, TimeLimitError
 from logd_client._core.work_session import RETURNED, Answer, Failed, Retried, Run
 from logd_client._engine.job_failures import Failure
 from logd_client._engine.worker import Worker
 from logd_client._jobs import django_connections
 from logd_client._jobs.breakers import Breakers
+from logd_client._jobs.executor_calls import all_done
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import Hook, HookCaller, Hooks, Tracer
 from logd_client._jobs.loop_guard import CATCHER
 from logd_client._jobs.outcomes import answer_of, log_failure, named
 from logd_client._jobs.process_pool import ProcessPool
+from logd_client._jobs.slot import InChild, Outcome, RunCatcher, Slot, log_stray
 from logd_client._jobs.time_limit import TimedRun
+from logd_client._runtime import until_done
 from logd_client.jobs import Job, encoded_result, failure_of
 
 logger = logging.getLogger("logd.client.worker")
@@ -36,13 +40,11 @@ logger = logging.getLogger("logd.client.worker")
 #: Coroutines that never wait get the loop for so long at a time.
 _TURN_MS: Final = 5.0
 _NO_THREAD_MS: Final = 1_000
+#: The log tells of a stopped run whose threads go on for so long.
+_LINGERING_S: Final = 1.0
 
 #: A run, its handler, and the arguments.
 Call = tuple[Run, Handler, dict[str, Any]]
-#: What a handler has returned, and what it has raised.
-Outcome = tuple[Any, BaseException | None]
-#: `ProcessPool.run`, which lacks only the trace.
-_InChild = Callable[[dict[str, str]], Awaitable[tuple[Answer | None, Any, BaseException | None]]]
 
 
 async def _refuse(error: Any) -> None:
@@ -51,47 +53,6 @@ async def _refuse(error: Any) -> None:
 
 #: Stands in for the handler of a job that cannot be run.
 _REFUSAL: Final = Handler("", _refuse, Policy())
-
-
-class Slot:
-    """One unit of concurrency: a task, and a thread for functions."""
-
-    def __init__(self, thread: HandlerThread) -> None:
-        self.thread = thread
-        self.task: asyncio.Task[None]
-        #: The run whose coroutine or process is under way.
-        self.run: Run | None = None
-        #: For a task with `process=True`: how to run the job, and the child's answer.
-        self.in_child: _InChild | None = None
-        self.answer: Answer | None = None
-
-
-class _Catcher:
-    """Fails a run with what one of its tasks or callbacks would end the loop with."""
-
-    __slots__ = ("_run", "error", "slot")
-
-    def __init__(self, slot: Slot, run: Run) -> None:
-        self._run = run
-        #: None once the run has ended.
-        self.slot: Slot | None = slot
-        self.error: BaseException | None = None
-
-    def __call__(self, error: BaseException) -> None:
-        if (slot := self.slot) is None:
-            _log_stray(error)
-        elif self.error is None:
-            self.error = error
-            if slot.run is self._run:
-                slot.task.cancel()
-
-    def outcome(self, value: Any, error: BaseException | None) -> Outcome:
-        self.slot = None
-        return (value, error) if self.error is None else (None, self.error)
-
-
-def _log_stray(error: BaseException) -> None:
-    logger.error("a task or callback that no run waits for has raised", exc_info=error)
 
 
 class Slots:
@@ -115,7 +76,7 @@ class Slots:
         self._loop = asyncio.get_running_loop()
         self._owner = asyncio.current_task()
         self._context = copy_context()
-        self._context.run(CATCHER.set, _log_stray)
+        self._context.run(CATCHER.set, log_stray)
         self._slots: list[Slot] = []
         self._idle: list[asyncio.Future[None]] = []
         self._reporting: asyncio.Task[None] | None = None
@@ -156,8 +117,11 @@ class Slots:
                 idle.set_result(None)
                 return
         if len(self._slots) < self._count:
-            self._slots.append(Slot(HandlerThread(in_place=not self._threads)))
+            self._slots.append(Slot(self._slot_thread()))
             self._begin(self._slots[-1])
+
+    def _slot_thread(self) -> HandlerThread:
+        return HandlerThread(in_place=not self._threads)
 
     def _begin(self, slot: Slot) -> None:
         slot.task = self._loop.create_task(
@@ -178,6 +142,16 @@ class Slots:
         if tasks:
             await asyncio.wait(tasks, timeout=timeout_s)
 
+    def give_up(self) -> Future[None]:
+        """After `close`: tell the runs whose threads go on. The future is done when those end."""
+        going: list[Future[Any]] = []
+        for slot in self._slots:
+            threads = [*(slot.calls or ()), *[slot.thread.ended] * slot.thread.is_busy]
+            if threads and slot.latest is not None:
+                slot.latest.lost = True
+            going += threads
+        return all_done(going)
+
     # ---- one slot ----------------------------------------------------------------------------
 
     async def _serve(self, slot: Slot) -> None:
@@ -197,11 +171,12 @@ class Slots:
         pause_ms = worker.now_ms() + _TURN_MS
         while call is not None:
             run, handler, _ = call
+            slot.latest = run
             if not (handler.is_coroutine or self._has_thread(slot, run)):
                 call = self._next()
                 continue
             if handler.is_plain_function and not self._has_hooks:
-                call, outcome = await slot.thread.call(partial(self._run_functions, call))
+                call, outcome = await slot.thread.call(partial(self._run_functions, slot, call))
                 if call is None or outcome is None:
                     call = call or self._next()
                     continue
@@ -224,7 +199,7 @@ class Slots:
         """Run the handler, or the `coroutine` that it has returned, in the slot's task."""
         run, handler, data = call
         slot.run = run if handler.is_coroutine or coroutine else None
-        token = CATCHER.set(catcher := _Catcher(slot, run))
+        token = CATCHER.set(catcher := RunCatcher(slot, run))
         try:
             if coroutine is None:
                 is_plain = not (
@@ -242,7 +217,25 @@ class Slots:
             outcome = catcher.outcome(None, raised)
         slot.run = None
         CATCHER.reset(token)
+        if not (catcher.calls and await self._await_threads(slot, run)):
+            slot.calls = None
         return outcome
+
+    async def _await_threads(self, slot: Slot, run: Run) -> bool:
+        """Whether the run is stopped. If so, wait for its threads, or until the worker gives up."""
+        is_late = self._worker.now_ms() >= run.stop_ms
+        if not (is_late or run.cancelled or run.lost or slot.task.cancelling()):
+            return False
+        if self._is_over():
+            return True
+        text = "%s is stopped, and keeps its lease until its calls in threads have ended"
+        job = named(Job(run, self._worker))
+        warning = self._loop.call_later(_LINGERING_S, logger.warning, text, job)
+        while slot.calls and not self._is_over():
+            with contextlib.suppress(asyncio.CancelledError):
+                await until_done(all_done(slot.calls))
+        warning.cancel()
+        return True
 
     async def _supervise(self, slot: Slot, call: Call) -> None:
         """Run a job that has a time limit, a process or a breaker."""
@@ -263,7 +256,7 @@ class Slots:
             if self._worker.start(run):
                 await self._conclude(slot, call, *await self._attempt(slot, call))
 
-    async def _surrounded(self, slot: Slot, call: Call, catcher: _Catcher) -> Any:
+    async def _surrounded(self, slot: Slot, call: Call, catcher: RunCatcher) -> Any:
         """Run a handler between the hooks. Those of Django are outside, and then the span."""
         run, handler, data = call
         job, tracer = Job(run, self._worker), self._tracer
@@ -281,6 +274,9 @@ class Slots:
                 value = await caller.call(function)
                 return await finish(value) if inspect.iscoroutine(value) else value
             finally:
+                if catcher.calls:
+                    # The hooks may release what the threads still use.
+                    await self._await_threads(slot, run)
                 if catcher.error is not None:
                     raise catcher.error
 
@@ -298,7 +294,7 @@ class Slots:
     def _span(self, tracer: Tracer, job: Job) -> contextlib.AbstractContextManager[object]:
         return tracer.run(job)
 
-    async def _in_child(self, slot: Slot, in_child: _InChild, job: Job) -> Any:
+    async def _in_child(self, slot: Slot, in_child: InChild, job: Job) -> Any:
         """The hooks run in the child. If that dies, `after_job` runs here."""
         slot.run = job._run
         slot.answer, value, error = await in_child(self._tracer.carried() if self._tracer else {})
@@ -319,12 +315,12 @@ class Slots:
             return False
         return True
 
-    def _run_functions(self, call: Call | None) -> tuple[Call | None, Outcome | None]:
+    def _run_functions(self, slot: Slot, call: Call | None) -> tuple[Call | None, Outcome | None]:
         """In the slot's thread: run jobs until one needs the loop, to run or to be concluded."""
         while call is not None and call[1].is_plain_function:
             run, handler, data = call
             if self._worker.start(run):
-                function = handler.function
+                slot.latest, function = run, handler.function
                 if django_connections.is_used():
                     function = partial(django_connections.refreshed, function)
                 try:
@@ -351,7 +347,7 @@ class Slots:
 
     def _settle(self, run: Run, value: object) -> bool:
         """The usual end of a run; False if it takes `_conclude`."""
-        if run.cancelled or self._queues[run.session.queue].on_done:
+        if run.cancelled or (run.lost and self._closed) or self._queues[run.session.queue].on_done:
             return False
         try:
             self._worker.answer(run, b"" if value is None else encoded_result(value))
@@ -367,7 +363,9 @@ class Slots:
         if inspect.iscoroutine(value):
             # A decorator has hidden that the handler is a coroutine.
             value, error = await self._attempt(slot, call, _with_django(value))
-        if run.cancelled and (error is not None or (value is None and run.saw_cancel)):
+        if slot.calls and self._is_over():
+            all_done(slot.calls).add_done_callback(lambda _: self._worker.answer(run, RETURNED))
+        elif run.cancelled and (error is not None or (value is None and run.saw_cancel)):
             logger.info("%s is cancelled", named(job))
             self._worker.answer(run, RETURNED)
         elif isinstance(error, asyncio.CancelledError) and (run.lost or self._is_over()):
@@ -383,7 +381,8 @@ class Slots:
         """Call the callbacks, and then give the answer."""
         queue = self._queues[job.queue]
         if self.breakers is not None:
-            answer = self.breakers.judge(job._run, answer)
+            judged = self.breakers.judge(job._run, answer)
+            answer = answer if isinstance(error, TimeLimitError) and error.is_final else judged
         try:
             if error is None:
                 await self._notify(slot.thread, queue.on_done, job, value)
@@ -416,7 +415,7 @@ class Slots:
         self, queue: str, fetch: Callable[[], Awaitable[list[Failure]]]
     ) -> None:
         """Call `on_failed` for the dead letters that the leader makes, until `fetch` has none."""
-        CATCHER.set(_log_stray)
+        CATCHER.set(log_stray)
         with contextlib.closing(HandlerThread(in_place=not self._threads)) as thread:
             while failures := await fetch():
                 for run, found in failures:

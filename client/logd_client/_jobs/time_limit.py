@@ -9,7 +9,7 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from logd_client._core.job_policy import TimeLimitError
+from logd_client._core.job_policy import Fail, TimeLimitError
 from logd_client._jobs.hooks import HookCaller
 from logd_client._jobs.outcomes import named
 from logd_client.jobs import Job
@@ -38,7 +38,8 @@ class TimedRun:
     ) -> Any:
         """Call `function`, and give a coroutine that it returns to `finish`.
 
-        Raises TimeLimitError if that ends too late, whatever it returns or raises.
+        Raises TimeLimitError if that ends too late, whatever it returns or raises. The error is
+        final if the handler has come to its end without noticing the limit.
         """
         try:
             warning = asyncio.get_running_loop().call_later(self._limit_ms / 1000, self._warn)
@@ -48,10 +49,10 @@ class TimedRun:
                 warning.cancel()
             if inspect.iscoroutine(value):
                 value = await self._await(finish(value))
-        except Exception:
-            self._check()
+        except Exception as error:
+            self._check(has_finished=isinstance(error, Fail))
             raise
-        self._check()
+        self._check(has_finished=True)
         return value
 
     def _call(self, function: Callable[[], Any]) -> Any:
@@ -69,10 +70,16 @@ class TimedRun:
         finally:
             self._ended_ms = math.inf if timeout.expired() else self._now_ms()
 
-    def _check(self) -> None:
-        if self._ended_ms >= self._stop_ms:
-            raise exceeded(self._limit_ms)
-        self._job._run.stop_ms = math.inf
+    def _check(self, *, has_finished: bool) -> None:
+        if self._ended_ms < self._stop_ms:
+            self._job._run.stop_ms = math.inf
+            return
+        error = exceeded(self._limit_ms)
+        was_stopped = self._ended_ms == math.inf or self._job._run.saw_cancel
+        if has_finished and not was_stopped:
+            error = TimeLimitError(f"{error}; it has run to its end, so it is not retried")
+            error.is_final = True
+        raise error
 
     def _warn(self) -> None:
         if self._ended_ms == -math.inf:

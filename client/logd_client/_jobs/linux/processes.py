@@ -1,4 +1,4 @@
-"""Starts processes that do not outlive this one, however it ends."""
+"""Starts processes that do not outlive this one, however it ends, and measures them."""
 
 from __future__ import annotations
 
@@ -7,10 +7,25 @@ import fcntl
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from logd_client import _fork
+from logd_client._jobs.linux import keeper
+
+
+def usable_cores() -> int:
+    return len(os.sched_getaffinity(0))
+
+
+def resident_bytes(pid: int) -> int:
+    """0 once the process has ended."""
+    with contextlib.suppress(OSError):
+        pages = int(Path(f"/proc/{pid}/statm").read_bytes().split()[1])
+        return pages * os.sysconf("SC_PAGE_SIZE")
+    return 0
 
 
 def private(descriptor: int) -> int:
@@ -25,15 +40,14 @@ class TiedProcess:
     """A process in a session of its own, which the kernel signals when this process ends.
 
     It holds the reading end of a pipe, whose last close sends the signal. That needs no code in it,
-    so it works while it is stuck. `gracefully`: it gets SIGTERM; otherwise its group gets SIGKILL.
-    Raises OSError.
+    so it works while it is stuck. Raises OSError.
     """
 
     def __init__(
         self,
         command: Sequence[str],
         *,
-        gracefully: bool = False,
+        last_signal: int = signal.SIGTERM,
         pass_fds: Sequence[int] = (),
         **options: Any,
     ) -> None:
@@ -46,8 +60,8 @@ class TiedProcess:
                 command, pass_fds=[its_end, *pass_fds], start_new_session=True, **options
             )
             self.pid = self.popen.pid
-            fcntl.fcntl(its_end, fcntl.F_SETOWN, self.pid if gracefully else -self.pid)
-            fcntl.fcntl(its_end, fcntl.F_SETSIG, signal.SIGTERM if gracefully else signal.SIGKILL)
+            fcntl.fcntl(its_end, fcntl.F_SETOWN, self.pid)
+            fcntl.fcntl(its_end, fcntl.F_SETSIG, last_signal)
             fcntl.fcntl(its_end, fcntl.F_SETFL, os.O_ASYNC)
             on_error.pop_all()
 
@@ -70,6 +84,46 @@ class TiedProcess:
         self.kill()
         os.close(self._lifeline)
         return self.popen.wait()
+
+
+class ProcessTree:
+    """A process and all its descendants, which end with this process at the latest.
+
+    A `keeper` stands between the two. The command inherits `descriptor`. Raises OSError.
+    """
+
+    def __init__(self, command: Sequence[str], descriptor: int, **options: Any) -> None:
+        self._keeper = TiedProcess(
+            [sys.executable, "-S", "-P", keeper.__file__, str(descriptor), *command],
+            last_signal=signal.SIGIO,
+            pass_fds=[descriptor],
+            **options,
+        )
+        self._is_killed = False
+
+    def kill(self) -> None:
+        """Kill all of them, in whatever group or session."""
+        if not self._is_killed and self._keeper.popen.returncode is None:
+            self._is_killed = True
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self._keeper.pid, signal.SIGIO)
+
+    def release(self) -> None:
+        """Kill only the process group, unless `kill` was called. Detached programs go on."""
+        if not self._is_killed:
+            self._keeper.kill()
+
+    def has_ended(self) -> bool:
+        """Whether `kill` or `release` has taken its full effect."""
+        return self._keeper.has_ended()
+
+    def close(self) -> int:
+        """Kill what is left. After `kill`, it returns the command's code as `Popen` does."""
+        if not self.has_ended():
+            self.kill()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._keeper.popen.wait(1)
+        return self._keeper.close()
 
 
 def described(code: int) -> str:
