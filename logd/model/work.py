@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import Final, NamedTuple
 
 from logd_wire.limits import BATCH_BYTES_MAX, KIB
@@ -13,6 +14,7 @@ SESSIONS_MAX: Final = 4_000
 ANSWERS_MAX: Final = 10_000
 RESULT_BYTES_MAX: Final = 64 * KIB
 PROGRESS_BYTES_MAX: Final = KIB
+NOTE_BYTES_MAX: Final = 16 * KIB
 #: Of one job in one frame.
 REPORTS_MAX: Final = 16
 WORKER_NAME_BYTES_MAX: Final = 255
@@ -54,6 +56,26 @@ class JobProgress(NamedTuple):
     offset: int
     value: bytes
     is_log: bool = False
+
+
+class Placement(StrEnum):
+    """Where among the waiting jobs of its priority a job is put, in place of its offset's turn."""
+
+    UNCHANGED = ""
+    FRONT = "front"
+    BACK = "back"
+    #: The back, with the event `due` when the job's delay or hold ends.
+    LATER = "later"
+
+
+class JobNote(NamedTuple):
+    """What a client keeps with a job for its later runs, and where the job is to wait next."""
+
+    offset: int
+    #: Empty: the job keeps the note that it has.
+    text: bytes = b""
+    #: A `Placement`.
+    placement: str = ""
 
 
 def reports_to_log(reports: Sequence[JobProgress]) -> tuple[JobProgress, ...]:
@@ -107,6 +129,7 @@ class WorkRequest(NamedTuple):
     progress: tuple[JobProgress, ...] = ()
     ping: bool = False
     leave: bool = False
+    notes: tuple[JobNote, ...] = ()
 
     @property
     def only_settles(self) -> bool:
@@ -125,10 +148,11 @@ class WorkRequest(NamedTuple):
         return len(self.settled) + _FAILURE_WEIGHT * (len(self.retried) + len(self.failed))
 
     def split(self, weight: int) -> tuple[WorkRequest, WorkRequest]:
-        """Its progress and first answers, of at most this weight, and the frame without them."""
+        """Its progress, notes and first answers, up to this weight, and the frame without them."""
         left = max(weight - len(self.settled), 0) // _FAILURE_WEIGHT
         counts = {"settled": weight, "results": weight, "retried": left}
         counts |= {"failed": max(left - len(self.retried), 0), "progress": len(self.progress)}
+        counts["notes"] = len(self.notes)
         return (
             self._replace(**{name: getattr(self, name)[:at] for name, at in counts.items()}),
             self._replace(**{name: getattr(self, name)[at:] for name, at in counts.items()}),

@@ -11,7 +11,7 @@ from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
 from logd.model.access import Operation, Resource
 from logd.model.ids import TopicPartitionId
-from logd.model.work import JobProgress, WorkAttach, WorkRequest
+from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -19,9 +19,11 @@ from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition,
 from logd.node.flows import reach_level
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
+from logd.queues.minutes import MINUTES_MAX, Minutes
 from logd.queues.steps import UNCHANGED, JobState
 from logd.queues.workers import WorkerDescription
 from logd.runtime.queues.children import JobChild
+from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.event_reader import NOW, EventPage
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.link import FRAME_BYTES, Budget, Link
@@ -61,14 +63,19 @@ _RIGHTS_OF_CONTROLS: Final = {
 _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
     _RIGHTS_OF_CONTROLS, CONTROLS_VERSION
 )
+_PLACEMENTS: Final = tuple(filter(None, work.Placement))
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
+_UNSTARTED: Final = (JobState.WAITING, JobState.DELAYED)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
 
 
 class WorkerLink:
     """A `Link` that checks its frames, and ends when its caller may not read the queue any more."""
 
-    def __init__(self, caller: Caller, name: str, link: Link, access: Access) -> None:
+    def __init__(
+        self, caller: Caller, name: str, link: Link, access: Access, broker: Broker
+    ) -> None:
+        self._broker = broker
         self._caller = caller
         self._name = name
         self._link = link
@@ -81,11 +88,11 @@ class WorkerLink:
 
     def submit(self, frame: WorkRequest) -> None:
         _check_frame(frame)
-        self._link.submit(frame)
+        self._link.submit(_within_level(frame, self._broker))
 
     async def submit_in_parts(self, frame: WorkRequest) -> None:
         _check_frame(frame)
-        await self._link.submit_in_parts(frame)
+        await self._link.submit_in_parts(_within_level(frame, self._broker))
 
     def close(self, *, broken: bool = True) -> None:
         self._access.watchers.pop(self._check_again, None)
@@ -144,8 +151,10 @@ class QueueService:
         dispatcher = (await self._broker.queues.driver_of(partition)).dispatcher()
         if rights is not self._broker.image.access:
             self._access.check_topic(caller, Operation.READ, partition.topic)
-        link = dispatcher.attach(attach, first, budget or self._broker.budgets["fetch"])
-        return WorkerLink(caller, partition.topic, link, self._access)
+        link = dispatcher.attach(
+            attach, _within_level(first, self._broker), budget or self._broker.budgets["fetch"]
+        )
+        return WorkerLink(caller, partition.topic, link, self._access, self._broker)
 
     async def renew(
         self, caller: Caller, name: str, partition: int, session: int, attempt: int
@@ -171,6 +180,16 @@ class QueueService:
     ) -> tuple[list[WorkerDescription], Counts]:
         return await (await self._inspect(caller, Operation.READ, name, partition)).workers()
 
+    async def minutes(
+        self, caller: Caller, name: str, partition: int, state: str
+    ) -> Minutes | None:
+        inspection = await self._inspect(caller, Operation.DESCRIBE, name, partition)
+        return inspection.minutes(JobState(_one_of("minutes", state, _ENDED)))
+
+    async def event_readers(self, caller: Caller, name: str, partition: int) -> list[str]:
+        led = self._partition(caller, Operation.READ, name, partition)
+        return (await self._broker.queues.driver_of(led)).dispatcher().event_readers()
+
     async def events(
         self,
         caller: Caller,
@@ -181,6 +200,7 @@ class QueueService:
         since_ms: int,
         limit: int,
         wait_ms: int,
+        reader_name: str = "",
     ) -> EventPage:
         """The events behind the cursor, or else since a time; waits if there are none."""
         rights = self._broker.image.access
@@ -192,9 +212,10 @@ class QueueService:
         check_range("since_ms", since_ms, NOW, INT64_MAX)
         check_range("limit", limit, 0, PAGE_EVENTS_MAX)
         check_range("max_wait_ms", wait_ms, 0, AWAIT_MS_MAX)
+        check_count("characters in the reader's name", len(reader_name), work.WORKER_NAME_BYTES_MAX)
         reader = await self._broker.queues.events(led)
         start = EventCursor(*cursor) if cursor else since_ms
-        page = await reader.read(start, limit or PAGE_EVENTS_MAX, wait_ms)
+        page = await reader.read(start, limit or PAGE_EVENTS_MAX, wait_ms, reader_name)
         if rights is not self._broker.image.access:
             self._access.check_topic(caller, Operation.READ, name)
         return page
@@ -254,9 +275,10 @@ class QueueService:
         *,
         history: bool,
         until_end: bool = False,
+        lines: bool = False,
     ) -> JobDescription | None:
         inspection = await self._inspect(caller, Operation.READ, name, partition)
-        return await inspection.job(id_or_offset, traced=history, until_end=until_end)
+        return await inspection.job(id_or_offset, traced=history, until_end=until_end, lines=lines)
 
     async def ended(
         self, caller: Caller, name: str, partition: int, offsets: Sequence[int], wait_ms: int
@@ -278,13 +300,32 @@ class QueueService:
         check_range("offset", report.offset, 0, INT64_MAX)
         least = 0 if report.is_log else 1
         check_range("the size of a progress", len(report.value), least, work.PROGRESS_BYTES_MAX)
-        if self._broker.image.level < FLOWS_VERSION:
-            await reach_level(self._broker, FLOWS_VERSION)
-        dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
-        dispatcher.check_writable()
+        dispatcher = await self._writable(led, FLOWS_VERSION)
         count = dispatcher.queue.report(report, dispatcher.clock.wall_ms())
         await dispatcher.commit()
         return count
+
+    async def announce(self, caller: Caller, name: str, partition: int, event: bytes) -> None:
+        led = self._partition(caller, Operation.WRITE, name, partition)
+        check_range("the size of an event", len(event), 0, work.RESULT_BYTES_MAX)
+        dispatcher = await self._writable(led, CONTROLS_VERSION)
+        dispatcher.queue.announce(event, dispatcher.clock.wall_ms())
+        await dispatcher.commit()
+
+    async def measure(self, caller: Caller, name: str, partition: int, minutes: int) -> None:
+        led = self._partition(caller, Operation.READ, name, partition)
+        check_range("minutes", minutes, 0, MINUTES_MAX)
+        dispatcher = await self._writable(led, CONTROLS_VERSION)
+        dispatcher.queue.measure(minutes)
+        await dispatcher.commit()
+
+    async def _writable(self, led: Partition, level: int) -> Dispatcher:
+        """The partition's dispatcher, once the cluster has the level. Raises LogdError."""
+        if self._broker.image.level < level:
+            await reach_level(self._broker, level)
+        dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
+        dispatcher.check_writable()
+        return dispatcher
 
     async def change(
         self,
@@ -298,6 +339,7 @@ class QueueService:
         delay_ms: int | None = None,
         priority: int | None = None,
         schedule: bytes = b"",
+        notes: Sequence[JobNote] = (),
     ) -> int:
         """Returns how many jobs are changed."""
         rights = _RIGHTS | _RIGHTS_AT_LEVEL | _RIGHTS_OF_CONTROLS
@@ -307,11 +349,15 @@ class QueueService:
         allowed = _UNLEASED if action == "purge" else _ENDED
         which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
-        if self._broker.image.level < _LEVELS.get(action, 0):
-            await reach_level(self._broker, _LEVELS[action])
-        dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
-        dispatcher.check_writable()
+        _check_notes(notes)
+        dispatcher = await self._writable(led, _LEVELS.get(action, 0))
         queue, wall_ms, count = dispatcher.queue, dispatcher.clock.wall_ms(), 0
+        # A note belongs to the change, so a job that the change skips keeps its note and its place.
+        allowed_before = (which or [JobState.FAILED]) if action == "retry" else _UNSTARTED
+        is_noted = (
+            action in ("retry", "reschedule") and self._broker.image.level >= CONTROLS_VERSION
+        )
+        notes = [n for n in notes if is_noted and queue.state.state_of(n.offset) in allowed_before]
         match action:
             case "retry":
                 count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
@@ -332,6 +378,7 @@ class QueueService:
                 queue.pause(paused=action == "pause")
             case _:
                 pass
+        queue.annotate(notes, wall_ms)
         await dispatcher.commit()
         return count
 
@@ -358,7 +405,23 @@ def _one_of(what: str, word: str, words: Collection[str]) -> str:
     return word
 
 
+def _within_level(frame: WorkRequest, broker: Broker) -> WorkRequest:
+    """Drop the notes while a node could not replay them, as a node without notes would."""
+    is_early = frame.notes and broker.image.level < CONTROLS_VERSION
+    return frame._replace(notes=()) if is_early else frame
+
+
+def _check_notes(notes: Sequence[JobNote]) -> None:
+    check_count("notes", len(notes), work.ANSWERS_MAX)
+    for note in notes:
+        check_range("the size of a note", len(note.text), 0, work.NOTE_BYTES_MAX)
+        if note.placement:
+            _one_of("placement", note.placement, _PLACEMENTS)
+
+
 def _check_frame(frame: WorkRequest) -> None:
+    if frame.notes:
+        _check_notes(frame.notes)
     check_range("sequence", frame.sequence, 1, INT64_MAX)
     check_range("window", frame.window, 0, INT32_MAX)
     check_range("pull", frame.pull, 0, work.LEASES_MAX)

@@ -44,9 +44,15 @@ class ChildReport(NamedTuple):
     error: str
 
 
+class Amendment(NamedTuple):
+    """A record whose value replaces the data of the job at this offset."""
+
+    job: int
+
+
 #: What a record is, unless it is a plain job. A `Member` has no offset yet, and the flow of a root
 #: lacks the root's offset, which is added to it.
-Role = Declaration | Link | LinkedJob | Member | Outbound | ChildReport
+Role = Amendment | Declaration | Link | LinkedJob | Member | Outbound | ChildReport
 
 
 @dataclass(slots=True, eq=False)
@@ -67,6 +73,8 @@ class Options:
     is_marked: bool = False
     #: By index.
     roles: Mapping[int, Role] | None = None
+    #: By index, each a `Placement`. Empty while the cluster's level does not allow them.
+    placements: Mapping[int, str] | None = None
     #: A move has brought the batch, so a full queue could not refuse it.
     is_forwarded: bool = False
 
@@ -115,6 +123,8 @@ class _Batch(NamedTuple):
             elif kind is LinkedJob:
                 if all(job.arrives(self.state, at) for at, job in _of(LinkedJob, found).items()):
                     yield from self._jobs(run[0], run[-1] + 1, {})
+            elif kind is Amendment:
+                yield from self._amended(_of(Amendment, found))
             elif kind is Outbound:
                 yield from self._staged(_of(Outbound, found))
             else:
@@ -158,6 +168,11 @@ class _Batch(NamedTuple):
                 due_ms = before.next_ms - 1 if before.next_ms else since_ms
                 since_ms = max(min(since_ms, due_ms), before.last_ms)
             yield steps.Declared(offset, name, digest, tick_after(since_ms))
+
+    def _amended(self, found: Mapping[int, Amendment]) -> Iterator[Step]:
+        for offset, (job,) in found.items():
+            if job in self.state.alive:
+                yield steps.Amended(self.at_ms, offset, job)
 
     def _staged(self, found: Mapping[int, Outbound]) -> Iterator[Step]:
         start = next(iter(found))

@@ -91,6 +91,13 @@ class Changes(Decisions):
         self._do(steps.Progressed(wall_ms, (report,)))
         return 1
 
+    def announce(self, data: bytes, wall_ms: int) -> None:
+        self._do(steps.Announced(wall_ms, data))
+
+    def measure(self, minutes: int) -> None:
+        if minutes != self.state.minutes_kept:
+            self._do(steps.Measured(minutes))
+
     def pause(self, *, paused: bool) -> None:
         if paused != self.state.paused:
             self._do(steps.Paused(paused))

@@ -16,9 +16,11 @@ from typing import Final, NamedTuple
 
 from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
+from logd.model.work import Placement
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, Owed
+from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.schedules import Schedule, Schedules
@@ -32,6 +34,7 @@ Piece = tuple[str, bytes]
 #: `bytes.join` needs 80 bytes for each text while it runs.
 _ITEMS_PER_PIECE: Final = 8_192
 _OUTCOMES: Final = tuple(Outcome)
+_PLACES: Final = tuple(Placement)
 
 
 class Needed(NamedTuple):
@@ -103,6 +106,29 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     yield from _dump_flows(state.flows)
     yield from _dump_forwards(state.forwards)
     yield _later("needed", list(state.schedules.by_offset))
+    yield from _dump_revisions(state)
+    yield from _dump_minutes(state)
+
+
+def _dump_minutes(state: State) -> Iterator[Piece]:
+    if state.minutes_kept:
+        yield "minutes", _packed([state.minutes_kept])
+        for name, each in (("done", state.done_minutes), ("failed", state.failed_minutes)):
+            yield f"{name}.minutes", _packed([each.total, each.opened_ms, each.total_before])
+            yield f"{name}.minutes", _packed(each.counts)
+
+
+def _dump_revisions(state: State) -> Iterator[Iterator[Piece]]:
+    revisions = state.revisions
+    yield _pairs("amendments", revisions.amendments)
+    yield _pairs("notes", revisions.notes)
+    yield _pairs("notes.unwritten", revisions.unwritten)
+    yield _later("needed", [*revisions.amendments.values(), *revisions.notes.values()])
+    yield _pairs("positions", state.waiting.positions)
+    placements = zip(list(state.placements), list(state.placements.values()), strict=True)
+    yield _later(
+        "placements", chain.from_iterable((at, _PLACES.index(to)) for at, to in placements)
+    )
 
 
 def _later(name: str, numbers: Iterable[int]) -> Iterator[Piece]:
@@ -221,6 +247,9 @@ class _Columns:
     def rows(self, name: str, width: int) -> Iterator[tuple[int, ...]]:
         return zip(*[iter(self.numbers(name))] * width, strict=True)
 
+    def pairs(self, name: str) -> dict[int, int]:
+        return {row[0]: row[1] for row in self.rows(name, 2)}
+
     def offset_set(self, name: str) -> OffsetSet:
         return OffsetSet.restored(self.numbers(f"{name}.pages"), self.raw(f"{name}.bitmaps"))
 
@@ -278,16 +307,32 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     _restore_moves(state, columns)
     state.throttled_until_ms = sum(columns.numbers("throttled"))
     state.cancelled = set(columns.numbers("cancelled"))
-    state.priorities = {row[0]: row[1] for row in columns.rows("priorities", 2)}
+    state.priorities = columns.pairs("priorities")
     names = columns.texts("schedules.names").items()
     for (offset, name), row in zip(names, columns.rows("schedules", 4), strict=True):
         state.schedules.add(offset, Schedule(name, *row))
     _restore_flows(state.flows, columns)
     _restore_forwards(state.forwards, columns)
+    _restore_revisions(state, columns)
+    if kept := columns.numbers("minutes"):
+        state.minutes_kept = kept[0]
+        state.done_minutes, state.failed_minutes = (
+            Minutes(found[0], found[1], found[2], found[3:])
+            for found in (columns.numbers("done.minutes"), columns.numbers("failed.minutes"))
+        )
+
+
+def _restore_revisions(state: State, columns: _Columns) -> None:
+    revisions = state.revisions
+    revisions.amendments, revisions.notes = columns.pairs("amendments"), columns.pairs("notes")
+    revisions.unwritten = columns.pairs("notes.unwritten")
+    for offset, position in columns.pairs("positions").items():
+        state.waiting.add_at(offset, position)
+    state.placements = {at: _PLACES[to] for at, to in columns.pairs("placements").items()}
 
 
 def _restore_flows(flows: Flows, columns: _Columns) -> None:
-    flows.children = {row[0]: row[1] for row in columns.rows("children", 2)}
+    flows.children = columns.pairs("children")
     flows.held, flows.failing = columns.offset_set("parents.held"), columns.texts("parents.failing")
     places, queues = iter(columns.raw("parents.places")), columns.ids("parents.queues")
     outcomes = map(_OUTCOMES.__getitem__, columns.raw("parents.outcomes"))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from logd_wire.limits import KIB
 
 from logd.model.queue_config import QueueConfig
-from logd.model.work import JobFailure
+from logd.model.work import JobFailure, JobNote
 from logd.queues import steps
 from logd.queues.sessions import Session, Sessions
 from logd.queues.state import State
@@ -36,7 +36,8 @@ class Decisions:
         self._replies: dict[Session, Reply] = {}
         self._lazy_until_ms: int | None = None
 
-    def _do(self, step: Step, *, urgent: bool = True) -> None:
+    def _do(self, step: Step, *, urgent: bool = True, wall_ms: int = 0) -> None:
+        """`wall_ms` is the time of a step that has none of its own."""
         for part, size in steps.split(step, TURN_BYTES):
             self.state.apply(part)
             self._steps.append(part)
@@ -44,6 +45,23 @@ class Decisions:
             self._bytes += size
             if self._bytes > TURN_BYTES:
                 self._end_turn()
+        if self.state.woken:
+            was_delayed = isinstance(step, steps.Due | steps.Rescheduled)
+            at_ms = getattr(step, "at_ms", wall_ms)
+            self._do(steps.Woken(at_ms, tuple(self.state.woken), was_delayed))
+
+    def annotate(self, notes: Iterable[JobNote], wall_ms: int) -> int:
+        """Log the notes of the jobs that are not gone; returns their number."""
+        state = self.state
+        found = tuple(
+            # The jobs of a key keep their order.
+            note._replace(placement="") if state.waiting.keys.get(note.offset) else note
+            for note in notes
+            if note.offset in state.alive
+        )
+        if found:
+            self._do(steps.Noted(wall_ms, found))
+        return len(found)
 
     def _end_turn(self) -> None:
         state = self.state

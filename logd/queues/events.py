@@ -23,6 +23,7 @@ _BY_OFFSETS: Final = (
     steps.Moved,
     steps.Cancelled,
     steps.Rescheduled,
+    steps.Woken,
 )
 
 
@@ -61,8 +62,10 @@ def offsets_of(step: Step) -> Sequence[int]:
             return range(step.first, step.first + step.size)
         case steps.Progressed() | steps.Retried() | steps.Failed():
             return [job.offset for job in step.jobs]
-        case steps.Paused() | steps.Throttled():
+        case steps.Paused() | steps.Throttled() | steps.Announced():
             return (QUEUE,)
+        case steps.Amended():
+            return (step.job,)
         case _:
             return step.offsets if isinstance(step, _BY_OFFSETS) else ()
 
@@ -87,15 +90,25 @@ def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:
             return Event(at_ms, "failed", offset, failure.error.encode(), failure.reason)
         case steps.Returned():
             return Event(at_ms, "lost" if step.lost else "returned", offset)
-        case steps.Paused():
-            return Event(at_ms, "paused" if step.paused else "resumed", offset)
-        case steps.Throttled():
-            kind, delay_ms = "paused" if step.until_ms else "resumed", max(step.until_ms - at_ms, 0)
-            return Event(at_ms, kind, offset, reason="throttle", delay_ms=delay_ms)
+        case steps.Paused() | steps.Throttled() | steps.Announced():
+            return _event_of_queue(step, at_ms)
         case steps.Rescheduled():
             return Event(at_ms, "rescheduled", offset, delay_ms=max(step.delay_ms, 0))
+        case steps.Woken():
+            return Event(at_ms, "due", offset, reason="delayed" if step.was_delayed else "held")
         case _:
             return Event(at_ms, type(step).__name__.lower(), offset)
+
+
+def _event_of_queue(step: steps.Paused | steps.Throttled | steps.Announced, at_ms: int) -> Event:
+    match step:
+        case steps.Paused():
+            return Event(at_ms, "paused" if step.paused else "resumed", QUEUE)
+        case steps.Throttled():
+            kind, delay_ms = "paused" if step.until_ms else "resumed", max(step.until_ms - at_ms, 0)
+            return Event(at_ms, kind, QUEUE, reason="throttle", delay_ms=delay_ms)
+        case steps.Announced():
+            return Event(at_ms, "announced", QUEUE, step.data)
 
 
 def _time_of(step: Step, turn_ms: int) -> int:

@@ -12,6 +12,8 @@ from logd.queues.listing import JobDescription, JobEvent
 from logd.queues.steps import Step, Turn
 
 EVENTS_MAX: Final = 200
+#: With lines of 1 KiB, so many fit one response.
+LINES_MAX: Final = 3_000
 
 
 def ended_in(turn: Turn) -> Iterator[int]:
@@ -29,6 +31,8 @@ def note(turn: Turn, jobs: Mapping[int, JobDescription]) -> None:
         _note_outcomes(step, jobs)
         for offset, event in _events(step, jobs):
             job = jobs[offset]
+            if job.lines is not None and event.kind == "log":
+                job.lines.append(event)
             job.history = (*job.history[1 - EVENTS_MAX :], event)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from heapq import nsmallest
@@ -38,6 +39,7 @@ class Counts(NamedTuple):
     held: int = 0
     schedules: int = 0
     throttled_ms: int = 0
+    limited_ms: int = 0
 
 
 class JobEvent(NamedTuple):
@@ -72,6 +74,8 @@ class JobDescription:
     priority: int | None = None
     ticks: int = 0
     cancelled: bool = False
+    #: If it is set, a search of the log gathers the job's log lines here.
+    lines: deque[JobEvent] | None = None
 
     def to_calendar(self, offset_ms: int) -> None:
         """Turn the times of the clock of jobs into calendar times. A tick is one already."""
@@ -147,7 +151,10 @@ def page(
             entries = ((0, offset) for offset in state.schedules.by_offset if offset > start[1])
         case _:
             entries = state.ended(which).before(cursor[0] if cursor else _LAST_SERIAL)
+    found = islice(entries, skip, limit)
+    if which is JobState.WAITING:
+        return {state.waiting.cursor_of(*at): _described(state, which, at[1], 0) for at in found}
     return {
         (key, offset): _described(state, which, offset, key if which is JobState.DELAYED else 0)
-        for key, offset in islice(entries, skip, limit)
+        for key, offset in found
     }

@@ -59,6 +59,11 @@ class OffsetSet:
     def __iter__(self) -> Iterator[int]:
         return chain.from_iterable(self.runs())
 
+    def last(self) -> int:
+        """Raises IndexError if the set is empty."""
+        page = self._pages[-1]
+        return page * PAGE + self._masks[page].bit_length() - 1
+
     def starting_at(self, start: int) -> Iterator[int]:
         return chain.from_iterable(self.runs(start))
 

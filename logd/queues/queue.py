@@ -22,6 +22,7 @@ from logd.model.work import (
     LEASES_MAX,
     WORKER,
     JobFailure,
+    JobNote,
     JobRetry,
     SessionOptions,
     WorkAttach,
@@ -113,12 +114,16 @@ class Queue(Changes):
     def arrive(self, first: int, options: Options, wall_ms: int) -> None:
         """A producer's batch is written. Batches come in their order; known records are skipped."""
         state, end = self.state, first + options.size
-        if state.seen_end < end:
+        if (start := state.seen_end) < end:
             self._arrived_ms = self._arrived_ms or wall_ms
             for step in arrivals(state, options, first, wall_ms, self.config.ttl_ms):
                 is_plain = isinstance(step, steps.Arrived) and not (step.ids or step.delays)
                 self._do(step, urgent=not is_plain)
             state.seen_end = end
+            if options.placements:
+                placed = options.placements.items()
+                news = (JobNote(first + at, b"", to) for at, to in placed if first + at >= start)
+                self.annotate(news, wall_ms)
             if options.is_forwarded:
                 refused = without_room(state, self.config, range(first, end))
                 self._fail(_too_many(refused), wall_ms, forwards=False)
@@ -206,6 +211,10 @@ class Queue(Changes):
         reports = [each for each in frame.progress if held.get(each.offset, unknown) <= received]
         if reports and len(self._turns) < _BACKLOG_TURNS:
             self._do(steps.Progressed(wall_ms, reports_to_log(reports)))
+        if frame.notes:
+            self.annotate(
+                (n for n in frame.notes if held.get(n.offset, unknown) <= received), wall_ms
+            )
         named = dict.fromkeys(frame.settled)
         if done := tuple([offset for offset in named if held.get(offset, unknown) <= received]):
             results = frame.results
@@ -309,7 +318,7 @@ class Queue(Changes):
                 [JobFailure(at, "child", why.decode()) for at, why in failing.items()], wall_ms
             )
         if due := self.state.timers.count_due(wall_ms, BULK_MAX):
-            self._do(steps.Due(due))
+            self._do(steps.Due(due), wall_ms=wall_ms)
         self.is_cut_short = BULK_MAX in (due, returned)
         if 0 < self.state.throttled_until_ms <= wall_ms:
             self.throttle(0, wall_ms)
@@ -394,6 +403,13 @@ class Queue(Changes):
         clocks = (monotonic, now_ms), (wall, wall_ms)
         waits = [ms - at_ms for times, at_ms in clocks for ms in times if ms is not None]
         return max(min(waits), 0) if waits else None
+
+    def limited_ms(self, now_ms: int) -> int:
+        """How much longer the rate keeps the next job from starting."""
+        rate = self.config.rate
+        if not rate or self._limiter.occupied(now_ms) < rate.starts:
+            return 0
+        return self._limiter.next_free_ms(now_ms, rate.period_ms) - now_ms
 
     def _room(self, now_ms: int) -> int:
         config, state = self.config, self.state

@@ -68,6 +68,10 @@ class RateLimiter:
             self._occupied -= heappop(self._frees)[1]
         return self._occupied
 
+    def next_free_ms(self, now_ms: int, period_ms: int) -> int:
+        """When the next place becomes free. A job that has not started is taken to start now."""
+        return min(self._frees[0][0], now_ms + period_ms) if self._frees else now_ms + period_ms
+
     def deadlines_ms(self) -> list[int]:
         """When `occupied` may fall next."""
         first = next(iter(self._unconfirmed.values()), None)

@@ -19,13 +19,16 @@ from itertools import compress, islice
 from typing import Any, Final
 
 from logd.model.machines import InconsistentLogError
+from logd.model.work import Placement
 from logd.queues import chains, steps
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import DUPLICATE, Forwards, Owed
+from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.rate import START_MS
+from logd.queues.revisions import Revision, Revisions
 from logd.queues.schedules import CHAIN, Schedule, Schedules
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
 from logd.queues.timers import Timers
@@ -71,6 +74,14 @@ class State:
         self.cancelled: set[int] = set()
         #: The priorities that replace those of the jobs' records.
         self.priorities: dict[int, int] = {}
+        self.revisions = Revisions()
+        #: Where jobs that do not wait at present are put when they next do.
+        self.placements: dict[int, Placement] = {}
+        #: The jobs that the last step has placed as `LATER`; the step `Woken` follows for them.
+        self.woken: list[int] = []
+        #: How many minutes `done_minutes` and `failed_minutes` keep; 0: they count nothing.
+        self.minutes_kept = 0
+        self.done_minutes, self.failed_minutes = Minutes(), Minutes()
         self.done, self.failed = Ended(), Ended()
         self.expiries = OffsetMap()
         self.tries: dict[int, Tries] = {}
@@ -113,6 +124,15 @@ class State:
     def ended(self, state: JobState) -> Ended:
         return self.done if state is JobState.DONE else self.failed
 
+    def revisions_of(self, offsets: Sequence[int]) -> dict[int, Revision]:
+        """For those of the jobs that differ from their records. Any thread may read the result."""
+        amendments, notes = self.revisions.amendments, self.revisions.notes
+        return {
+            at: Revision(amendments.get(at, 0), notes.get(at, 0), self.priorities.get(at))
+            for at in (offsets if amendments or notes or self.priorities else ())
+            if at in amendments or at in notes or at in self.priorities
+        }
+
     def replay(self, turn: Turn) -> None:
         """Apply a turn, unless the state includes it or it is void. Raises InconsistentLogError."""
         if turn.number != self.turn + 1:
@@ -131,6 +151,8 @@ class State:
         self.done.placed(number, offset)
         self.failed.placed(number, offset)
         self.forwards.placed(number, offset)
+        if self.revisions.unwritten:
+            self.revisions.placed(number, offset)
 
     def apply(self, step: Step) -> None:
         self.work += _STEP_WORK
@@ -193,11 +215,50 @@ class State:
                 if delay_ms:
                     self.timers.add(at_ms + delay_ms, offset)
             offsets = [offset for offset, ms in zip(offsets, delays, strict=True) if not ms]
-        self.waiting.add(offsets)
+        self.waiting.add(self._place(offsets) if self.placements else offsets)
+
+    def _place(self, offsets: Sequence[int]) -> list[int]:
+        """Let those of the jobs wait that have a placement, in this order; returns the others."""
+        others, newest = [], self.alive.last() if offsets else 0
+        for offset in offsets:
+            placement = self.placements.pop(offset, None)
+            if placement is None:
+                others.append(offset)
+            elif placement is Placement.FRONT:
+                self.waiting.add_to_front(offset)
+            else:
+                self.waiting.add_to_back(offset, newest)
+            if placement is Placement.LATER:
+                self.woken.append(offset)
+        self.work += 5 * (len(offsets) - len(others))
+        return others
 
     def _due(self, step: steps.Due) -> None:
         self.work += 2 * step.size
-        self.waiting.add(sorted(self.timers.pop(step.size)))
+        offsets = self.timers.pop(step.size)
+        self.waiting.add(sorted(self._place(offsets) if self.placements else offsets))
+
+    # --- changes to jobs ---------------------------------------------------------------------
+
+    def _amended(self, step: steps.Amended) -> None:
+        self._see(step.offset, 1)
+        self.revisions.amendments[step.job] = step.offset
+
+    def _noted(self, step: steps.Noted) -> None:
+        self.work += 3 * len(step.jobs)
+        for offset, text, placement in step.jobs:
+            if text:
+                self.revisions.unwritten[offset] = self.turn + 1
+            if placement and offset in self.waiting:
+                self.waiting.remove([offset])
+                is_front = placement == Placement.FRONT
+                self.placements[offset] = Placement.FRONT if is_front else Placement.BACK
+                self._place([offset])
+            elif placement:
+                self.placements[offset] = Placement(placement)
+
+    def _measured(self, step: steps.Measured) -> None:
+        self.minutes_kept = step.minutes
 
     # --- schedules and flows -----------------------------------------------------------------
 
@@ -312,6 +373,8 @@ class State:
         else:
             self._forget(step.offsets)
         self.totals.settled += len(step.offsets)
+        if self.minutes_kept:
+            self.done_minutes.add(len(step.offsets), step.at_ms, self.minutes_kept)
 
     def _retried(self, step: steps.Retried) -> None:
         offsets = [job.offset for job in step.jobs]
@@ -325,7 +388,7 @@ class State:
         self._release(step.session, step.offsets)
         if step.lost:
             self._count(step.offsets, step.at_ms, lost=True)
-        self.waiting.add(step.offsets)
+        self._wait(step.offsets, step.at_ms, ())
 
     def _failed(self, step: steps.Failed) -> None:
         offsets = [job.offset for job in step.jobs]
@@ -337,6 +400,8 @@ class State:
         self.waiting.end(offsets)
         self.failed.extend(offsets, self.totals.failed, self._ending(step.at_ms))
         self.totals.failed += len(offsets)
+        if self.minutes_kept:
+            self.failed_minutes.add(len(offsets), step.at_ms, self.minutes_kept)
         self.work += 2 * len(offsets)
         self._owe_reports(offsets, is_done=False)
         if step.owed:
@@ -372,7 +437,7 @@ class State:
         _discard(self.tries, step.offsets)
         _discard(self.pending_dead_letters, step.offsets)
         self.expiries.discard(step.offsets)
-        self.waiting.add([offset for offset in step.offsets if not self.flows.hold_again(offset)])
+        self._wait([at for at in step.offsets if not self.flows.hold_again(at)], step.at_ms, ())
 
     def _discarded(self, step: steps.Discarded) -> None:
         self._withdraw([offset for offset in step.offsets if not self.has_ended(offset)])
@@ -444,6 +509,8 @@ class State:
         for by_offset in (self.tries, self.priorities, self.progress, self.pending_dead_letters):
             if by_offset:
                 _discard(by_offset, offsets)
+        _discard(self.placements, offsets)
+        self.revisions.forget(offsets)
         if self.flows.parents or self.flows.children:
             for offset in self.flows.forget(offsets):
                 self.forwards.report_gone(offset)
@@ -477,6 +544,11 @@ _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {
     steps.Throttled: State._throttled,
     steps.Cancelled: State._cancelled,
     steps.Rescheduled: State._rescheduled,
+    steps.Amended: State._amended,
+    steps.Noted: State._noted,
+    steps.Woken: lambda state, _: state.woken.clear(),
+    steps.Announced: lambda *_: None,
+    steps.Measured: State._measured,
     steps.Declared: State._declared,
     steps.Chained: State._chained,
     steps.Unscheduled: lambda state, step: state.schedules.remove(step.offset),

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
-from logd.model.work import JobFailure, JobProgress, JobRetry
+from logd.model.work import JobFailure, JobNote, JobProgress, JobRetry
 
 #: In a field of `Rescheduled`.
 UNCHANGED: Final = -1
@@ -213,6 +213,42 @@ class Rescheduled(NamedTuple):
     priority: int
 
 
+class Amended(NamedTuple):
+    """The step by which the value of a record replaces the data of a job."""
+
+    at_ms: int
+    offset: int
+    job: int
+
+
+class Noted(NamedTuple):
+    """The step by which jobs get notes, or other places among the waiting jobs."""
+
+    at_ms: int
+    jobs: tuple[JobNote, ...]
+
+
+class Woken(NamedTuple):
+    """The step that tells readers of events that jobs with the placement `later` begin to wait."""
+
+    at_ms: int
+    offsets: tuple[int, ...]
+    was_delayed: bool
+
+
+class Announced(NamedTuple):
+    """The step that carries a client's own event to the queue's readers."""
+
+    at_ms: int
+    data: bytes
+
+
+class Measured(NamedTuple):
+    """The step from which on the queue counts its ends by minute, and keeps so many minutes."""
+
+    minutes: int
+
+
 class Declared(NamedTuple):
     """The step by which a record becomes the schedule of its name, unless that is the same."""
 
@@ -321,6 +357,11 @@ Step = (
     | Throttled
     | Cancelled
     | Rescheduled
+    | Amended
+    | Noted
+    | Woken
+    | Announced
+    | Measured
     | Declared
     | Chained
     | Unscheduled
@@ -362,7 +403,7 @@ def _bytes_of_move(step: Moving | Forwarding) -> int:
 #: By the type of a step, the size of its fields of variable length.
 _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     **dict.fromkeys(
-        (Leased, Returned, Revived, Discarded, Moved, Cancelled, Rescheduled),
+        (Leased, Returned, Revived, Discarded, Moved, Cancelled, Rescheduled, Woken),
         lambda step: 10 * len(step.offsets),
     ),
     Arrived: _bytes_of_arrived,
@@ -372,6 +413,8 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Retried: lambda step: sum([30 + 4 * len(job.error) for job in step.jobs]),
     Failed: lambda step: sum([90 + 4 * (len(job.error) + len(job.traceback)) for job in step.jobs]),
     Progressed: lambda step: sum([20 + len(job.value) for job in step.jobs]),
+    Noted: lambda step: sum([30 + len(job.text) for job in step.jobs]),
+    Announced: lambda step: len(step.data),
     Declared: lambda step: len(step.name),
     Chained: lambda step: len(step.name),
     Ticked: lambda step: 32 * len(step.ticks),
@@ -385,7 +428,7 @@ def split(step: Step, bytes_max: int) -> list[tuple[Step, int]]:
     """The step, or steps of at most `bytes_max` that do the same; each with its size."""
     size = bytes_of(step)
     if size <= bytes_max or not isinstance(
-        step, Settled | Returned | Retried | Failed | Progressed | Reported
+        step, Settled | Returned | Retried | Failed | Progressed | Reported | Noted
     ):
         return [(step, size)]
     half, parts = len(step[1]) // 2, []

@@ -65,6 +65,22 @@ class Timers:
             self.chunks.insert(index, (dues[:half], offsets[:half]))
             self._lasts.insert(index, (dues[half - 1], offsets[half - 1]))
 
+    def remove(self, due_ms: int, offset: int) -> None:
+        """Remove an entry that is there."""
+        index = bisect_left(self._lasts, (due_ms, offset))
+        dues, offsets = self.chunks[index]
+        at = offsets.index(offset, bisect_left(dues, due_ms))
+        del dues[at], offsets[at]
+        self._size -= 1
+        if dues:
+            self._lasts[index] = dues[-1], offsets[-1]
+        else:
+            del self.chunks[index], self._lasts[index]
+
+    @property
+    def last_due_ms(self) -> int:
+        return self._lasts[-1][0]
+
     def count_due(self, until_ms: int, at_most: int) -> int:
         count = 0
         for dues, _ in self.chunks:

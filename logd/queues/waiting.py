@@ -1,5 +1,8 @@
 """The jobs that wait, and which of them are next: lowest rank first, then lowest offset.
 
+A job may be put at the front or the back of its rank instead. It then has a *position*, on a scale
+on which every other job stands at its offset times `_SPACING`.
+
 A job whose key is busy is parked in a list of that key, so that the next search skips it. Parking
 is not logged and changes no order: each job of the key that ends puts one parked job back.
 """
@@ -15,10 +18,16 @@ from typing import Final
 
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
+from logd.queues.timers import Timers
 
 PARKED_MAX: Final = 100_000
 #: Precedes the rank and offset of every job. Ranks may be negative.
 START: Final = (-(2**63), -1)
+#: So many positions lie between two offsets.
+_SPACING: Final = 2**16
+#: A cursor holds an offset, or a position plus this, which is above every offset.
+_POSITIONED: Final = 2**62
+_NO_JOBS: Final = OffsetSet()
 
 
 class Waiting:
@@ -33,6 +42,10 @@ class Waiting:
         #: Of the jobs that are not parked.
         self.size_bytes = 0
         self.lanes: dict[int, OffsetSet] = {}
+        #: By rank, the jobs that have a position, sorted by it. They are not in `lanes`.
+        self._lines: dict[int, Timers] = {}
+        self.positions: dict[int, int] = {}
+        #: The ranks that have a lane or a line.
         self._order: list[int] = []
         self._in_lanes = 0
         #: The key of each job that occupies it: from its first lease until it ends.
@@ -44,10 +57,11 @@ class Waiting:
         self._behind: dict[int, list[tuple[int, int]]] = {}
 
     def __len__(self) -> int:
-        return self._in_lanes + len(self.parked)
+        return self._in_lanes + len(self.positions) + len(self.parked)
 
     def __contains__(self, offset: int) -> bool:
-        return offset in self.lanes.get(self.ranks.get(offset), ()) or offset in self.parked
+        is_in_lane = offset in self.lanes.get(self.ranks.get(offset), ())
+        return is_in_lane or offset in self.parked or offset in self.positions
 
     def _by_rank(self, offsets: Sequence[int]) -> Iterable[tuple[int, Sequence[int]]]:
         if not self.ranks.offsets:
@@ -58,11 +72,19 @@ class Waiting:
         return groups.items()
 
     def add_lane(self, rank: int, lane: OffsetSet) -> None:
+        self._open(rank)
         self.lanes[rank] = lane
-        insort(self._order, rank)
         self._in_lanes += len(lane)
         if self.sizes.offsets:
             self.size_bytes += self._size_of(lane)
+
+    def _open(self, rank: int) -> None:
+        if rank not in self.lanes and rank not in self._lines:
+            insort(self._order, rank)
+
+    def _close(self, rank: int) -> None:
+        if rank not in self.lanes and rank not in self._lines:
+            del self._order[bisect_left(self._order, rank)]
 
     def _size_of(self, offsets: Iterable[int]) -> int:
         return sum(map(self.sizes.get, offsets))
@@ -70,15 +92,44 @@ class Waiting:
     def add(self, offsets: Sequence[int]) -> None:
         for rank, some in self._by_rank(offsets):
             if rank not in self.lanes:
+                self._open(rank)
                 self.lanes[rank] = OffsetSet()
-                insort(self._order, rank)
             self.lanes[rank].update(some)
         self._in_lanes += len(offsets)
         if self.sizes.offsets:
             self.size_bytes += self._size_of(offsets)
 
+    def add_at(self, offset: int, position: int) -> None:
+        rank = self.ranks.get(offset)
+        self._open(rank)
+        self._lines.setdefault(rank, Timers()).add(position, offset)
+        self.positions[offset] = position
+        self.size_bytes += self.sizes.get(offset)
+
+    def add_to_front(self, offset: int) -> None:
+        line = self._lines.get(self.ranks.get(offset))
+        self.add_at(offset, min(line.next_due_ms or 0, 0) - 1 if line else -1)
+
+    def add_to_back(self, offset: int, newest: int) -> None:
+        """`newest` is the highest offset of any job, so later arrivals come behind this job."""
+        line = self._lines.get(self.ranks.get(offset))
+        self.add_at(offset, max(line.last_due_ms if line else 0, newest * _SPACING) + 1)
+
+    def _remove_positioned(self, offset: int) -> None:
+        rank = self.ranks.get(offset)
+        self._lines[rank].remove(self.positions.pop(offset), offset)
+        self.size_bytes -= self.sizes.get(offset)
+        if not self._lines[rank]:
+            del self._lines[rank]
+            self._close(rank)
+
     def remove(self, offsets: Sequence[int]) -> None:
         """Raises KeyError for a job that does not wait."""
+        if self.positions:
+            positioned = [offset for offset in offsets if offset in self.positions]
+            offsets = [offset for offset in offsets if offset not in self.positions]
+            for offset in positioned:
+                self._remove_positioned(offset)
         if self.parked:
             for offset in offsets:
                 if offset in self.parked:
@@ -87,38 +138,60 @@ class Waiting:
             lane = self.lanes[rank]
             lane.remove(some)
             if not lane:
-                del self.lanes[rank], self._order[bisect_left(self._order, rank)]
+                del self.lanes[rank]
+                self._close(rank)
         self._in_lanes -= len(offsets)
         if self.sizes.offsets:
             self.size_bytes -= self._size_of(offsets)
 
     def _unparked(self) -> Iterator[int]:
-        return chain.from_iterable(map(self.lanes.__getitem__, self._order))
+        if not self._lines:
+            return chain.from_iterable(map(self.lanes.__getitem__, self._order))
+        return (offset for rank in self._order for _, offset in self._of_rank(rank, START[0]))
+
+    def _of_rank(self, rank: int, behind: int) -> Iterator[tuple[int, int]]:
+        """Position and offset of the jobs of a rank that stand behind a position, in order."""
+        lane = self.lanes.get(rank, _NO_JOBS).starting_at(max(behind // _SPACING + 1, 0))
+        in_lane = ((offset * _SPACING, offset) for offset in lane)
+        line = self._lines.get(rank)
+        return iter(merge(in_lane, line.after((behind + 1, -1)))) if line else in_lane
 
     def first(self, count: int) -> list[int]:
         """The first jobs that are not parked."""
         return list(islice(self._unparked(), count))
 
-    def after(self, entry: tuple[int, int]) -> Iterator[tuple[int, int]]:
-        """Rank and offset of all jobs behind this one, in order."""
-        in_lanes = (
-            (rank, offset)
-            for rank in self._order[bisect_left(self._order, entry[0]) :]
-            for offset in self.lanes[rank].starting_at(entry[1] + 1 if rank == entry[0] else 0)
+    def after(self, cursor: tuple[int, int]) -> Iterator[tuple[int, int]]:
+        """Rank and offset of all jobs behind a cursor, in order."""
+        first, place = cursor
+        start = first, place - _POSITIONED if place > _POSITIONED // 2 else place * _SPACING
+        unparked = (
+            (rank, *each)
+            for rank in self._order[bisect_left(self._order, first) :]
+            for each in self._of_rank(rank, start[1] if rank == first else START[0])
         )
-        parked = (each for behind in self._behind.values() for each in behind if each > entry)
-        return iter(merge(in_lanes, sorted(parked)))
+        parked = ((rank, at * _SPACING, at) for each in self._behind.values() for rank, at in each)
+        found = merge(unparked, sorted(each for each in parked if each[:2] > start))
+        return ((rank, offset) for rank, _, offset in found)
+
+    def cursor_of(self, rank: int, offset: int) -> tuple[int, int]:
+        position = self.positions.get(offset)
+        return rank, offset if position is None else position + _POSITIONED
 
     def count_by_priority(self, priorities: Iterable[int]) -> list[int]:
         """Negative ranks, which AMQP's priorities have, count as 0."""
         others = Counter(max(rank, 0) for rank in self.parked.values())
         ahead = self._order[: bisect_left(self._order, 0)]
-        others[0] += sum(len(self.lanes[rank]) for rank in ahead)
-        return [len(self.lanes.get(each, ())) + others[each] for each in priorities]
+        others[0] += sum(map(self._count, ahead))
+        return [self._count(each) + others[each] for each in priorities]
+
+    def _count(self, rank: int) -> int:
+        return len(self.lanes.get(rank, ())) + len(self._lines.get(rank, ()))
 
     def oldest(self) -> int | None:
         heads = (next(iter(lane)) for lane in self.lanes.values())
-        return min(chain(heads, self.parked), default=None)
+        # Of the jobs with a position, the next of each rank stands for all.
+        firsts = (line.chunks[0][1][0] for line in self._lines.values())
+        return min(chain(heads, firsts, self.parked), default=None)
 
     # --- keys --------------------------------------------------------------------------------
 

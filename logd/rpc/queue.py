@@ -10,7 +10,7 @@ from typing import Final
 from logd_proto.v1 import common_pb2, queue_pb2
 from logd_wire.errors import ShuttingDownError
 
-from logd.model.work import JobProgress
+from logd.model.work import JobNote, JobProgress
 from logd.node.caller import Caller
 from logd.node.queues import WorkerLink
 from logd.queues.listing import JobDescription
@@ -72,6 +72,10 @@ class QueueHandlers:
         values = counts._asdict()
         values["totals"] = asdict(counts.totals)
         values["workers"] = [each._asdict() for each in workers]
+        if request.workers:
+            values["event_readers"] = await self._queues.event_readers(*where)
+        if request.minutes and (found := await self._queues.minutes(*where, request.minutes)):
+            values["minutes"] = {field.name: getattr(found, field.name) for field in fields(found)}
         return queue_pb2.DescribeQueueResponse(**values, waiting_by_priority=waiting)
 
     async def jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:
@@ -100,6 +104,7 @@ class QueueHandlers:
             request.id or request.offset,
             history=request.history,
             until_end=request.until_end,
+            lines=request.lines,
         )
         return queue_pb2.JobsResponse(jobs=[_job(job)] if job else [])
 
@@ -110,6 +115,12 @@ class QueueHandlers:
         if request.action == "report":
             report = JobProgress(request.report.offset, request.report.value, request.report.is_log)
             return queue_pb2.ChangeQueueResponse(count=await self._queues.report(*where, report))
+        if request.action == "announce":
+            await self._queues.announce(*where, request.event)
+            return queue_pb2.ChangeQueueResponse()
+        if request.action == "measure":
+            await self._queues.measure(*where, request.minutes)
+            return queue_pb2.ChangeQueueResponse()
         count = await self._queues.change(
             *where,
             request.action,
@@ -118,6 +129,7 @@ class QueueHandlers:
             delay_ms=request.delay_ms if request.HasField("delay_ms") else None,
             priority=request.priority if request.HasField("priority") else None,
             schedule=request.name,
+            notes=[JobNote(each.offset, each.text, each.placement) for each in request.notes],
         )
         return queue_pb2.ChangeQueueResponse(count=count)
 
@@ -140,6 +152,7 @@ class QueueHandlers:
             since_ms=request.since_ms,
             limit=request.limit,
             wait_ms=request.max_wait_ms,
+            reader_name=request.reader,
         )
         response = queue_pb2.EventsResponse(
             cursor=page.cursor.numbers(), at_end=page.at_end, now_ms=page.now_ms
@@ -173,6 +186,7 @@ async def _pass_responses(work: WorkerLink, stream: ServerStream) -> None:
 
 def _job(job: JobDescription) -> queue_pb2.JobDescription:
     values = {field.name: getattr(job, field.name) for field in fields(job)}
+    del values["lines"]
     values["history"] = [event._asdict() for event in job.history]
     if record := job.record:
         values["record"] = common_pb2.Record(

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WorkRequest(_message.Message):
-    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave")
+    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave", "notes")
     ATTACH_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class WorkRequest(_message.Message):
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     PING_FIELD_NUMBER: _ClassVar[int]
     LEAVE_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     attach: WorkAttach
     sequence: int
     received: int
@@ -33,7 +34,8 @@ class WorkRequest(_message.Message):
     progress: _containers.RepeatedCompositeFieldContainer[JobProgress]
     ping: bool
     leave: bool
-    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ...) -> None: ...
+    notes: _containers.RepeatedCompositeFieldContainer[JobNote]
+    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
 
 class WorkAttach(_message.Message):
     __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient")
@@ -80,6 +82,16 @@ class JobFailure(_message.Message):
     error: str
     traceback: str
     def __init__(self, offset: _Optional[int] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ...) -> None: ...
+
+class JobNote(_message.Message):
+    __slots__ = ("offset", "text", "placement")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    text: bytes
+    placement: str
+    def __init__(self, offset: _Optional[int] = ..., text: _Optional[bytes] = ..., placement: _Optional[str] = ...) -> None: ...
 
 class JobProgress(_message.Message):
     __slots__ = ("offset", "value", "is_log")
@@ -172,19 +184,21 @@ class RenewResponse(_message.Message):
     def __init__(self, renewed: bool = ...) -> None: ...
 
 class DescribeQueueRequest(_message.Message):
-    __slots__ = ("queue", "partition", "workers", "priorities")
+    __slots__ = ("queue", "partition", "workers", "priorities", "minutes")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     PRIORITIES_FIELD_NUMBER: _ClassVar[int]
+    MINUTES_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     workers: bool
     priorities: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., workers: bool = ..., priorities: _Optional[_Iterable[int]] = ...) -> None: ...
+    minutes: str
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., workers: bool = ..., priorities: _Optional[_Iterable[int]] = ..., minutes: _Optional[str] = ...) -> None: ...
 
 class DescribeQueueResponse(_message.Message):
-    __slots__ = ("waiting", "leased", "delayed", "failed", "done", "sessions", "paused", "totals", "oldest_waiting_ms", "held", "schedules", "throttled_ms", "workers", "waiting_by_priority")
+    __slots__ = ("waiting", "leased", "delayed", "failed", "done", "sessions", "paused", "totals", "oldest_waiting_ms", "held", "schedules", "throttled_ms", "workers", "waiting_by_priority", "limited_ms", "minutes", "event_readers")
     WAITING_FIELD_NUMBER: _ClassVar[int]
     LEASED_FIELD_NUMBER: _ClassVar[int]
     DELAYED_FIELD_NUMBER: _ClassVar[int]
@@ -199,6 +213,9 @@ class DescribeQueueResponse(_message.Message):
     THROTTLED_MS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     WAITING_BY_PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    LIMITED_MS_FIELD_NUMBER: _ClassVar[int]
+    MINUTES_FIELD_NUMBER: _ClassVar[int]
+    EVENT_READERS_FIELD_NUMBER: _ClassVar[int]
     waiting: int
     leased: int
     delayed: int
@@ -213,7 +230,22 @@ class DescribeQueueResponse(_message.Message):
     throttled_ms: int
     workers: _containers.RepeatedCompositeFieldContainer[WorkerDescription]
     waiting_by_priority: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, waiting: _Optional[int] = ..., leased: _Optional[int] = ..., delayed: _Optional[int] = ..., failed: _Optional[int] = ..., done: _Optional[int] = ..., sessions: _Optional[int] = ..., paused: bool = ..., totals: _Optional[_Union[QueueTotals, _Mapping]] = ..., oldest_waiting_ms: _Optional[int] = ..., held: _Optional[int] = ..., schedules: _Optional[int] = ..., throttled_ms: _Optional[int] = ..., workers: _Optional[_Iterable[_Union[WorkerDescription, _Mapping]]] = ..., waiting_by_priority: _Optional[_Iterable[int]] = ...) -> None: ...
+    limited_ms: int
+    minutes: QueueMinutes
+    event_readers: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, waiting: _Optional[int] = ..., leased: _Optional[int] = ..., delayed: _Optional[int] = ..., failed: _Optional[int] = ..., done: _Optional[int] = ..., sessions: _Optional[int] = ..., paused: bool = ..., totals: _Optional[_Union[QueueTotals, _Mapping]] = ..., oldest_waiting_ms: _Optional[int] = ..., held: _Optional[int] = ..., schedules: _Optional[int] = ..., throttled_ms: _Optional[int] = ..., workers: _Optional[_Iterable[_Union[WorkerDescription, _Mapping]]] = ..., waiting_by_priority: _Optional[_Iterable[int]] = ..., limited_ms: _Optional[int] = ..., minutes: _Optional[_Union[QueueMinutes, _Mapping]] = ..., event_readers: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class QueueMinutes(_message.Message):
+    __slots__ = ("total", "opened_ms", "total_before", "counts")
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    OPENED_MS_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
+    total: int
+    opened_ms: int
+    total_before: int
+    counts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, total: _Optional[int] = ..., opened_ms: _Optional[int] = ..., total_before: _Optional[int] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WorkerDescription(_message.Message):
     __slots__ = ("session", "worker", "attached", "window", "leased", "offsets")
@@ -252,7 +284,7 @@ class QueueTotals(_message.Message):
     def __init__(self, added: _Optional[int] = ..., leased: _Optional[int] = ..., settled: _Optional[int] = ..., retried: _Optional[int] = ..., failed: _Optional[int] = ..., lost: _Optional[int] = ..., deduplicated: _Optional[int] = ..., moved: _Optional[int] = ...) -> None: ...
 
 class JobsRequest(_message.Message):
-    __slots__ = ("queue", "partition", "state", "cursor", "limit", "id", "offset", "history", "skip", "until_end")
+    __slots__ = ("queue", "partition", "state", "cursor", "limit", "id", "offset", "history", "skip", "until_end", "lines")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -263,6 +295,7 @@ class JobsRequest(_message.Message):
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     SKIP_FIELD_NUMBER: _ClassVar[int]
     UNTIL_END_FIELD_NUMBER: _ClassVar[int]
+    LINES_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     state: str
@@ -273,7 +306,8 @@ class JobsRequest(_message.Message):
     history: bool
     skip: int
     until_end: bool
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., state: _Optional[str] = ..., cursor: _Optional[_Iterable[int]] = ..., limit: _Optional[int] = ..., id: _Optional[bytes] = ..., offset: _Optional[int] = ..., history: bool = ..., skip: _Optional[int] = ..., until_end: bool = ...) -> None: ...
+    lines: bool
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., state: _Optional[str] = ..., cursor: _Optional[_Iterable[int]] = ..., limit: _Optional[int] = ..., id: _Optional[bytes] = ..., offset: _Optional[int] = ..., history: bool = ..., skip: _Optional[int] = ..., until_end: bool = ..., lines: bool = ...) -> None: ...
 
 class JobsResponse(_message.Message):
     __slots__ = ("jobs", "cursor", "children")
@@ -356,7 +390,7 @@ class JobEvent(_message.Message):
     def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
 
 class ChangeQueueRequest(_message.Message):
-    __slots__ = ("queue", "partition", "action", "offsets", "states", "delay_ms", "priority", "name", "report")
+    __slots__ = ("queue", "partition", "action", "offsets", "states", "delay_ms", "priority", "name", "report", "notes", "event", "minutes")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
@@ -366,6 +400,9 @@ class ChangeQueueRequest(_message.Message):
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     REPORT_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    EVENT_FIELD_NUMBER: _ClassVar[int]
+    MINUTES_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     action: str
@@ -375,7 +412,10 @@ class ChangeQueueRequest(_message.Message):
     priority: int
     name: bytes
     report: JobProgress
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., priority: _Optional[int] = ..., name: _Optional[bytes] = ..., report: _Optional[_Union[JobProgress, _Mapping]] = ...) -> None: ...
+    notes: _containers.RepeatedCompositeFieldContainer[JobNote]
+    event: bytes
+    minutes: int
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., priority: _Optional[int] = ..., name: _Optional[bytes] = ..., report: _Optional[_Union[JobProgress, _Mapping]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ..., event: _Optional[bytes] = ..., minutes: _Optional[int] = ...) -> None: ...
 
 class ChangeQueueResponse(_message.Message):
     __slots__ = ("count",)
@@ -402,20 +442,22 @@ class AwaitResponse(_message.Message):
     def __init__(self, jobs: _Optional[_Iterable[_Union[JobDescription, _Mapping]]] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
-    __slots__ = ("queue", "partition", "cursor", "since_ms", "limit", "max_wait_ms")
+    __slots__ = ("queue", "partition", "cursor", "since_ms", "limit", "max_wait_ms", "reader")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     SINCE_MS_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    READER_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     cursor: _containers.RepeatedScalarFieldContainer[int]
     since_ms: int
     limit: int
     max_wait_ms: int
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ..., since_ms: _Optional[int] = ..., limit: _Optional[int] = ..., max_wait_ms: _Optional[int] = ...) -> None: ...
+    reader: str
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ..., since_ms: _Optional[int] = ..., limit: _Optional[int] = ..., max_wait_ms: _Optional[int] = ..., reader: _Optional[str] = ...) -> None: ...
 
 class EventsResponse(_message.Message):
     __slots__ = ("events", "cursor", "at_end", "now_ms")

@@ -20,7 +20,7 @@ class QueueTurn(_message.Message):
     def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ...) -> None: ...
 
 class QueueStep(_message.Message):
-    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded")
+    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "amended", "noted", "woken", "announced", "measured")
     class Member(_message.Message):
         __slots__ = ("offset", "flow", "is_child", "policies", "places", "queues")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -212,6 +212,43 @@ class QueueStep(_message.Message):
         delay_ms: int
         priority: int
         def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., delay_ms: _Optional[int] = ..., priority: _Optional[int] = ...) -> None: ...
+    class Amended(_message.Message):
+        __slots__ = ("at_ms", "offset", "job")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        JOB_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offset: int
+        job: int
+        def __init__(self, at_ms: _Optional[int] = ..., offset: _Optional[int] = ..., job: _Optional[int] = ...) -> None: ...
+    class Noted(_message.Message):
+        __slots__ = ("at_ms", "jobs")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        JOBS_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        jobs: _containers.RepeatedCompositeFieldContainer[_queue_pb2.JobNote]
+        def __init__(self, at_ms: _Optional[int] = ..., jobs: _Optional[_Iterable[_Union[_queue_pb2.JobNote, _Mapping]]] = ...) -> None: ...
+    class Woken(_message.Message):
+        __slots__ = ("at_ms", "offsets", "was_delayed")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        WAS_DELAYED_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        was_delayed: bool
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., was_delayed: bool = ...) -> None: ...
+    class Announced(_message.Message):
+        __slots__ = ("at_ms", "data")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        DATA_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        data: bytes
+        def __init__(self, at_ms: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
+    class Measured(_message.Message):
+        __slots__ = ("minutes",)
+        MINUTES_FIELD_NUMBER: _ClassVar[int]
+        minutes: int
+        def __init__(self, minutes: _Optional[int] = ...) -> None: ...
     class Declared(_message.Message):
         __slots__ = ("offset", "name", "digest", "next_ms")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -341,6 +378,11 @@ class QueueStep(_message.Message):
     ORPHANED_FIELD_NUMBER: _ClassVar[int]
     FORWARDING_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FIELD_NUMBER: _ClassVar[int]
+    AMENDED_FIELD_NUMBER: _ClassVar[int]
+    NOTED_FIELD_NUMBER: _ClassVar[int]
+    WOKEN_FIELD_NUMBER: _ClassVar[int]
+    ANNOUNCED_FIELD_NUMBER: _ClassVar[int]
+    MEASURED_FIELD_NUMBER: _ClassVar[int]
     arrived: QueueStep.Arrived
     due: QueueStep.Due
     leased: QueueStep.Leased
@@ -367,7 +409,12 @@ class QueueStep(_message.Message):
     orphaned: QueueStep.Orphaned
     forwarding: QueueStep.Forwarding
     forwarded: QueueStep.Forwarded
-    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ...) -> None: ...
+    amended: QueueStep.Amended
+    noted: QueueStep.Noted
+    woken: QueueStep.Woken
+    announced: QueueStep.Announced
+    measured: QueueStep.Measured
+    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ..., amended: _Optional[_Union[QueueStep.Amended, _Mapping]] = ..., noted: _Optional[_Union[QueueStep.Noted, _Mapping]] = ..., woken: _Optional[_Union[QueueStep.Woken, _Mapping]] = ..., announced: _Optional[_Union[QueueStep.Announced, _Mapping]] = ..., measured: _Optional[_Union[QueueStep.Measured, _Mapping]] = ...) -> None: ...
 
 class QueueCheckpointPart(_message.Message):
     __slots__ = ("last", "names", "pieces")

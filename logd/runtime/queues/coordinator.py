@@ -12,6 +12,7 @@ from logd_wire import BatchHeader, Buffer, verify_produced_batch
 from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdError
 
 from logd.metadata import ClusterImage
+from logd.metadata.records import CONTROLS_VERSION
 from logd.metadata.restore import is_restoring
 from logd.model.node_config import MetricsSection
 from logd.queues.arrivals import Options
@@ -182,6 +183,8 @@ class QueueCoordinator:
         header = verify_produced_batch(records)
         options = options_of(records, config, header)
         options.is_forwarded = is_forwarded
+        if options.placements and self._image().level < CONTROLS_VERSION:
+            options.placements = None
         check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
         if check or partition in self._intake.waiting:
             terms = partition, records, header, options, leader_epoch, acks, reply

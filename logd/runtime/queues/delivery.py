@@ -22,8 +22,10 @@ from logd_wire.batch import CODEC_MASK, stamp
 from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import KIB, MIB
 
+from logd.queues.revisions import Revision
 from logd.runtime.ports import Disk
 from logd.runtime.queues.link import FRAME_BYTES, LARGE_BYTES, Frame, frame_of
+from logd.runtime.queues.revised import revised
 from logd.runtime.records.partition import Partition
 from logd.storage import LogView
 
@@ -87,7 +89,7 @@ class JobReader:
             return None
         return frame_of(map(fresh.pop, offsets))
 
-    async def frame(self, offsets: Sequence[int]) -> Frame:
+    async def frame(self, offsets: Sequence[int], revisions: Mapping[int, Revision]) -> Frame:
         """See `Store.frame`."""
         view, lowest = self._partition.view, min(offsets)
         is_dense = max(offsets) - lowest < 4 * len(offsets)
@@ -96,11 +98,16 @@ class JobReader:
             and view.size_from(lowest) <= _RECENT_BYTES
         )
         try:
-            return await self._disk.read(partial(self._frame, view, offsets), recent=recent)
+            read = partial(self._frame, view, offsets, revisions)
+            return await self._disk.read(read, recent=recent and not revisions)
         except LogdError as error:
             raise self._partition.read_failed(error) from None
 
-    def _frame(self, view: LogView, offsets: Sequence[int]) -> Frame:
+    def _frame(
+        self, view: LogView, offsets: Sequence[int], revisions: Mapping[int, Revision]
+    ) -> Frame:
+        if revisions:
+            return frame_of(revised(view, self.read(view, offsets), revisions))
         if len(offsets) >= RUN_JOBS_MIN:
             # Reading them one by one tells which job is unreadable.
             with contextlib.suppress(LogdError):

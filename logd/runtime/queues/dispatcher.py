@@ -22,7 +22,7 @@ from typing import Final, Protocol
 from logd_wire.errors import LogdError, StaleEpochError
 
 from logd.model.queue_config import QueueConfig
-from logd.model.work import WORKER, SessionOptions, WorkAttach, WorkRequest
+from logd.model.work import SESSIONS_MAX, WORKER, SessionOptions, WorkAttach, WorkRequest
 from logd.queues.history import ended_in
 from logd.queues.queue import Queue
 from logd.queues.sessions import Session
@@ -122,6 +122,8 @@ class Dispatcher:
         self._may_hold_long = False
         #: Until then, somebody follows the queue's events.
         self._followed_until_ms = 0
+        #: Until when each named reader of events counts as present.
+        self._readers: dict[str, float] = {}
         #: A turn is to be taken as soon as those before it are written.
         self._woken = False
         #: The last turn was not taken, because the store could not commit.
@@ -347,6 +349,25 @@ class Dispatcher:
                 del self._watchers[offset][notify]
                 if not self._watchers[offset]:
                     del self._watchers[offset]
+
+    @contextlib.contextmanager
+    def reading_events(self, reader: str) -> Iterator[None]:
+        """List a named reader during its call, and for as long as its next call may take."""
+        now_ms = self.clock.monotonic_ms()
+        self._readers = {name: ms for name, ms in self._readers.items() if ms > now_ms}
+        if reader and len(self._readers) < SESSIONS_MAX:
+            self._readers[reader] = math.inf
+        try:
+            yield
+        except BaseException:
+            self._readers.pop(reader, None)
+            raise
+        if reader in self._readers:
+            self._readers[reader] = self.clock.monotonic_ms() + _WATCHED_MS
+
+    def event_readers(self) -> list[str]:
+        now_ms = self.clock.monotonic_ms()
+        return [name for name, until_ms in self._readers.items() if until_ms > now_ms]
 
     def follow_until(self, until_ms: int) -> None:
         """A caller waits for events until then, so settlements are logged promptly."""

@@ -27,6 +27,7 @@ from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
 from logd.queues.queue import Queue
+from logd.queues.revisions import Revision
 from logd.queues.steps import Turn
 from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.queues import loading
@@ -304,13 +305,16 @@ class QueueDriver(Leadership[Dispatcher]):
         self._append_failed(error)
 
     def cached_frame(self, offsets: Sequence[int]) -> Frame | None:
-        return self.reader.cached_frame(offsets)
+        return None if self._revisions(offsets) else self.reader.cached_frame(offsets)
 
     async def frame(self, offsets: Sequence[int]) -> Frame:
         try:
-            return await self.reader.frame(offsets)
+            return await self.reader.frame(offsets, self._revisions(offsets))
         finally:
             self.stir()
+
+    def _revisions(self, offsets: Sequence[int]) -> dict[int, Revision]:
+        return self._open.queue.state.revisions_of(offsets) if self._open else {}
 
     # --- time and checkpoints ----------------------------------------------------------------
 

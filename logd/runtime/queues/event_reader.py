@@ -45,8 +45,14 @@ class EventReader:
         #: The batches that seal the cursors of the answer, by `last_offset`.
         self._headers: dict[int, BatchHeader] = {}
 
-    async def read(self, start: EventCursor | int, limit: int, wait_ms: int) -> EventPage:
-        """The events that follow a cursor, a time or `NOW`."""
+    async def read(
+        self, start: EventCursor | int, limit: int, wait_ms: int, name: str = ""
+    ) -> EventPage:
+        """The events that follow a cursor, a time or `NOW`. Operators see the reader's `name`."""
+        with self._dispatcher.reading_events(name):
+            return await self._read(start, limit, wait_ms)
+
+    async def _read(self, start: EventCursor | int, limit: int, wait_ms: int) -> EventPage:
         deadline_ms = self._dispatcher.clock.monotonic_ms() + wait_ms
         if isinstance(start, EventCursor):
             cursor = await self._unsealed(start)

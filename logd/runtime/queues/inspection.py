@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
@@ -14,6 +15,8 @@ from logd_wire.limits import KIB, MIB
 
 from logd.queues import history, listing
 from logd.queues.listing import Counts, Cursor, JobDescription, JobEvent
+from logd.queues.minutes import Minutes
+from logd.queues.revisions import Revision
 from logd.queues.steps import JobState
 from logd.queues.workers import WorkerDescription, workers
 from logd.runtime.ports import Disk
@@ -21,6 +24,7 @@ from logd.runtime.queues.children import JobChild, known_of, read_children
 from logd.runtime.queues.driver import QueueDriver
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.loading import CHUNK_BYTES, read_turns
+from logd.runtime.queues.revised import revised
 from logd.runtime.signal import within
 from logd.storage import LogView
 
@@ -47,7 +51,9 @@ class Inspection:
 
     async def counts(self) -> Counts:
         left_ms = self._state.throttled_until_ms - self._dispatcher.clock.wall_ms()
-        counts = listing.counts(self._dispatcher.queue)._replace(throttled_ms=max(left_ms, 0))
+        queue = self._dispatcher.queue
+        limited_ms = queue.limited_ms(self._dispatcher.clock.monotonic_ms())
+        counts = listing.counts(queue)._replace(throttled_ms=max(left_ms, 0), limited_ms=limited_ms)
         await self._dispatcher.commit()
         return counts._replace(oldest_waiting_ms=await self.oldest_waiting_ms())
 
@@ -58,6 +64,12 @@ class Inspection:
     async def workers(self) -> tuple[list[WorkerDescription], Counts]:
         """Both are of one moment."""
         return workers(self._dispatcher.queue), await self.counts()
+
+    def minutes(self, which: JobState) -> Minutes | None:
+        """The ends of one kind by minute, if the queue counts them."""
+        state = self._state
+        found = state.done_minutes if which is JobState.DONE else state.failed_minutes
+        return found if state.minutes_kept else None
 
     async def oldest_waiting_ms(self) -> int:
         oldest = self._state.waiting.oldest()
@@ -124,7 +136,12 @@ class Inspection:
         return self._dated(page)
 
     async def job(
-        self, id_or_offset: bytes | int, *, traced: bool, until_end: bool = False
+        self,
+        id_or_offset: bytes | int,
+        *,
+        traced: bool,
+        until_end: bool = False,
+        lines: bool = False,
     ) -> JobDescription | None:
         state = self._state
         offset = id_or_offset if isinstance(id_or_offset, int) else state.ids.get(id_or_offset, -1)
@@ -144,8 +161,9 @@ class Inspection:
             return None
         if traced or is_gone:
             trace = job if is_gone else JobDescription(offset, job.state)
+            trace.lines = deque(maxlen=history.LINES_MAX) if lines else None
             await self._search({offset: trace}, offset, to_the_end=not is_gone or traced, last=last)
-            job.history = trace.history
+            job.history = tuple(trace.lines) if trace.lines is not None else trace.history
             if job.history and (distance := state.duplicates.get(offset)):
                 detail = f"offset {offset - distance} has its id"
                 job.history = (JobEvent(job.history[0].at_ms, "deduplicated", detail),)
@@ -198,7 +216,8 @@ class Inspection:
             await self._search(recent, unplaced_from, to_the_end=False)
         if not jobs:
             return []
-        read = self._read(self._partition.view, jobs, turns, records=records)
+        revisions = state.revisions_of([job.offset for job in jobs])
+        read = self._read(self._partition.view, jobs, turns, revisions, records=records)
         try:
             return await self._disk.read(partial(_one_page, read))
         finally:
@@ -206,7 +225,13 @@ class Inspection:
             self._driver.stir()
 
     def _read(
-        self, view: LogView, jobs: list[JobDescription], turns: Mapping[int, int], *, records: bool
+        self,
+        view: LogView,
+        jobs: list[JobDescription],
+        turns: Mapping[int, int],
+        revisions: Mapping[int, Revision],
+        *,
+        records: bool,
     ) -> Iterable[JobDescription]:
         by_turn: dict[int, dict[int, JobDescription]] = {}
         for job in jobs:
@@ -218,7 +243,8 @@ class Inspection:
                     _note(view, turn, turn + 1, 1, by_turn.pop(turn))
             job.history = ()
             with contextlib.suppress(*UNREADABLE):
-                for each in self._driver.reader.read(view, [job.offset] if records else []):
+                stored = self._driver.reader.read(view, [job.offset] if records else [])
+                for each in revised(view, stored, revisions):
                     job.record = WireRecord(
                         each.offset, each.timestamp, each.key, each.value, each.headers
                     )

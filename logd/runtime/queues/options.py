@@ -14,7 +14,7 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
-from logd.model.work import DELAY_MS_MAX
+from logd.model.work import DELAY_MS_MAX, Placement
 from logd.queues.arrivals import Options, used
 
 ID_BYTES_MAX: Final = 255
@@ -28,9 +28,10 @@ CONTROL_HEADERS: Final = frozenset(f"logd-{name}" for name in _CONTROLS)
 #: A record with one of these headers may have a role, or need a level.
 _MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every", *_CONTROLS)
 _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
-_OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|%s)" % "|".join(_MARKS).encode())
+_OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|place|%s)" % "|".join(_MARKS).encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
 _MARK: Final = re.compile(rb"logd-(?:%s)" % "|".join(_MARKS).encode())
+_PLACEMENTS: Final[dict[bytes | None, str]] = {each.encode(): each.value for each in Placement}
 #: Name, value, and the rule that the value breaks.
 _BadHeader = tuple[str, bytes | None, str]
 
@@ -79,6 +80,7 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     if is_quorum:
         numbers["amqp-priority"] = (ahead, QUORUM_PRIORITY_MAX)
     bad: dict[int, _BadHeader] = {}
+    placements: dict[int, str] = {}
     for index, record in enumerate(iter_records(batch)):
         for name, value in record.headers:
             if name in numbers:
@@ -88,18 +90,19 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
                     bad.setdefault(index, (name, value, f"decimal digits from 0 to {most}"))
                 column[index] = number
             elif name == "logd-id":
-                if not value or len(value) > ID_BYTES_MAX:
+                ids[index] = value or b""
+                if not 0 < len(ids[index]) <= ID_BYTES_MAX:
                     bad.setdefault(index, (name, value, f"1 to {ID_BYTES_MAX} bytes"))
-                else:
-                    ids[index] = value
-            elif name in _MARK_HEADERS:
-                is_marked = True
+            elif name == "logd-place" and value in _PLACEMENTS:
+                placements[index] = _PLACEMENTS[value]
+            else:
+                is_marked |= name in _MARK_HEADERS
     _refuse_any(bad)
     if any(ahead):
         ranks = list(map(sub, ranks, ahead))
     has_ttl = max(ttls, default=-1) >= 0
     columns = used(delays), used(ranks), ttls if has_ttl else (), used(ids)
-    return Options(size, *columns, is_marked=is_marked)
+    return Options(size, *columns, is_marked=is_marked, placements=placements)
 
 
 def _refuse_any(bad: dict[int, _BadHeader]) -> None:

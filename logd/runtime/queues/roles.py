@@ -11,17 +11,18 @@ from logd_wire.errors import InvalidRecordError
 
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model.queue_config import QueueConfig
-from logd.queues.arrivals import Declaration, Options, Outbound, Role
+from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import FLOW_HEADERS, Place
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
+from logd.runtime.queues.revised import NOTE_HEADER
 from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of, with_first_tick
 from logd.runtime.records.large_level import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
-ROLE_HEADERS: Final = FLOW_HEADERS | SCHEDULE_HEADERS | {"logd-kind"}
-_KINDS: Final = ("job", "schedule", "child", "report")
+ROLE_HEADERS: Final = FLOW_HEADERS | SCHEDULE_HEADERS | {NOTE_HEADER, "logd-place", "logd-kind"}
+_KINDS: Final = ("job", "schedule", "child", "report", "amendment")
 #: The search for the tick of a cron line that rarely fires takes a millisecond.
 SCHEDULES_AT_ONCE: Final = 2
 #: So many records of a move are made, or read by their target, in one step of the loop.
@@ -116,6 +117,8 @@ def forwarded_roles(batch: Buffer, place: Place) -> dict[int, Role]:
 def stored_options(batch: Buffer, config: QueueConfig, place: Place) -> Options:
     """For a batch in the log. An older node has stored any headers, as those of plain jobs."""
     options = options_of(batch, config)
+    if place.image.level < CONTROLS_VERSION:
+        options.placements = None
     if options.is_marked and place.image.level >= FLOWS_VERSION:
         with contextlib.suppress(InvalidRecordError):
             options.roles = forwarded_roles(batch, place)
@@ -156,6 +159,8 @@ def _single(fields: Fields, place: Place) -> Role | None:
     if chains.is_link(fields):
         raise fields.refusal("is a chain among other records", "send it in a batch with its job")
     kind = fields.word("logd-kind", _KINDS)
+    if kind == "amendment" or "logd-amends" in fields:
+        return Amendment(fields.number("logd-amends", 0, 2**62))
     if kind == "report":
         return flows.role_of_report(fields)
     if "logd-from" in fields:

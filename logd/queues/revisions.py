@@ -1,0 +1,41 @@
+"""What has changed about jobs since their records were written.
+
+A record never changes, so new data is a later record (an amendment), and a worker's note stays in
+the turn that logged it. The state holds only their offsets, and a reader lays them over the record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+
+class Revision(NamedTuple):
+    """Where the changes to one job are in the log; 0: it has no such change."""
+
+    amendment: int
+    note_turn: int
+    #: Replaces the priority of the record.
+    priority: int | None
+
+
+class Revisions:
+    """The latest amendment and the latest note of each job that has one."""
+
+    def __init__(self) -> None:
+        self.amendments: dict[int, int] = {}
+        #: The offset of the turn that holds each job's note.
+        self.notes: dict[int, int] = {}
+        #: The number of each turn with a newer note, until that turn is written and has an offset.
+        self.unwritten: dict[int, int] = {}
+
+    def placed(self, number: int, offset: int) -> None:
+        """The turn with this number is written at this offset."""
+        for job in [job for job, turn in self.unwritten.items() if turn == number]:
+            del self.unwritten[job]
+            self.notes[job] = offset
+
+    def forget(self, offsets: Sequence[int]) -> None:
+        for by_job in filter(None, (self.amendments, self.notes, self.unwritten)):
+            for offset in offsets:
+                by_job.pop(offset, None)
