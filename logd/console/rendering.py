@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from functools import cache
 from pathlib import PurePath
 from typing import Final
@@ -13,6 +14,8 @@ from markupsafe import Markup
 from logd.console import charts, formats, values
 from logd.reports.commands import command, command_on
 
+#: Those on the node or the console themselves have no cluster to reach.
+_COMMAND: Final = re.compile(r"`(logd (?!console|serve|dev)[^`]+)`")
 _MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 
@@ -23,6 +26,13 @@ def _as_text(value: object) -> object:
     if value is None:
         return ""
     return formats.text(value if isinstance(value, bytes) else str(value))
+
+
+@jinja2.pass_context
+def _prose(context: jinja2.runtime.Context, sentence: str) -> Markup:
+    """As `formats.prose`, with commands that reach the visitor's cluster."""
+    reaching = context["visit"].reaching
+    return formats.prose(_COMMAND.sub(lambda found: f"`{reaching(found[1])}`", str(sentence)))
 
 
 @cache
@@ -37,9 +47,10 @@ def environment() -> jinja2.Environment:
         lstrip_blocks=True,
         auto_reload=False,
     )
-    for name in ("ago", "clip", "duration", "number", "prose", "rate", "size", "text", "time"):
+    for name in ("ago", "clip", "duration", "number", "rate", "size", "text", "time"):
         made.filters[name] = getattr(formats, name)
     made.filters.update(shown=values.shown, raw=values.raw)
+    made.filters["prose"] = _prose
     made.globals.update(command=command, command_on=command_on)
     made.globals.update(chart=charts.chart, sparkline=charts.sparkline)
     made.globals["static_version"] = _static_version()

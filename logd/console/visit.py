@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -12,7 +13,8 @@ from urllib.parse import urlencode
 
 from logd_client.access_values import Identity
 from logd_client.aio import Admin
-from logd_wire.errors import LogdError
+from logd_wire.acl_commands import allowing_hint
+from logd_wire.errors import InvalidRequestError, LogdError
 from markupsafe import Markup
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
@@ -24,6 +26,8 @@ from logd.console.rendering import environment
 from logd.console.sessions import Sessions, new_cookie
 from logd.console.streaming import EVENTS, POLL_HEADER, Slots, Stream, Update, attachment
 from logd.console.typed import plain
+from logd.model.access import Resource, resource_text, rule_options
+from logd.reports.commands import with_options
 
 T = TypeVar("T")
 _COOKIE: Final = re.compile(r"[\w-]{43}", re.ASCII)
@@ -166,6 +170,40 @@ class Visit:
     def page(self, template: str, /, *, status: int = 200, **context: Any) -> Response:
         """A page from a template that extends base.html."""
         return HTMLResponse(self.render(template, **context), status)
+
+    def reaching(self, line: str) -> str:
+        """A command with the options that take it to this cluster as this user, but no password."""
+        given = self.clients.options
+        settings = {
+            "security.protocol": given.get("security_protocol"),
+            "ssl.ca.location": given.get("ssl_cafile") and os.path.abspath(given["ssl_cafile"]),
+            "sasl.username": given.get("sasl_plain_username"),
+        }
+        if settings["sasl.username"] and settings["security.protocol"]:
+            settings["security.protocol"] = f"SASL_{settings['security.protocol']}"
+        words = [w for key, value in settings.items() if value for w in ("-X", f"{key}={value}")]
+        return with_options(line, ["-b", self.clients.bootstrap, *words])
+
+    async def require(self, operation: str, resource: str, name: str) -> None:
+        """Raise Problem unless the visitor has this right on a "topic" or a "group".
+
+        A handler calls it before a question, so that nobody agrees to what is then refused.
+        """
+        principal, kind = self.identity.principal, Resource(resource.upper())
+        if self.identity.mode != "enforced" or self.identity.super_user:
+            return
+        try:
+            decision = await self.admin.check_access(principal, operation, kind, name)
+        except InvalidRequestError:
+            # The check refuses some names that a group can have. The change itself then decides.
+            return
+        if not decision:
+            hint = allowing_hint(principal, rule_options(operation, kind), name)
+            raise Problem(
+                403,
+                f"{principal} may not {operation} {resource_text(kind, name)}",
+                hint="A rule denies it." if decision.rule else hint,
+            )
 
     def confirm(
         self, question: str, text: str, *, command: str, button: str, **carried: str

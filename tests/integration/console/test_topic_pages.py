@@ -194,7 +194,8 @@ async def test_hostile_records_stay_text_and_survive_a_download_and_a_copy(conso
     for offset in range(3):
         assert_inert(await console.get(f"/topics/t/records/0/{offset}"))
         done = await console.post(f"/topics/t/records/0/{offset}/produce")
-    assert "logd consume t -p 0 -o 2:3 -J | logd produce t -p 0 -J" in text_of(done)
+    to = f"-b {console.address}"
+    assert f"logd consume t -p 0 -o 2:3 -J {to} | logd produce t -p 0 -J {to}" in text_of(done)
     assert [each[:3] for each in await downloaded(console)] == sent * 2
     assert [each[:3] for each in await downloaded(console, search="<script", offset="1")] == sent[
         :1
@@ -215,7 +216,7 @@ async def test_what_does_not_exist_is_not_found_and_not_created(console):
 
 async def test_create_and_produce(console):
     made = await console.post("/topics", name="-t", partitions="2", config="retention.ms=60000\r\n")
-    assert "logd topic create -p 2 -c retention.ms=60000 -- -t" in text_of(made)
+    assert f"topic create -p 2 -c retention.ms=60000 -b {console.address} -- -t" in text_of(made)
     topic = await console.admin.describe_topic("-t")
     assert (len(topic.partitions), topic.config["retention.ms"]) == (2, "60000")
     assert (await console.post("/topics", name="-t")).status_code == 409
@@ -225,7 +226,8 @@ async def test_create_and_produce(console):
         return await console.post("/topics/-t/produce", partition="1", **fields)
 
     done = await produce(key="k", value="it's", headers="a=b")
-    assert """'it'"'"'s' | logd produce -p 1 -k k -H a=b -- -t""" in text_of(done)
+    line = f"""'it'"'"'s' | logd produce -p 1 -k k -H a=b -b {console.address} -- -t"""
+    assert line in text_of(done)
     await produce(value="a\r\nb")
     await produce(value="00 ff", format="hex")
     await produce(key="k", format="null")
