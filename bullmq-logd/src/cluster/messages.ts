@@ -52,6 +52,9 @@ export interface Description {
   schedules: number;
   paused: boolean;
   throttledMs: number;
+  limitedMs: number;
+  minutes: { total: number; openedMs: number; totalBefore: number; counts: number[] } | null;
+  eventReaders: string[];
   totals: { settled: number; failed: number };
   workers: { session: number; worker: string; attached: boolean }[];
   waitingByPriority: number[];
@@ -69,6 +72,7 @@ export interface JobDescription {
   losses: number;
   dueMs: number;
   endedMs: number;
+  startedMs: number;
   progress: Buffer;
   result: Buffer;
   reason: string;

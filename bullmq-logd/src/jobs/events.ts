@@ -1,3 +1,4 @@
+import { hostname } from "node:os";
 import type { Call } from "../cluster/channel";
 import type { Calls, QueueEvent } from "../cluster/messages";
 import type { Leader, Topic } from "../cluster/topic";
@@ -7,6 +8,7 @@ import { failureOf, parsed } from "./format";
 
 const POLL_MS = 10_000;
 const NOW = -1;
+let readers = 0;
 
 type Fields = Record<string, string | number>;
 /** An event as Redis's streams have it: its id, and names and values in one list. */
@@ -44,7 +46,15 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
     case "lost":
       return [waits("active"), { event: "stalled", jobId }];
     case "revived":
-      return [waits("failed")];
+      return [waits(event.reason === "done" ? "completed" : "failed")];
+    case "due":
+      return [waits(event.reason === "held" ? "waiting-children" : "delayed")];
+    case "rescheduled":
+      return event.delayMs ? [waits()] : [];
+    case "announced": {
+      const fields = parsed(event.data.toString()) as Fields | undefined;
+      return typeof fields?.event === "string" ? [fields] : [];
+    }
     case "done":
       return [{ event: "completed", jobId, returnvalue: json(event.data), prev: "active" }];
     case "failed": {
@@ -74,6 +84,8 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
  * An event's id holds the cursor of every partition, so that `lastEventId` continues behind it.
  */
 export class EventReader {
+  /** What `getQueueEvents` shows as its address. */
+  private readonly name = `${hostname()}:${process.pid}:${++readers}`;
   private cursors: number[][] = [];
   /** For partitions without a cursor. */
   private sinceMs = 0;
@@ -190,7 +202,13 @@ export class EventReader {
       if (!from && this.topicId !== this.topic.id)
         [this.topicId, this.cursors] = [this.topic.id, []];
       const place = from ?? { cursor: this.cursors[partition], sinceMs: this.sinceMs };
-      const request = { queue: this.topic.name, partition, maxWaitMs: waitMs, ...place };
+      const request = {
+        queue: this.topic.name,
+        partition,
+        maxWaitMs: waitMs,
+        reader: this.name,
+        ...place,
+      };
       const call = channel.call("Queue.Events", request);
       this.calls.add(call);
       return { ...call, result: call.result.finally(() => this.calls.delete(call)) };

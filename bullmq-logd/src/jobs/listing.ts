@@ -137,7 +137,8 @@ export async function find(topic: Topic, id: string): Promise<Found | undefined>
 
 /** The same job with its history, which the leader reads from the log. */
 export async function withHistory(topic: Topic, job: Found, untilEnd = true): Promise<Found> {
-  const request = { offset: job.offset, history: true, untilEnd };
+  // The lines of a log may follow the job's end, and are asked for alone so that more of them fit.
+  const request = { offset: job.offset, history: true, untilEnd, lines: !untilEnd };
   const [again] = (await topic.call(job.partition, "Queue.Jobs", request)).jobs;
   return again && again.state !== "gone" ? foundOf(again, job.partition) : job;
 }

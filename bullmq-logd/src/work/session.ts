@@ -33,11 +33,12 @@ export interface Run {
 }
 
 /** What a worker says about a job. All but `progress` end the run. */
-export type Message =
-  | { kind: "settled"; result: Buffer }
+export type Message = { note?: Buffer; placement?: string } & (
+  | { kind: "settled"; result: Buffer; startedMs?: number }
   | { kind: "retried"; delayMs: number; counts: boolean; error: string }
   | { kind: "failed"; reason: string; error: string; traceback: string }
-  | { kind: "progress"; value: Buffer; isLog: boolean };
+  | { kind: "progress"; value: Buffer; isLog: boolean }
+);
 
 export const RETURNED: Message = { kind: "retried", delayMs: 0, counts: false, error: "" };
 
@@ -361,16 +362,22 @@ function frameSize(entries: Entry[]): number {
 function fieldsOf(entries: Entry[]): object {
   const settled: number[] = [];
   const results: Buffer[] = [];
+  const startedMs: number[] = [];
+  const notes: object[] = [];
   const lists = { retried: [] as object[], failed: [] as object[], progress: [] as object[] };
   for (const entry of entries) {
     const { offset, message } = entry;
     entry.wasSent = true;
+    const { note: text, placement } = message;
+    if (text || placement) notes.push({ offset, text, placement });
     if (message.kind === "settled") {
       settled.push(offset);
       results.push(message.result);
+      startedMs.push(message.startedMs ?? 0);
     } else {
       lists[message.kind].push({ offset, ...message });
     }
   }
-  return { settled, results: results.some((result) => result.length) ? results : [], ...lists };
+  const hasResults = results.some((result) => result.length);
+  return { settled, results: hasResults ? results : [], startedMs, notes, ...lists };
 }

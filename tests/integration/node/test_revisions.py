@@ -1,0 +1,90 @@
+"""Amendments, notes and placements on real nodes, and the cluster level that they need."""
+
+import asyncio
+
+import pytest
+from logd_wire import decode_batch
+from logd_wire.errors import InvalidRequestError, LogdError
+
+from logd.model.work import JobNote, JobProgress, JobRetry
+from logd.queues.history import EVENTS_MAX
+from logd.testing import run
+from tests.integration.node.test_job_control import change, job, make_older
+from tests.integration.node.test_queue_service import ME, Raw, values
+from tests.support.flows import Queues, record
+
+
+def amend(raw, offset, value):
+    return Queues(raw.cluster).add("q", record(value, kind="amendment", amends=offset))
+
+
+def test_new_data_a_note_and_a_place_outlive_the_cleaner_and_the_leader():
+    async def scenario(cluster):
+        raw = await Raw(cluster).create(retention__ms="1000")
+        await change(raw, "prepare_controls")
+        await raw.add(b"first", b"second", name="task")
+        await raw.attach(window=1)
+        for value in (b"step 1", b"step 2"):
+            await amend(raw, 0, value)
+        await raw.say(retried=(JobRetry(0),), notes=(JobNote(0, b"why", "back"),))
+        await asyncio.sleep(700)
+        await raw.fail_over()
+        assert (await job(raw, 0)).record.value == b"step 2"
+        response = await raw.attach(window=2)
+        assert values(response) == [b"second", b"step 2"]
+        headers = decode_batch(response.records)[1].headers
+        assert dict(headers) == {"logd-name": b"task", "logd-note": b"why"}
+
+    run(scenario, nodes=3, limit_s=1_000)
+
+
+def test_a_worker_gets_the_present_priority():
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        await raw.add(b"a", priority=5)
+        await change(raw, "reschedule", 0, priority=2)
+        (delivered,) = decode_batch((await raw.attach(window=1)).records)
+        assert dict(delivered.headers) == {"logd-priority": b"2"}
+
+    run(scenario)
+
+
+def test_beside_an_older_node_a_place_is_ignored_and_an_amendment_refused(monkeypatch):
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        await make_older(cluster, monkeypatch, old := raw.leader % 3 + 1)
+        await raw.add(b"a")
+        await raw.add(b"b", place="front")
+        await raw.attach(window=1)
+        await raw.say(retried=(JobRetry(0),), notes=(JobNote(0, b"why", "back"),))
+        assert values(await raw.say(window=2, pull=2)) == [b"a", b"b"]
+        with pytest.raises(LogdError, match=f"level 15.*node {old} reads"):
+            await amend(raw, 0, b"new")
+
+    run(scenario, nodes=3)
+
+
+def test_a_log_has_more_lines_than_a_history_has_events():
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        await raw.add(b"a")
+        await raw.attach(window=1)
+        lines = [str(number) for number in range(2 * EVENTS_MAX)]
+        await raw.say(progress=tuple(JobProgress(0, each.encode(), True) for each in lines))
+        found = await raw.queues.job(ME, "q", 0, 0, history=True, lines=True)
+        assert [each.detail for each in found.history] == lines
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("note", "said"),
+    [(JobNote(0, bytes(20_000)), "size of a note"), (JobNote(0, b"", "top"), "placement is 'top'")],
+)
+def test_a_bad_note_is_refused(note, said):
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        with pytest.raises(InvalidRequestError, match=said):
+            await change(raw, "retry", 0, notes=[note])
+
+    run(scenario)
