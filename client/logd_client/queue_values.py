@@ -308,7 +308,8 @@ class Schedule:
     """One schedule at the moment it was read. It has either `cron` and `tz`, or `every` (seconds).
 
     `next` is its next tick, and None if it has no more. `ticks` counts the jobs that it has added.
-    Times are datetimes in UTC.
+    Times are datetimes in UTC. One that a worker has declared from its code has the `module` of its
+    task, and the name of its `app` if that has one.
     """
 
     queue: str
@@ -325,6 +326,11 @@ class Schedule:
     next: datetime | None
     ticks: int
     raw_data: bytes
+    #: Seconds by which the ticks of `every` are shifted.
+    phase: float | None = None
+    overlap: str = "allow"
+    app: str | None = None
+    module: str | None = None
 
     @property
     def data(self) -> Any:
@@ -334,13 +340,14 @@ class Schedule:
     @classmethod
     def of(cls, stored: JobInfo, ticks: int) -> Schedule:
         """The schedule whose record `stored` describes."""
-        cron, tz, missed = (
+        cron, tz, missed, overlap, app, module = (
             (stored.header(f"logd-{name}") or b"").decode(errors="replace")
-            for name in ("cron", "tz", "missed")
+            for name in ("cron", "tz", "missed", "overlap", "app", "module")
         )
         every_ms, start_ms, end_ms, limit = (
             number_in(stored.header(f"logd-{name}")) for name in ("every", "start", "end", "limit")
         )
+        phase_ms = number_in(stored.header("logd-phase"))
         return cls(
             queue=stored.queue,
             partition=stored.partition,
@@ -353,7 +360,11 @@ class Schedule:
             start=moment_of(start_ms),
             end=moment_of(end_ms),
             limit=limit,
-            next=moment_of(stored.due_ms),
+            next=None if stored.header("logd-retired") else moment_of(stored.due_ms),
+            phase=phase_ms / 1000 if phase_ms else None,
+            overlap=overlap or "allow",
+            app=app or None,
+            module=module or None,
             ticks=ticks,
             raw_data=(stored.record.value if stored.record else None) or b"",
         )

@@ -18,6 +18,7 @@ NOTE_BYTES_MAX: Final = 16 * KIB
 #: Of one job in one frame.
 REPORTS_MAX: Final = 16
 WORKER_NAME_BYTES_MAX: Final = 255
+WORKER_SCHEDULES_BYTES_MAX: Final = 16 * 1024
 TIMEOUT_MS_MIN: Final = 1_000
 TIMEOUT_MS_MAX: Final = 3_600_000
 #: A retry or a failure is as much work as so many settlements.
@@ -99,6 +100,7 @@ class WorkAttach(NamedTuple):
     batch_bytes_max: int = BATCH_BYTES_MAX
     worker: str = ""
     patient: bool = False
+    schedules: bytes = b""
 
     @property
     def bounded_worker(self) -> str:

@@ -147,6 +147,8 @@ class QueueService:
         check_range("timeout_ms", attach.timeout_ms, work.TIMEOUT_MS_MIN, work.TIMEOUT_MS_MAX)
         # Its leases, and as many whose answers are committed but not confirmed.
         check_count("held jobs", len(attach.held), 2 * work.LEASES_MAX)
+        size = len(attach.schedules)
+        check_range("the size of schedules", size, 0, work.WORKER_SCHEDULES_BYTES_MAX)
         _check_frame(first)
         dispatcher = (await self._broker.queues.driver_of(partition)).dispatcher()
         if rights is not self._broker.image.access:

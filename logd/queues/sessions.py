@@ -48,6 +48,8 @@ class Session:
     excused_until_ms: int = -1
     #: What operators see of it.
     worker: str = ""
+    #: What other workers see of the schedules in its code.
+    schedules: bytes = b""
 
 
 class Sessions:
@@ -102,7 +104,7 @@ class Sessions:
         session = Session(attach.session, attach.attempt, timeout_ms, now_ms + timeout_ms, True)
         self.add(session)
         session.options, session.worker, self.used_ms = options, attach.bounded_worker, now_ms
-        session.is_patient = attach.patient
+        session.is_patient, session.schedules = attach.patient, attach.schedules
         self._has_priorities = self._has_priorities or bool(options.priority)
         if options.consumes:
             self.consumers[session.id], self.had_consumer = session, True

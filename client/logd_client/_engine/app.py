@@ -44,6 +44,8 @@ from logd_client._transport.api import Transport
 DELETED_S: Final = 0.25
 #: A batch and a full buffer get so long to fail by themselves, because they know the cause.
 _SLACK_S: Final = 0.25
+#: A node before cluster level 15 would ignore them.
+_SCHEDULE_CONTROLS: Final = frozenset({"logd-phase", "logd-overlap", "logd-retired", "logd-resume"})
 _RESEND: Final = "a job with an id is safe to send again"
 
 
@@ -285,6 +287,8 @@ class AppEngine:
             count = len(await self.producer.partitions_for(queue.name))
             holders = await calls.partitions_with_schedule(name) if count > 1 else []
             partition = holders[0] if holders else partition_for_key(name, count)
+            if not _SCHEDULE_CONTROLS.isdisjoint(dict(envelope.headers)):
+                await calls.prepare(partition, controls=True)
             batch = await self._append_atomic(queue, partition, builder, bulk)
             bulk.receipts.append(JobReceipt(batch, 0, stamp))
             await self._wait(queue, batch)

@@ -30,6 +30,7 @@ class LinkOwner(Protocol):
     """What a link needs of its worker."""
 
     name: str
+    schedules: bytes
     cluster: Cluster
     rng: Rng
     streams: WorkStreams
@@ -125,7 +126,8 @@ class WorkLink:
         if frame is None:
             return None
         self._owner.attend_by(self, self.session.next_ms(self._owner.now_ms()))
-        return request_of(frame, self.topic_id, self.session.partition, self._owner.name)
+        owner = self._owner
+        return request_of(frame, self.topic_id, self.session.partition, owner.name, owner.schedules)
 
     def _heard(self, response: queue_pb2.WorkResponse) -> None:
         if not self.session.connected:
@@ -163,7 +165,7 @@ def _conversation(stream: Lane | Conversation) -> Conversation:
 
 
 def request_of(
-    frame: Frame, topic_id: bytes, partition: int, worker: str = ""
+    frame: Frame, topic_id: bytes, partition: int, worker: str = "", schedules: bytes = b""
 ) -> queue_pb2.WorkRequest:
     """`frame` as it travels."""
     request = queue_pb2.WorkRequest(
@@ -181,6 +183,7 @@ def request_of(
                 partition=partition,
                 batch_bytes_max=BATCH_BYTES_MAX,
                 worker=worker,
+                schedules=schedules,
                 patient=True,
                 **frame.attach._asdict(),
             )

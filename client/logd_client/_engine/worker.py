@@ -66,6 +66,8 @@ class Worker:
         self.cluster, self.rng, self.now_ms = cluster, rng, now_ms
         #: What operators see of it.
         self.name = name
+        #: For `WorkAttach.schedules`; set before it runs.
+        self.schedules = b""
         self.ready: deque[Run] = deque()
         #: Whether a started run has been lost or cancelled; the reader clears it.
         self.lost = False

@@ -15,10 +15,11 @@ from logd_client._jobs.connection import Connection
 from logd_client._jobs.exit_watch import ExitWatch
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
-from logd_client._jobs.options import QueueOptions, declaration_of
+from logd_client._jobs.options import QueueOptions, declaration_of, text_of
 from logd_client._jobs.process_pool import NO_OPTIONS, ProcessOptions, size_of
 from logd_client._jobs.queue import BaseQueue, Q, checked_timeout
 from logd_client._jobs.runner import Runner
+from logd_client._jobs.schedule_keeper import ScheduleKeeper, code_of
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
 from logd_client.jobs import Job
@@ -41,6 +42,7 @@ class BaseApp(Generic[Q]):
         self,
         bootstrap_servers: str | Sequence[str] | None = None,
         *,
+        name: str | None = None,
         client_id: str | None = None,
         session_timeout_ms: float = 30_000,
         buffer_memory: int = 32 * 2**20,
@@ -50,6 +52,9 @@ class BaseApp(Generic[Q]):
         **security: Unpack[SecurityOptions],
     ) -> None:
         """A worker that is silent for `session_timeout_ms` loses its jobs.
+
+        `name` tells the app from all others of the cluster. With it, workers remove the schedules
+        of tasks that have left the code.
 
         Adding a job fails after the lower of `max_block_ms` and `delivery_timeout_ms`, or without
         them after 20 s. The other options are those of `Producer`.
@@ -63,6 +68,9 @@ class BaseApp(Generic[Q]):
             "delivery_timeout_ms": delivery_timeout_ms,
             "request_timeout_ms": request_timeout_ms,
         }
+        self._name = "" if name is None else text_of("the name of an app", name).decode()
+        #: Whether the names of its tasks are paths, which no other app has.
+        self._has_paths = False
         self._connection = Connection(self._environment, {**options, **security})
         #: An application may name a queue for each customer, so only those with options or
         #: handlers are kept beyond their use.
@@ -140,12 +148,15 @@ class BaseApp(Generic[Q]):
         stop_timeout: float | None,
         processes: ProcessOptions = NO_OPTIONS,
     ) -> Iterator[Runner]:
+        worked, known = self._to_work_on(names), self._to_work_on(None)
+        code = code_of(self._name, known, has_paths=self._has_paths)
         runner = Runner(
             self._connection,
-            self._to_work_on(names),
+            worked,
             self._hooks,
             size_of(concurrency, processes),
             checked_timeout(stop_timeout, "stop_timeout"),
+            keeper=ScheduleKeeper(code, known, [queue.name for queue in worked]),
         )
         self._runners.append(runner)
         try:

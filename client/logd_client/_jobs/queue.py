@@ -32,7 +32,12 @@ from logd_client._jobs.options import (
     envelope_of,
     text_of,
 )
-from logd_client._jobs.schedules import schedule_of, split_schedule_options, split_task_options
+from logd_client._jobs.schedules import (
+    declared_in_code,
+    schedule_of,
+    split_schedule_options,
+    split_task_options,
+)
 from logd_client._runtime import Lifecycle
 from logd_client.jobs import Job, Message, converted, failure_of
 from logd_client.queue_values import NO_RESULT
@@ -63,6 +68,7 @@ class QueueOwner(Protocol):
     """What a queue needs of its app."""
 
     _connection: Connection
+    _name: str
     _kept_queues: set[BaseQueue]
 
     def _works_on_this_loop(self) -> bool: ...
@@ -140,19 +146,22 @@ class BaseQueue:
         handler = Handler(name, function, policy)
         self._supervise(handler, chosen.get("time_limit"), chosen.get("process", False))
         if timing:
-            self._schedules.append(self._own_schedule(handler, timing))
+            self._schedule_in_code(handler, handler.name, None, timing)
         self._kept_handlers().by_name[key] = handler
         self._app._connection.result_types[self.name, name] = handler.signature.result
         return handler
 
-    def _own_schedule(self, handler: Handler, options: Mapping[str, Any]) -> Outgoing:
+    def _schedule_in_code(
+        self, handler: Handler, name: str, data: object, options: Mapping[str, Any]
+    ) -> None:
         try:
-            return BaseTask(self, handler, {})._schedule(handler.name, None, options)
+            schedule = BaseTask(self, handler, {})._schedule(name, data, options)
         except SerializationError:
             raise ConfigError(
                 f"task {handler.name!r} needs arguments, which its schedule does not have",
                 hint="give them defaults, or use task.schedule(name, data, …)",
             ) from None
+        self._schedules.append(declared_in_code(schedule, self._app._name, handler.function))
 
     def _schedule(self, name: str, task: str, data: object, options: Mapping[str, Any]) -> Outgoing:
         of_jobs, timing = split_schedule_options(options)

@@ -23,7 +23,7 @@ from logd_client._jobs.loop_guard import guarded
 from logd_client._jobs.origins import check_guarded
 from logd_client._jobs.process_pool import ProcessPool, Size
 from logd_client._jobs.queue import BaseQueue
-from logd_client._jobs.schedules import declare_schedules
+from logd_client._jobs.schedule_keeper import ScheduleKeeper
 from logd_client._jobs.slots import Slots
 
 logger = logging.getLogger("logd.client.worker")
@@ -45,6 +45,8 @@ class Runner:
         hooks: Hooks,
         size: Size,
         stop_timeout_s: float | None,
+        *,
+        keeper: ScheduleKeeper,
     ) -> None:
         check_guarded(starts_worker=True)
         self._handlers = {queue.name: queue._handlers for queue in queues}
@@ -62,6 +64,7 @@ class Runner:
         self._is_set_up = False
         self._reporting: list[asyncio.Task[None]] = []
         self._worker = connection.worker([queue.name for queue in queues], concurrency)
+        self._keeper, self._worker.schedules = keeper, keeper.announcement
         self._pool = ProcessPool(self._worker, self._handlers, size) if has_pool else None
         self.loop = asyncio.get_running_loop()
         self._stopped, self._aborted = asyncio.Event(), asyncio.Event()
@@ -137,7 +140,7 @@ class Runner:
             for name, handlers in self._handlers.items():
                 if handlers.has_only_processes and self._pool.count < self._concurrency:
                     self._pool.hold_back(name)
-        await declare_schedules(self._connection, self._queues)
+        await self._connection.arun(self._keeper.start)
         declared, arun = [queue._declaration for queue in self._queues], self._connection.arun
         task = await arun(lambda engine: engine.start(self._worker, declared))
         self.started.set()
@@ -149,7 +152,7 @@ class Runner:
             fetch = partial(self._failures, JobFailures(self._worker, name))
             self._reporting.append(asyncio.create_task(slots.report_failures(name, fetch)))
         with contextlib.suppress(ClosedError):
-            await arun(lambda engine: engine.join(task))
+            await arun(partial(self._keeper.watch, until=task))
         if reporting := [each for each in self._reporting if not each.cancelling()]:
             await asyncio.wait(reporting)
 

@@ -3,31 +3,37 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from datetime import UTC, datetime, tzinfo
-from functools import partial
-from typing import Any, Final, Literal, Protocol, TypedDict
+from typing import Any, Final, Literal, TypedDict
 
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
 from logd_client._core import job_format
 from logd_client._core.job_policy import Duration, duration_ms
-from logd_client._engine.app import AppEngine
 from logd_client._engine.envelope import Envelope, Outgoing
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_setup import Declaration
-from logd_client._jobs.connection import Connection
+from logd_client._jobs.cron_lines import read_cron
 from logd_client._jobs.options import COUNT_MAX, TaskOptions, given, text_of
 from logd_client.queue_values import JobNotFoundError
 
 _EVERY_MS_MIN: Final = 1_000
+#: Of a schedule that code declares: the name of the app, and the module of the task.
+APP: Final = "logd-app"
+MODULE: Final = "logd-module"
+#: Of one that moves to another queue or name; `queue.proto` specifies them.
+RETIRED: Final = "logd-retired"
+RESUME: Final = "logd-resume"
+ORIGIN: Final = "logd-origin"
+TIMING: Final = tuple(f"logd-{name}" for name in ("cron", "tz", "every", "phase", "start", "end"))
+TRACE: Final = ("traceparent", "tracestate", "baggage")
 #: Headers that belong to a schedule, or to the request that declared it, and not to its jobs.
 _NOT_IN_JOBS: Final = frozenset(
-    [f"logd-{name}" for name in ("kind", "id", "cron", "tz", "every", "missed", "start", "end")]
-    + ["logd-limit", "logd-schedule", "logd-tick", "traceparent", "tracestate", "baggage"]
+    [f"logd-{name}" for name in ("kind", "id", "missed", "overlap", "limit", "schedule", "tick")]
+    + [APP, MODULE, RETIRED, RESUME, ORIGIN, *TIMING, *TRACE]
 )
-_CRON_HINT: Final = 'write minute, hour, day, month and weekday, as in "0 8 * * *"'
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -39,6 +45,10 @@ class ScheduleOptions(TypedDict, total=False):
     tz: str | tzinfo | None
     #: At least 1 s. Ticks are its multiples since the Unix epoch.
     every: Duration | None
+    #: Shifts the ticks of `every`: by a duration that is shorter, or so that one is at a datetime.
+    phase: Duration | datetime | None
+    #: "skip": a tick adds no job while the schedule's last job waits or runs.
+    overlap: Literal["allow", "skip"] | None
     #: Of the ticks that the queue had no leader for, add the latest (the default) or none.
     missed: Literal["once", "skip"] | None
     #: No tick is before `start` or after `end`. Both need a time zone.
@@ -55,18 +65,16 @@ class ScheduledTaskOptions(TaskOptions, ScheduleOptions, total=False):
     """The options of `@queue.task`."""
 
 
-class _Scheduling(Protocol):
-    """A queue with the schedules of its tasks."""
-
-    _declaration: Declaration
-    _schedules: list[Outgoing]
+def module_of(function: object) -> str:
+    return getattr(function, "__module__", None) or "?"
 
 
-async def declare_schedules(connection: Connection, queues: Iterable[_Scheduling]) -> None:
-    """Bring the schedules of the queues' tasks into force. Raises LogdError."""
-    for queue in queues:
-        for job in queue._schedules:
-            await connection.arun(partial(AppEngine.schedule, queue=queue._declaration, job=job))
+def declared_in_code(schedule: Outgoing, app: str, function: object) -> Outgoing:
+    """The schedule with the marks by which later releases of the app know it as theirs."""
+    envelope, value = schedule
+    marks = [(name, text.encode()) for name, text in ((APP, app), (MODULE, module_of(function)))]
+    headers = (*envelope.headers, *(mark for mark in marks if mark[1]))
+    return envelope._replace(headers=headers), value
 
 
 def split_task_options(options: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -135,35 +143,54 @@ def _timing(options: Mapping[str, Any]) -> dict[str, bytes]:
         )
     if "tz" in options and "every" in options:
         raise ConfigError("tz goes with cron", hint="every counts from the Unix epoch in any zone")
+    if "phase" in options and "cron" in options:
+        raise ConfigError("phase goes with every", hint="a cron line names its times itself")
+    options = _with_plain_line(options) if "cron" in options else _with_phase_ms(options)
     headers = {f"logd-{name}": _header(name, options[name]) for name in sorted(options)}
+    # A default needs no header, and so no cluster level.
+    for name, default in (("logd-overlap", b"allow"), ("logd-phase", b"0")):
+        if headers.get(name) == default:
+            del headers[name]
     if "start" in options and "end" in options and options["end"] < options["start"]:
         raise ConfigError("the end of the schedule is before its start")
     return headers
 
 
+def _with_plain_line(options: Mapping[str, Any]) -> Mapping[str, Any]:
+    line, zone = read_cron(options["cron"])
+    if zone is not None and _zone(options.get("tz", zone)) != _zone(zone):
+        raise ConfigError(
+            f"the cron line has the zone {zone}, and tz is {options['tz']}", hint="give only one"
+        )
+    return {**options, "cron": line, **({} if zone is None else {"tz": zone})}
+
+
+def _with_phase_ms(options: Mapping[str, Any]) -> Mapping[str, Any]:
+    phase, every_ms = options.get("phase", 0), int(_interval(options["every"]))
+    if isinstance(phase, datetime):
+        phase_ms = int(_moment("phase", phase)) % every_ms
+    elif (phase_ms := duration_ms("phase", phase)) >= every_ms:
+        raise ConfigError(f"phase is {phase!r}", hint="it must be shorter than every")
+    return {**options, "phase": phase_ms}
+
+
 def _header(name: str, value: Any) -> bytes:
     match name:
         case "cron":
-            return _cron(value)
+            return text_of("cron", value)
+        case "phase":
+            return b"%d" % value
         case "tz":
             return _zone(value)
         case "every":
             return _interval(value)
-        case "missed":
-            choice("missed", value, ("once", "skip"))
+        case "missed" | "overlap":
+            choice(name, value, ("once" if name == "missed" else "allow", "skip"))
             return str(value).encode()
         case "limit":
             return b"%d" % integer("limit", value, 1, COUNT_MAX)
         case _:
             return _moment(name, value)
-
-
-def _cron(line: object) -> bytes:
-    """The node checks the fields."""
-    fields = line.split() if isinstance(line, str) else []
-    if len(fields) not in (5, 6):
-        raise ConfigError(f"cron is {line!r:.80}", hint=_CRON_HINT)
-    return text_of("cron", " ".join(fields))
 
 
 def _zone(zone: object) -> bytes:

@@ -38,7 +38,7 @@ class WorkRequest(_message.Message):
     def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
 
 class WorkAttach(_message.Message):
-    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient")
+    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient", "schedules")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -48,6 +48,7 @@ class WorkAttach(_message.Message):
     BATCH_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     PATIENT_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     session: int
@@ -57,7 +58,8 @@ class WorkAttach(_message.Message):
     batch_bytes_max: int
     worker: str
     patient: bool
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ...) -> None: ...
+    schedules: bytes
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ..., schedules: _Optional[bytes] = ...) -> None: ...
 
 class JobRetry(_message.Message):
     __slots__ = ("offset", "delay_ms", "counts", "error")
@@ -248,20 +250,22 @@ class QueueMinutes(_message.Message):
     def __init__(self, total: _Optional[int] = ..., opened_ms: _Optional[int] = ..., total_before: _Optional[int] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WorkerDescription(_message.Message):
-    __slots__ = ("session", "worker", "attached", "window", "leased", "offsets")
+    __slots__ = ("session", "worker", "attached", "window", "leased", "offsets", "schedules")
     SESSION_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     ATTACHED_FIELD_NUMBER: _ClassVar[int]
     WINDOW_FIELD_NUMBER: _ClassVar[int]
     LEASED_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     session: int
     worker: str
     attached: bool
     window: int
     leased: int
     offsets: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, session: _Optional[int] = ..., worker: _Optional[str] = ..., attached: bool = ..., window: _Optional[int] = ..., leased: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+    schedules: bytes
+    def __init__(self, session: _Optional[int] = ..., worker: _Optional[str] = ..., attached: bool = ..., window: _Optional[int] = ..., leased: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., schedules: _Optional[bytes] = ...) -> None: ...
 
 class QueueTotals(_message.Message):
     __slots__ = ("added", "leased", "settled", "retried", "failed", "lost", "deduplicated", "moved")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -31,6 +32,11 @@ class Missed(StrEnum):
     SKIP = "skip"
 
 
+class Overlap(StrEnum):
+    ALLOW = "allow"
+    SKIP = "skip"
+
+
 def _text(flag: str, metavar: str, words: str) -> Any:
     return typer.Option(flag, metavar=metavar, help=words)
 
@@ -42,7 +48,7 @@ Times are in UTC. A schedule without a next tick has reached its end or its limi
 \b
 Examples:
   logd queue schedules
-  logd queue schedules reports -F wide    with start, end, limit and data
+  logd queue schedules reports -F wide    with all options, the declaring code and data
 """
 
 
@@ -93,6 +99,7 @@ changes nothing, and a different one of this NAME replaces it.
 Examples:
   logd queue schedule reports daily summary --cron '0 8 * * *' --tz Europe/Berlin
   logd queue schedule reports acme export '{"tenant": 7}' --every 1h --missed skip
+  logd queue schedule reports sync pull --every 1h --phase 15m --overlap skip
 """
 
 
@@ -106,6 +113,13 @@ def schedule(
     cron: Annotated[str | None, _text("--cron", "LINE", "As in crontab: '0 8 * * *'.")] = None,
     tz: Annotated[str | None, _text("--tz", "ZONE", "Of --cron; by default UTC.")] = None,
     every: Annotated[str | None, _text("--every", "TIME", "An interval: 30s, 1h, 7d.")] = None,
+    phase: Annotated[
+        str | None, _text("--phase", "TIME", "Shifts --every: by 15m, or onto 2026-11-02T09:00.")
+    ] = None,
+    overlap: Annotated[
+        Overlap | None,
+        typer.Option("--overlap", help="skip: add no job while the last one waits or runs."),
+    ] = None,
     missed: Annotated[
         Missed | None,
         typer.Option("--missed", help="Of ticks without a leader, add the latest or none."),
@@ -136,6 +150,7 @@ def schedule(
         **{"cron": cron, "tz": tz, "missed": missed, "limit": limit, "priority": priority},
         **{"every": seconds_of("--every", every), "ttl": seconds_of("--ttl", ttl), "key": key},
         **{"start": _moment("--start", start), "end": _moment("--end", end)},
+        **{"phase": _phase(phase), "overlap": overlap},
     }
     with admin_for(invocation, name) as admin, open_app(invocation) as client:
         queue = client.queue(name)
@@ -145,6 +160,11 @@ def schedule(
         queue._store((envelope, exact.encode()))
     invocation.say(f"{schedule_name!r} scheduled; `logd queue schedules` shows its next tick")
     queue_view.emit_result(invocation, [schedule_name], queue=name, name=schedule_name)
+
+
+def _phase(text: str | None) -> datetime | float | None:
+    is_date = text is not None and re.match(r"\d{4}-", text)
+    return _moment("--phase", text) if is_date else seconds_of("--phase", text)
 
 
 def _moment(option: str, text: str | None) -> datetime | None:

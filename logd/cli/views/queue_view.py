@@ -46,7 +46,17 @@ _COLUMNS: Final = {
 }
 _WIDE: Final = ("key", "first failure", "losses", "queue", "partition", "offset")
 _SCHEDULE: Final = ("queue", "name", "task", "cron", "tz", "every", "missed", "ticks", "next")
-_SCHEDULE_WIDE: Final = ("start", "end", "limit", "partition", "data")
+_SCHEDULE_WIDE: Final = (
+    "start",
+    "end",
+    "limit",
+    "partition",
+    "data",
+    "phase",
+    "overlap",
+    "app",
+    "module",
+)
 _CHILD: Final = ("id", "queue", "name", "state", "reason", "error", "result")
 
 
@@ -152,6 +162,7 @@ def emit_schedules(invocation: Invocation, schedules: Sequence[Schedule]) -> Non
         document
         | {key: _time(document[f"{key}_ms"]) for key in ("next", "start", "end")}
         | {"every": each.every and format_duration(document["every_ms"])}
+        | {"phase": each.phase and format_duration(document["phase_ms"])}
         | {"data": _text(each.raw_data)}
         for each, document in zip(schedules, documents, strict=True)
     ]

@@ -142,8 +142,12 @@ class Forwarder:
                 if record is None:
                     raise InvalidRecordError("its record is unreadable")
                 timing = schedules.timing_of(Fields(record))
-                if 0 < schedule.next_ms <= now_ms:
-                    ticks.append(schedules.next_tick(offset, schedule, timing, led_ms, now_ms))
+                if timing.is_retired:
+                    known.suspended.add(offset)
+                elif 0 < schedule.next_ms <= now_ms:
+                    terms = offset, schedule, timing, led_ms, now_ms
+                    busy = schedules.is_busy(self._state, schedule)
+                    ticks.append(schedules.next_tick(*terms, busy=busy))
                 elif earlier := schedules.earlier_tick(offset, schedule, timing, now_ms):
                     ticks.append(earlier)
             except InvalidRecordError as error:

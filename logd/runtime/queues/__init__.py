@@ -18,6 +18,7 @@ loading      finds the last checkpoint, and replays from it
 options      reads the headers of a produced batch
 roles        which of its records are schedules, jobs of flows, or reports
 schedules    when a schedule ticks, and the job of a tick
+cron         the ticks of a cron line in a zone; `cron_faults` says why a line is refused
 flows        checks a flow, and makes the records that are sent on and reported
 fields       the headers of one such record
 children     reads the outcomes of children from the log

@@ -21,6 +21,10 @@ ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
 #: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
 _CONTROLS: Final = (
+    "phase",
+    "overlap",
+    "retired",
+    "resume",
     "ticks",
     "amends",
 )

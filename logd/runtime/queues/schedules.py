@@ -5,20 +5,23 @@ Only the leader computes times, and logs them. A replay therefore needs no time 
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, tzinfo
 from functools import lru_cache
 from itertools import chain
 from operator import itemgetter
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from cronsim import CronSim, CronSimError
+from cronsim import CronSimError
 from logd_wire import WireRecord
 
 from logd.model.work import DELAY_MS_MAX
 from logd.queues.arrivals import Declaration
 from logd.queues.schedules import Schedule
+from logd.queues.state import State
 from logd.queues.steps import Tick
+from logd.runtime.queues import cron
+from logd.runtime.queues.cron_faults import NEVER, fault_of
 from logd.runtime.queues.fields import Fields, digest
 
 NAME_BYTES_MAX: Final = 200
@@ -29,14 +32,21 @@ LATE_MS: Final = 60_000
 #: In the year 8307, which leaves room for a search below the year 9999.
 _TIME_MS_MAX: Final = 2 * 10**14
 
+#: The clock of a schedule's earlier queue may be so far ahead without a tick being repeated.
+_LEADERS_APART_MS: Final = 1_000
+
 SCHEDULE_HEADERS: Final = frozenset(
     f"logd-{name}"
-    for name in ("cron", "tz", "every", "missed", "start", "end", "limit", "schedule", "tick")
+    for name in (
+        *("cron", "tz", "every", "phase", "missed", "overlap", "start", "end", "limit"),
+        *("app", "module", "retired", "resume", "origin", "schedule", "tick"),
+    )
 )
 #: They belong to the request that declares a schedule, and differ with each.
 _TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
+#: A schedule is the same with and without them, so it keeps its count of ticks.
+_NOT_IN_DIGEST: Final = _TRACE_HEADERS | {"logd-module", "logd-resume", "logd-origin"}
 _NOT_IN_JOBS: Final = SCHEDULE_HEADERS | _TRACE_HEADERS | {"logd-kind", "logd-id"}
-_CRON_RULE: Final = "minute, hour, day, month and weekday as in `0 8 * * *`; seconds may precede"
 
 
 class Timing(NamedTuple):
@@ -51,33 +61,29 @@ class Timing(NamedTuple):
     end_ms: int
     #: 0: none.
     limit: int
+    phase_ms: int
+    skips_overlap: bool
+    #: It is on its way to another queue or name, and keeps its next tick without ticking.
+    is_retired: bool
 
     def after(self, at_ms: int) -> int:
         """The first tick after a time; 0: none."""
         at_ms = max(at_ms, self.start_ms - 1)
         if self.cron:
-            tick_ms = _cron_tick(self.cron, self.zone, at_ms // 1000)
+            tick_ms = cron.tick_after(self.cron, self.zone, at_ms // 1000) * 1000
         else:
-            tick_ms = at_ms - at_ms % self.every_ms + self.every_ms
+            tick_ms = at_ms - (at_ms - self.phase_ms) % self.every_ms + self.every_ms
         return tick_ms if tick_ms <= self.end_ms else 0
 
-    def before(self, at_ms: int) -> int:
-        """The last tick before a time, whatever the start is."""
-        last_ms = min(at_ms - 1, self.end_ms)
-        if self.cron:
-            return _cron_tick(self.cron, self.zone, last_ms // 1000 + 1, reverse=True)
-        return last_ms - last_ms % self.every_ms
-
-
-@lru_cache(maxsize=1024)
-def _cron_tick(line: str, zone: tzinfo, second: int, *, reverse: bool = False) -> int:
-    """The nearest tick after a second, or before it; 0: none in 50 years. Raises CronSimError."""
-    for tick in CronSim(line, datetime.fromtimestamp(second, zone), reverse=reverse):
-        # In an hour that a clock repeats, the nearest local time may lie on the wrong side.
-        found = int(tick.timestamp())
-        if found < second if reverse else found > second:
-            return found * 1000
-    return 0
+    def latest(self, tick_ms: int, until_ms: int) -> int:
+        """The last tick before `until_ms`, given one that is. Each round halves the span."""
+        while 0 < (next_ms := self.after(tick_ms)) < until_ms:
+            middle_ms = (next_ms + until_ms) // 2
+            if 0 < (later_ms := self.after(middle_ms)) < until_ms:
+                tick_ms = later_ms
+            else:
+                tick_ms, until_ms = next_ms, middle_ms + 1
+        return tick_ms
 
 
 @lru_cache(maxsize=1024)
@@ -95,7 +101,7 @@ def timing_of(fields: Fields) -> Timing:
     """Raises InvalidRecordError. The cron line is not parsed yet."""
     if ("logd-cron" in fields) == ("logd-every" in fields):
         raise fields.refusal("is a schedule without one timing", "set logd-cron or logd-every")
-    cron = fields.required("logd-cron", CRON_BYTES_MAX) if "logd-cron" in fields else b""
+    line = fields.required("logd-cron", CRON_BYTES_MAX) if "logd-cron" in fields else b""
     zone = _zone(fields.required("logd-tz", 100)) if "logd-tz" in fields else UTC
     if zone is None:
         name = fields.get("logd-tz").decode(errors="replace")
@@ -103,14 +109,20 @@ def timing_of(fields: Fields) -> Timing:
             f"has the time zone {name!a}, which is unknown", "name a zone such as Europe/Berlin"
         )
     start_ms = fields.number("logd-start", 0, _TIME_MS_MAX, 0)
+    every_ms = fields.number("logd-every", EVERY_MS_MIN, DELAY_MS_MAX, 0)
+    if line and "logd-phase" in fields:
+        raise fields.refusal("has a phase and a cron line", "logd-phase goes with logd-every")
     return Timing(
-        cron.decode("ascii", errors="replace"),
+        line.decode("ascii", errors="replace"),
         zone,
-        fields.number("logd-every", EVERY_MS_MIN, DELAY_MS_MAX, 0),
+        every_ms,
         fields.word("logd-missed", ("once", "skip")) == "skip",
         start_ms,
         fields.number("logd-end", start_ms, _TIME_MS_MAX, _TIME_MS_MAX),
         fields.number("logd-limit", 1, 2**62, 0),
+        fields.number("logd-phase", 0, every_ms - 1, 0),
+        fields.word("logd-overlap", ("allow", "skip")) == "skip",
+        "logd-retired" in fields,
     )
 
 
@@ -118,21 +130,26 @@ def declaration_of(fields: Fields) -> Declaration:
     """Raises InvalidRecordError."""
     name, timing = fields.required("logd-id", NAME_BYTES_MAX), timing_of(fields)
     fields.check_room()
+    if timing.cron and (fault := _fault(timing.cron)):
+        raise fields.refusal(f"has the bad cron line {timing.cron!a}: {fault[0]}", fault[1])
+    record = fields.record
+    headers = sorted((h for h in record.headers if h[0] not in _NOT_IN_DIGEST), key=itemgetter(0))
+    parts = chain.from_iterable((header.encode(), value) for header, value in headers)
+    resume_ms = fields.number("logd-resume", 1, _TIME_MS_MAX, 0)
+
+    def first_tick(at_ms: int) -> int:
+        return timing.after(min(resume_ms - 1, at_ms + _LEADERS_APART_MS) if resume_ms else at_ms)
+
+    return Declaration(name, digest(record.key, record.value, *parts), first_tick)
+
+
+def _fault(line: str) -> tuple[str, str] | None:
     try:
         # A line that fires at all does so within 50 years of any time.
-        fires = not timing.cron or _cron_tick(timing.cron, UTC, 0)
-    except CronSimError as error:
-        raise fields.refusal(
-            f"has the bad cron line {timing.cron!a}: {str(error).lower()}", f"write {_CRON_RULE}"
-        ) from None
-    if not fires:
-        raise fields.refusal(
-            f"has the cron line {timing.cron!a}, which never fires", "check its days and months"
-        )
-    record = fields.record
-    headers = sorted((h for h in record.headers if h[0] not in _TRACE_HEADERS), key=itemgetter(0))
-    parts = chain.from_iterable((header.encode(), value) for header, value in headers)
-    return Declaration(name, digest(record.key, record.value, *parts), timing.after)
+        return None if cron.tick_after(line, UTC, 0) else NEVER
+    except (CronSimError, TypeError, AssertionError):
+        # cronsim stumbles over some terms, such as a step after `MON#2`.
+        return fault_of(line)
 
 
 def with_first_tick(declaration: Declaration, now_ms: int) -> Declaration:
@@ -144,13 +161,23 @@ def with_first_tick(declaration: Declaration, now_ms: int) -> Declaration:
     )
 
 
-def next_tick(offset: int, schedule: Schedule, timing: Timing, led_ms: int, now_ms: int) -> Tick:
+def is_busy(state: State, schedule: Schedule) -> bool:
+    """Whether the job of the schedule's last tick has not ended."""
+    job = state.ids.get(_job_id(schedule.name, schedule.last_ms))
+    return job is not None and not state.has_ended(job)
+
+
+def next_tick(
+    offset: int, schedule: Schedule, timing: Timing, led_ms: int, now_ms: int, *, busy: bool = False
+) -> Tick:
     """Advance a schedule that is due. Ticks before `led_ms` have had no leader."""
     tick_ms = passed_ms = schedule.next_ms
     missed_until_ms = led_ms if now_ms - max(tick_ms, led_ms) <= LATE_MS else now_ms
     if tick_ms < missed_until_ms:
-        tick_ms = 0 if timing.skips_missed else max(tick_ms, timing.before(missed_until_ms))
+        tick_ms = 0 if timing.skips_missed else timing.latest(tick_ms, missed_until_ms)
         passed_ms = missed_until_ms - 1
+    if busy and timing.skips_overlap:
+        tick_ms = 0
     is_last = tick_ms and 0 < timing.limit <= schedule.ticks + 1
     return Tick(offset, tick_ms, 0 if is_last else timing.after(passed_ms))
 
@@ -168,5 +195,9 @@ def earlier_tick(offset: int, schedule: Schedule, timing: Timing, now_ms: int) -
 
 def job_of_tick(schedule: Fields, tick_ms: int) -> WireRecord:
     name, tick = schedule.get("logd-id"), b"%d" % tick_ms
-    added = ("logd-id", b"%s@%s" % (name, tick)), ("logd-schedule", name), ("logd-tick", tick)
+    added = ("logd-id", _job_id(name, tick_ms)), ("logd-schedule", name), ("logd-tick", tick)
     return schedule.copy(_NOT_IN_JOBS, *added)
+
+
+def _job_id(name: bytes, tick_ms: int) -> bytes:
+    return b"%s@%d" % (name, tick_ms)

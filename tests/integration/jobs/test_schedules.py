@@ -145,12 +145,81 @@ async def test_a_zone_may_be_an_object(cluster):
     assert [each.next for each in await task.queue.schedules()] == [utc(1, 1, 7), utc(1, 1, 8)]
 
 
+@in_memory
+async def test_the_clear_lines_of_other_schedulers_tick_as_they_do_there(cluster):
+    # 1 January 2026 is a Thursday.
+    lines = {
+        "0 9 * * SAT-SUN": ("0 9 * * SAT,SUN", utc(1, 3, 9)),
+        "0 9 * * 5-0": ("0 9 * * 5-7", utc(1, 2, 9)),
+        "0 9 * nov-February Saturday-mon": ("0 9 * NOV,DEC,JAN,FEB SAT,SUN,MON", utc(1, 3, 9)),
+        "0 9 ? * 1": ("0 9 * * 1", utc(1, 5, 9)),
+        "0 0 12 15 * ?": ("0 0 12 15 * *", utc(1, 15, 12)),
+        "0 0 12 ? * FRI#2 *": ("0 0 12 * * FRI#2", utc(1, 9, 12)),
+        "0 0 12 ? * FRIL": ("0 0 12 * * 5L", utc(1, 30, 12)),
+        "CRON_TZ=Asia/Tokyo 0 18 * * *": ("0 18 * * *", utc(1, 1, 9)),
+        "@weekly": ("0 0 * * 0", utc(1, 4)),
+        "0 0 9 * jan-mar sun-sun": ("0 0 9 * jan-mar sun-sun", utc(1, 4, 9)),
+        "0 0 9 * * 00-0,fri": ("0 0 9 * * 00-0,fri", utc(1, 2, 9)),
+    }
+    queue = cluster.app().queue("q")
+    for line in lines:
+        await queue.schedule(line, "t", cron=line)
+    assert {each.name: (each.cron, each.next) for each in await queue.schedules()} == lines
+
+
+@in_memory(limit_s=DAY)
+async def test_a_phase_shifts_an_interval_and_only_then_needs_level_15(cluster):
+    app, ticks = cluster.app(), []
+    task = ticking(app, ticks, every=HOUR, phase=0, overlap="allow", limit=1)
+    async with cluster.worker(app):
+        assert cluster.processes[1].node.broker.image.level == 12
+        await task.schedule("quarter", every=HOUR, phase=timedelta(minutes=15))
+        await task.schedule("weekly", every=7 * DAY, phase=datetime(2020, 1, 6, 9, tzinfo=BERLIN))
+        await sleep_until(cluster, utc(1, 1, 1, 30))
+    assert ticks == [utc(1, 1, 0, 15), utc(1, 1, 1), utc(1, 1, 1, 15)]
+    quarter, _, weekly = await task.queue.schedules()
+    assert (quarter.phase, weekly.next) == (900, utc(1, 5, 8))
+    assert cluster.processes[1].node.broker.image.level == 15
+
+
+@in_memory(nodes=3)
+async def test_a_tick_is_skipped_while_the_last_job_waits_or_runs(cluster):
+    app, ticks = cluster.app(), []
+    queue, start = app.queue("q"), utc(1, 1, 0, 0, 10)
+
+    @queue.task
+    async def slow(*, job: Job):
+        ticks.append((job.tick - start).seconds)
+        await asyncio.sleep(12)
+
+    await slow.schedule("s", every=10, start=start, overlap="skip", limit=3)
+    await sleep_until(cluster, start + timedelta(seconds=12))
+    await cluster.crash(await leader_of(cluster))
+    await sleep_until(cluster, start + timedelta(seconds=25))
+    async with cluster.worker(app, 4):
+        await asyncio.sleep(60)
+    assert ticks == [0, 40, 60]
+    assert [(each.overlap, each.ticks) for each in await queue.schedules()] == [("skip", 3)]
+
+
 @pytest.mark.parametrize(
     ("mistake", "words"),
     [
         (lambda task: task.schedule("s"), "either cron or every"),
         (lambda task: task.schedule("s", every=1, cron="* * * * *"), "either cron or every"),
-        (lambda task: task.schedule("s", cron="@daily"), "minute, hour"),
+        (lambda task: task.schedule("s", cron="daily"), "minute, hour"),
+        (lambda task: task.schedule("s", cron="@reboot"), "on_start"),
+        (lambda task: task.schedule("s", cron="rate(5 minutes)"), "an interval"),
+        (lambda task: task.schedule("s", cron="0 18 ? * MON-FRI *"), "AWS.*year"),
+        (lambda task: task.schedule("s", cron="0 12 * * ? *"), "AWS.*year"),
+        (lambda task: task.schedule("s", cron="0 0 12 ? * 2"), "Quartz counts Sunday as 1"),
+        (lambda task: task.schedule("s", cron="0 0 12 * * ? 2035"), "a year"),
+        (lambda task: task.schedule("s", cron="? 12 * * *"), r"\? stands alone"),
+        (lambda task: task.schedule("s", cron="0 8 * * * root /bin/backup"), "a command"),
+        (lambda task: task.schedule("s", cron="TZ=Asia/Tokyo @daily", tz="UTC"), "only one"),
+        (lambda task: task.schedule("s", cron="@daily", phase=1), "phase goes with every"),
+        (lambda task: task.schedule("s", every=60, phase=60), "shorter than every"),
+        (lambda task: task.schedule("s", every=60, overlap=False), "'allow', 'skip'"),
         (lambda task: task.schedule("s", cron="* * * * *", tz="../etc"), "name a zone"),
         (lambda task: task.schedule("s", every=1, tz="UTC"), "tz goes with cron"),
         (lambda task: task.schedule("s", every=0.5), "1 second"),

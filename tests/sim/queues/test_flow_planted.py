@@ -72,7 +72,7 @@ BUGS = (
     Bug(
         "the first missed tick is added, not the latest",
         SCHEDULES,
-        "max(tick_ms, timing.before(missed_until_ms))",
+        "timing.latest(tick_ms, missed_until_ms)",
         "tick_ms",
         "wrong-tick",
     ),

@@ -1,0 +1,272 @@
+"""Makes the stored schedules follow the code of a worker through a deploy.
+
+A worker that starts brings its own schedules into force. After that, it undoes only what no
+connected worker declares, so the two releases of a rolling deploy do not fight, and the one that
+remains has its way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import shlex
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from logd_wire.errors import LogdError, UnknownTopicError
+
+from logd_client._engine.app import AppEngine
+from logd_client._engine.envelope import Envelope, Outgoing
+from logd_client._engine.queue_admin import QueueCalls
+from logd_client._engine.queue_setup import Declaration
+from logd_client._jobs.options import declaration_of
+from logd_client._jobs.queue import BaseQueue
+from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Entry, Key
+from logd_client._jobs.schedules import ORIGIN, RESUME, RETIRED, module_of
+from logd_client.queue_values import JobInfo
+
+logger = logging.getLogger("logd.client.worker")
+
+#: Between two looks: usually, while releases differ, and while a change is about to be made.
+_LOOK_MS: Final = 10_000
+_DEPLOY_MS: Final = 3_000
+_SOON_MS: Final = 1_000
+#: Each schedule or queue that a look has read puts off the next one by so long.
+_PAUSE_MS: Final = 10
+#: How long a schedule must lack a worker. The worker that has just stored it has to connect, and
+#: one that was connected may be on its way to a new leader.
+_CONNECT_MS: Final = 2_000
+_RECONNECT_MS: Final = 5_000
+#: How long a worker's start waits for queues to list their schedules.
+_START_S: Final = 5
+_QUEUES_AT_ONCE: Final = 16
+_WARNINGS_MAX: Final = 20
+_FINGERPRINTS_MAX: Final = 2_000
+
+
+@dataclass
+class _Look:
+    """What some queues have answered."""
+
+    stored: dict[Key, Entry] = field(default_factory=dict)
+    #: By queue: `WorkAttach.schedules` of its connected workers.
+    announced: dict[str, set[bytes]] = field(default_factory=dict)
+
+    def wanted(self) -> set[bytes]:
+        """The fingerprints of the schedules that connected workers declare."""
+        size, lists = FINGERPRINT_BYTES, set[bytes]().union(*self.announced.values())
+        return {each[at : at + size] for each in lists for at in range(0, len(each), size)}
+
+
+class ScheduleKeeper:
+    """The schedules of one worker's app. Its coroutines run on the engine's loop."""
+
+    def __init__(self, code: Code, queues: Iterable[BaseQueue], worked: Collection[str]) -> None:
+        self._code, self._worked = code, worked
+        self._declarations = {queue.name: queue._declaration for queue in queues}
+        #: The queues of the app, and others in which it has found schedules of its own.
+        self._watched = set(code.queues)
+        #: Own schedules for whose predecessors all queues have been searched.
+        self._sought: set[Key] = set()
+        self._warned: set[Key] = set()
+        #: By fingerprint: those that a worker has wanted, and since when others lack one.
+        self._once_wanted: set[bytes] = set()
+        self._unwanted_ms: dict[bytes, float] = {}
+        own = sorted(each.fingerprint() for each in code.schedules.values())
+        #: For `WorkAttach.schedules`. It is never empty, so the worker finds itself in a listing.
+        self.announcement = b"".join(own[:_FINGERPRINTS_MAX]) or bytes(FINGERPRINT_BYTES)
+
+    async def start(self, engine: AppEngine) -> None:
+        """Bring the schedules of the code into force. Raises LogdError."""
+        if not self._code.schedules:
+            return
+        for name in sorted({queue for queue, _ in self._code.schedules} & {*self._worked}):
+            await engine.declare(self._declarations[name])
+        look = await self._look(engine, limit_s=_START_S)
+        for change in filter(self._concerns, self._code.changes(look.stored)):
+            if change.new is not None:
+                await self._apply(engine, change)
+
+    async def watch(self, engine: AppEngine, until: asyncio.Task[None]) -> None:
+        """Undo what other releases leave behind, and return when the worker's task has ended."""
+        watching = asyncio.create_task(self._watch(engine), name="logd-client schedules")
+        try:
+            await engine.join(until)
+        finally:
+            watching.cancel()
+            await asyncio.wait([watching])
+
+    async def _watch(self, engine: AppEngine) -> None:
+        is_first, pause_ms = True, 0
+        while True:
+            await engine.clock.sleep_ms(max(pause_ms, _SOON_MS))
+            look = await self._look(engine, everywhere=is_first and bool(self._code.app))
+            changes = list(filter(self._may_undo, self._code.changes(look.stored)))
+            if not (changes or self._code.schedules):
+                return
+            is_first, pause_ms = False, _PAUSE_MS * (len(look.stored) + len(self._watched))
+            try:
+                pause_ms = max(pause_ms, await self._undo(engine, look, changes))
+            except LogdError as error:
+                logger.warning("the schedules do not follow the code yet: %s", error)
+                pause_ms = max(pause_ms, 6 * _LOOK_MS)
+
+    def _concerns(self, change: Change) -> bool:
+        """The schedules in other queues of the app are left to the workers of those."""
+        queues = [each.queue for each in change if each is not None]
+        return any(name in self._worked or name not in self._code.queues for name in queues)
+
+    def _may_undo(self, change: Change) -> bool:
+        """What an operator has removed or replaced stays so until a worker starts."""
+        return change.old is not None and self._code.owns(change.old) and self._concerns(change)
+
+    async def _undo(self, engine: AppEngine, look: _Look, changes: list[Change]) -> int:
+        """Make the changes whose time has come; returns the time until the next look."""
+        # A node of an earlier release does not tell what workers declare.
+        knows = all(self.announcement in look.announced.get(name, ()) for name in self._worked)
+        wanted, now_ms = look.wanted(), engine.clock.monotonic_ms()
+        since_ms, self._unwanted_ms = self._unwanted_ms, {}
+        for change in changes:
+            old = change.old
+            assert old is not None
+            mark = old.fingerprint()
+            if change.new is None:
+                self._warn(old, "has left the code, and goes once no connected worker declares it")
+            if mark in wanted and not old.header(RETIRED):
+                self._once_wanted.add(mark)
+            elif knows:
+                self._unwanted_ms[mark] = since_ms.get(mark, now_ms)
+                grace_ms = _RECONNECT_MS if mark in self._once_wanted else _CONNECT_MS
+                if now_ms - self._unwanted_ms[mark] >= grace_ms:
+                    await self._apply(engine, change)
+        return _SOON_MS if self._unwanted_ms else _DEPLOY_MS if changes else _LOOK_MS
+
+    # --- reading -----------------------------------------------------------------------------
+
+    async def _look(
+        self, engine: AppEngine, *, limit_s: float | None = None, everywhere: bool = False
+    ) -> _Look:
+        """Read the app's queues, and all others when one of its schedules has begun to lack."""
+        look, code = _Look(), self._code
+        await _read_all(engine, self._watched, look, limit_s)
+        read = look.announced.keys() & self._worked
+        lacking = {key for key in code.schedules if key[0] in read and key not in look.stored}
+        new = [code.schedules[key] for key in lacking - self._sought]
+        self._sought = lacking
+        if new or everywhere:
+            with contextlib.suppress(LogdError, TimeoutError):
+                async with asyncio.timeout(limit_s):
+                    await _read_all(engine, await _queue_names(engine) - self._watched, look, None)
+        owned = {each.queue for each in look.stored.values() if code.owns(each)}
+        self._watched = {*code.queues, *owned, *(self._watched - look.announced.keys())}
+        for each in code.doubtful(look.stored.values(), new):
+            self._warn(each, "is not in this code, and stays because another program may own it")
+        return look
+
+    def _warn(self, stored: Entry, what: str) -> None:
+        if stored.key not in self._warned and len(self._warned) < _WARNINGS_MAX:
+            self._warned.add(stored.key)
+            words = ["--"] * any(word.startswith("-") for word in stored.key) + [*stored.key]
+            command = f"logd queue unschedule {shlex.join(words)}"
+            message = "schedule %r of queue %s %s; to stop its ticks now, run: %s"
+            logger.warning(message, stored.name, stored.queue, what, command)
+
+    # --- changing ----------------------------------------------------------------------------
+
+    async def _apply(self, engine: AppEngine, change: Change) -> None:
+        old, new = change
+        if old is not None and new is not None and old.key != new.key:
+            await self._move(engine, old, new)
+        elif new is not None:
+            await self._store(engine, new.job)
+        elif old is not None:
+            await engine.calls(old.queue).unschedule(old.name.encode())
+            logger.info("schedule %r of queue %s is removed", old.name, old.queue)
+
+    async def _move(self, engine: AppEngine, old: Entry, new: Entry) -> None:
+        """Stop `old`, and let `new` begin with the first tick that `old` has not made.
+
+        The retired record keeps that tick, so any worker can finish or undo a move that has
+        broken off.
+        """
+        await engine.declare(self._declaration(new.queue))
+        marks, calls = {ORIGIN: old.queue}, engine.calls(old.queue)
+        try:
+            await self._store(engine, old.marked({RETIRED: "1"}))
+        except LogdError as error:
+            logger.warning("schedule %r may repeat a tick as it moves: %s", old.name, error)
+        else:
+            name = old.name.encode()
+            pages = await calls.everywhere(lambda at: calls.jobs(at, state="scheduled", id=name))
+            if due_ms := max((job.due_ms or 0 for jobs, _ in pages for job in jobs), default=0):
+                marks[RESUME] = str(due_ms)
+        try:
+            await self._store(engine, new.marked(marks))
+        except LogdError:
+            with contextlib.suppress(LogdError):
+                await self._store(engine, old.marked({}))
+            raise
+        try:
+            await calls.unschedule(old.name.encode())
+        except LogdError as error:
+            self._warn(old, f"has moved to queue {new.queue}, and cannot be removed ({error})")
+        else:
+            logger.info("queue %s has handed schedule %r to queue %s as %r", *old.key, *new.key)
+
+    async def _store(self, engine: AppEngine, job: Outgoing) -> None:
+        await engine.schedule(self._declaration(job[0].queue), job)
+
+    def _declaration(self, queue: str) -> Declaration:
+        return self._declarations.get(queue) or declaration_of(queue, {})
+
+
+def code_of(app: str, queues: Collection[BaseQueue], *, has_paths: bool) -> Code:
+    """`queues` are those with tasks."""
+    entries = [Entry(job) for queue in queues for job in queue._schedules]
+    handlers = (each for queue in queues for each in queue._handlers.by_name.values())
+    tasks = {(each.name, module_of(each.function)) for each in handlers}
+    names = {queue.name for queue in queues}
+    return Code(app, {each.key: each for each in entries}, names, tasks, has_paths)
+
+
+async def _queue_names(engine: AppEngine) -> set[str]:
+    topics = await engine.admin.describe_topics((), include_internal=False, brief=True)
+    return {each.shown_name for each in topics if each.config.get("queue") == "true"}
+
+
+async def _read_all(
+    engine: AppEngine, names: Iterable[str], look: _Look, limit_s: float | None
+) -> None:
+    """Add to `look` what the queues answer in time. Rights and outages may hide any of them."""
+    rest = iter(sorted(names))
+
+    async def read_some() -> None:
+        for name in rest:
+            try:
+                await _read(engine.calls(name), look)
+            except UnknownTopicError:
+                look.announced[name] = set()
+            except LogdError as error:
+                logger.debug("queue %s does not list its schedules: %s", name, error)
+
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(limit_s), asyncio.TaskGroup() as readers:
+            for _ in range(_QUEUES_AT_ONCE):
+                readers.create_task(read_some())
+
+
+async def _read(calls: QueueCalls, look: _Look) -> None:
+    parts = await calls.everywhere(lambda partition: calls.describe(partition, workers=True))
+    found: list[JobInfo] = []
+    for partition in (at for at, part in enumerate(parts) if part.schedules):
+        cursor: list[int] | None = None
+        while cursor != []:
+            jobs, cursor = await calls.jobs(partition, state="scheduled", cursor=cursor, limit=1000)
+            found += jobs
+    for job in found:
+        if (record := job.record) is not None:
+            envelope = Envelope(calls.name, record.headers, record.key, job.id)
+            look.stored[calls.name, job.id] = Entry((envelope, record.value or b""))
+    look.announced[calls.name] = {each.schedules for part in parts for each in part.workers}

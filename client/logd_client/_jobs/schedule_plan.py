@@ -1,0 +1,149 @@
+"""Compares the schedules that an app declares in its code with those that are stored."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from hashlib import blake2b
+from typing import Final, NamedTuple
+
+from logd_client._core.job_format import NAME
+from logd_client._engine.envelope import Outgoing
+from logd_client._jobs.schedules import APP, MODULE, ORIGIN, RESUME, RETIRED, TIMING, TRACE
+
+FINGERPRINT_BYTES: Final = 8
+#: They tell where a schedule comes from, and not what it does.
+_INCIDENTAL: Final = frozenset({MODULE, ORIGIN, RESUME, RETIRED, *TRACE})
+
+#: The queue and the name of a schedule.
+Key = tuple[str, str]
+
+
+class Entry(NamedTuple):
+    """The record of one schedule, in the code or in its queue."""
+
+    job: Outgoing
+
+    @property
+    def queue(self) -> str:
+        return self.job[0].queue
+
+    @property
+    def name(self) -> str:
+        return self.job[0].id or ""
+
+    @property
+    def key(self) -> Key:
+        return self.queue, self.name
+
+    def header(self, name: str) -> str:
+        return (dict(self.job[0].headers).get(name) or b"").decode(errors="replace")
+
+    def content(self, *ignored: str) -> object:
+        """What is equal in two schedules that do the same, in whichever queues."""
+        envelope, value = self.job
+        kept = (it for it in envelope.headers if it[0] not in _INCIDENTAL and it[0] not in ignored)
+        return sorted((name, text or b"") for name, text in kept), envelope.key, value
+
+    def fingerprint(self) -> bytes:
+        """How a worker tells others that it declares this. Releases compare it with each other."""
+        text = ascii((self.queue, self.content()))
+        return blake2b(text.encode(), digest_size=FINGERPRINT_BYTES).digest()
+
+    def ticks_like(self, other: Entry) -> bool:
+        """Whether both have the same times and the same data."""
+        same_times = all(self.header(name) == other.header(name) for name in TIMING)
+        return same_times and self.job[1] == other.job[1]
+
+    def marked(self, headers: Mapping[str, str]) -> Outgoing:
+        """Its record with these headers, and without those of an earlier move."""
+        envelope, value = self.job
+        kept = [it for it in envelope.headers if it[0] not in (RESUME, RETIRED, *TRACE)]
+        added = [(name, text.encode()) for name, text in headers.items()]
+        return envelope._replace(headers=(*kept, *added)), value
+
+
+class Change(NamedTuple):
+    """A step toward the code: `old` gives way to `new`. Either may be missing."""
+
+    old: Entry | None
+    new: Entry | None
+
+
+class Code(NamedTuple):
+    """What the code of an app says about schedules."""
+
+    #: The name of the app; empty if it has none.
+    app: str
+    schedules: Mapping[Key, Entry]
+    #: Those that have tasks.
+    queues: Collection[str]
+    #: The name and the module of each task.
+    tasks: Collection[tuple[str, str]]
+    #: Whether the name of a task tells it from those of all other apps, as a path in Django does.
+    has_paths: bool
+
+    def owns(self, stored: Entry) -> bool:
+        """Whether some release of this code has declared it.
+
+        An app without a name can only tell by a task that it still has, in a queue that it knows.
+        """
+        if app := stored.header(APP):
+            return app == self.app
+        if stored.queue not in self.queues and stored.header(ORIGIN) not in self.queues:
+            return False
+        if module := stored.header(MODULE):
+            return (stored.header(NAME), module) in self.tasks
+        # A worker of an earlier release of logd leaves no mark.
+        twins = (own for own in self.schedules.values() if own.name == stored.name)
+        return self.has_paths and any(own.content(APP) == stored.content() for own in twins)
+
+    def changes(self, stored: Mapping[Key, Entry]) -> list[Change]:
+        """What makes the stored schedules those of the code."""
+        left = [it for key, it in stored.items() if key not in self.schedules and self.owns(it)]
+        changes = []
+        for key, own in self.schedules.items():
+            found = stored.get(key)
+            if found and not found.header(RETIRED):
+                if not _is_in_force(own, found):
+                    changes.append(Change(found, own))
+            elif earlier := self._predecessor(own, left):
+                left.remove(earlier)
+                changes.append(Change(earlier, own))
+            else:
+                changes.append(Change(found, own))
+        return changes + [Change(each, None) for each in left]
+
+    def _predecessor(self, own: Entry, left: list[Entry]) -> Entry | None:
+        """The schedule that has moved to another queue, or else one that has been renamed."""
+        names = {name for _, name in self.schedules}
+        moved = (each for each in left if each.name == own.name)
+        renamed = (each for each in left if each.name not in names and each.ticks_like(own))
+        return next(moved, None) or next(renamed, None)
+
+    def doubtful(self, stored: Iterable[Entry], new: Collection[Entry]) -> list[Entry]:
+        """The schedules that an earlier release of this code may have left, or another program.
+
+        In the queues of others, only those count that resemble one of the `new` schedules.
+        """
+
+        def is_near(each: Entry) -> bool:
+            task = each.header(NAME)
+            return each.queue in self.queues or any(
+                own.header(NAME) == task
+                or (own.ticks_like(each) and own.header(MODULE) == each.header(MODULE))
+                for own in new
+            )
+
+        return [
+            each
+            for each in stored
+            if each.key not in self.schedules and not (self.app and each.header(APP))
+            if each.header(MODULE) or each.name == each.header(NAME)
+            if is_near(each) and not self.owns(each)
+        ]
+
+
+def _is_in_force(own: Entry, stored: Entry) -> bool:
+    """A replacement counts its ticks anew, so a name alone does not replace one with a limit."""
+    ignored = [APP] if own.header("logd-limit") else []
+    return own.content(*ignored) == stored.content(*ignored)
