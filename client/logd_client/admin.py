@@ -103,11 +103,14 @@ class Admin:
         return self._life.run(call, "create_topic")
 
     def list_topics(
-        self, *, include_internal: bool = False, brief: bool = False
+        self, *, include_internal: bool = False, brief: bool = False, partitions: bool = True
     ) -> list[TopicInfo]:
         """Every topic, by name. `brief` is quicker: it leaves out `durability`, and the settings
-        that a topic does not set itself. A node of an earlier release sends them anyway."""
-        call = self._life.use().describe_topics((), include_internal=include_internal, brief=brief)
+        that a topic does not set itself. A node of an earlier release sends them anyway.
+        The same holds for the partitions with `partitions=False`, which is quicker still."""
+        call = self._life.use().describe_topics(
+            (), include_internal=include_internal, brief=brief, partitions=partitions
+        )
         return self._life.run(call, "list_topics")
 
     def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:
@@ -115,12 +118,14 @@ class Admin:
         topics = self.describe_topics([name], copies=copies)
         return topics[0]
 
-    def describe_topics(self, names: Iterable[str], *, copies: bool = False) -> list[TopicInfo]:
+    def describe_topics(
+        self, names: Iterable[str], *, copies: bool = False, brief: bool = False
+    ) -> list[TopicInfo]:
         """Topics in the order of `names`. Raises UnknownTopicError for the first missing one."""
         wanted = list(names)
         if not wanted:
             return []
-        call = self._life.use().describe_topics(wanted, copies=copies)
+        call = self._life.use().describe_topics(wanted, copies=copies, brief=brief)
         return self._life.run(call, "describe_topics")
 
     def alter_topic(

@@ -234,6 +234,10 @@ class Activity:
 
         return sorted(self.queues.values(), key=load)
 
+    def knows(self, part: str) -> bool:
+        """Whether the last sample of a part, such as the groups, has succeeded."""
+        return part in self.sampled and part not in self.failures
+
     def take_topics(self, topics: Sequence[TopicInfo], at_ms: int, steady_ms: int) -> None:
         ends = {topic.name: _end_of(topic) for topic in topics}
         rates = self._rates("records", ends, steady_ms)

@@ -92,7 +92,7 @@ class AdminHandlers:
         kind = admin_pb2.DescribeTopicsResponse
         parts: list[bytes] = []
         async for name in names:
-            topic = await self._described(name, caller, copies=request.copies, brief=request.brief)
+            topic = await self._described(name, caller, request)
             parts += field_of(kind.TOPICS_FIELD_NUMBER, topic.SerializeToString())
         return Serialized(kind, parts)
 
@@ -156,12 +156,14 @@ class AdminHandlers:
         return admin_pb2.DescribeConfigResponse(entries=entries)
 
     async def _described(
-        self, name: str, caller: Caller, *, copies: bool, brief: bool
+        self, name: str, caller: Caller, request: admin_pb2.DescribeTopicsRequest
     ) -> admin_pb2.TopicDescription:
         try:
             topic = self._topics.describe(caller, name)
-            described = await self._description(caller, topic, brief=brief)
-            if copies:
+            if request.without_partitions:
+                return self._with_config(caller, topic, (), brief=request.brief)
+            described = await self._description(caller, topic, brief=request.brief)
+            if request.copies:
                 async for partition, node_id, stats in self._topics.copies_of(topic):
                     described.partitions[partition].copies.add(node_id=node_id, **stats._asdict())
             return described

@@ -148,10 +148,14 @@ class AdminEngine:
         include_internal: bool = False,
         copies: bool = False,
         brief: bool = False,
+        partitions: bool = True,
     ) -> list[TopicInfo]:
         """Describe `names` (none: all topics); raises the error of the first that has one."""
         request = admin_pb2.DescribeTopicsRequest(
-            names=list(names), include_internal=include_internal, brief=brief
+            names=list(names),
+            include_internal=include_internal,
+            brief=brief,
+            without_partitions=not partitions,
         )
         response = await self.calls.read(methods.DESCRIBE_TOPICS, request)
         topics = await self._measured([topic_info(topic) for topic in response.topics])

@@ -102,11 +102,14 @@ class Admin:
         return await self._life.arun(call)
 
     async def list_topics(
-        self, *, include_internal: bool = False, brief: bool = False
+        self, *, include_internal: bool = False, brief: bool = False, partitions: bool = True
     ) -> list[TopicInfo]:
         """Every topic, by name. `brief` is quicker: it leaves out `durability`, and the settings
-        that a topic does not set itself. A node of an earlier release sends them anyway."""
-        call = self._life.use().describe_topics((), include_internal=include_internal, brief=brief)
+        that a topic does not set itself. A node of an earlier release sends them anyway.
+        The same holds for the partitions with `partitions=False`, which is quicker still."""
+        call = self._life.use().describe_topics(
+            (), include_internal=include_internal, brief=brief, partitions=partitions
+        )
         return await self._life.arun(call)
 
     async def describe_topic(self, name: str, *, copies: bool = False) -> TopicInfo:
@@ -115,13 +118,13 @@ class Admin:
         return topics[0]
 
     async def describe_topics(
-        self, names: Iterable[str], *, copies: bool = False
+        self, names: Iterable[str], *, copies: bool = False, brief: bool = False
     ) -> list[TopicInfo]:
         """Topics in the order of `names`. Raises UnknownTopicError for the first missing one."""
         wanted = list(names)
         if not wanted:
             return []
-        call = self._life.use().describe_topics(wanted, copies=copies)
+        call = self._life.use().describe_topics(wanted, copies=copies, brief=brief)
         return await self._life.arun(call)
 
     async def alter_topic(

@@ -106,16 +106,18 @@ class AlterTopicResponse(_message.Message):
     def __init__(self, topic: _Optional[_Union[TopicDescription, _Mapping]] = ...) -> None: ...
 
 class DescribeTopicsRequest(_message.Message):
-    __slots__ = ("names", "include_internal", "copies", "brief")
+    __slots__ = ("names", "include_internal", "copies", "brief", "without_partitions")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_INTERNAL_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     include_internal: bool
     copies: bool
     brief: bool
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., include_internal: bool = ..., copies: bool = ..., brief: bool = ...) -> None: ...
+    without_partitions: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., include_internal: bool = ..., copies: bool = ..., brief: bool = ..., without_partitions: bool = ...) -> None: ...
 
 class DescribeTopicsResponse(_message.Message):
     __slots__ = ("topics",)

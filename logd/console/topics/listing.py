@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import Final
+
+from logd_client import TopicInfo
+from logd_wire.errors import UnknownTopicError
 
 from logd.console.sampling import activity
 from logd.console.web import Response, Visit
@@ -15,24 +19,39 @@ _ORDERS: Final = {"size": "size_bytes", "records": "records", "rate": "rate"}
 
 
 async def topics_page(visit: Visit) -> Response:
-    """`/topics`."""
-    topics = await visit.admin.list_topics(
-        include_internal=bool(visit.text("internal")), brief=True
+    """`/topics`. Only the topics of one page are measured; samples choose them for an order."""
+    every = await visit.admin.list_topics(
+        include_internal=bool(visit.text("internal")), brief=True, partitions=False
     )
     seen = await activity(visit)
+    text, figure = visit.text("q").casefold(), _ORDERS.get(visit.text("sort"))
+    names = [topic.name for topic in every if text in topic.shown_name.casefold()]
+    if figure:
+        names.sort(key=lambda name: getattr(seen.topics.get(name), figure, 0) or 0, reverse=True)
+    paged = visit.paged(names)
     readers = Counter(topic for group in seen.groups.values() for topic in group.topics)
-    text = visit.text("q").casefold()
     rows = [
         {
             **summary_document(topic),
             "shown_name": topic.shown_name,
             "is_queue": is_queue(topic.config),
             "rate": figures.rate if (figures := seen.topics.get(topic.name)) else None,
-            "groups": readers[topic.name],
+            "groups": readers[topic.name] if seen.knows("groups") else None,
         }
-        for topic in topics
-        if text in topic.shown_name.casefold()
+        for topic in await _measured(visit, paged.items)
     ]
-    if figure := _ORDERS.get(visit.text("sort")):
+    if figure:
         rows.sort(key=lambda row: row[figure] or 0, reverse=True)
-    return visit.page("topics/list.html", paged=visit.paged(rows), seen=seen)
+    return visit.page("topics/list.html", paged=paged, rows=rows, seen=seen)
+
+
+async def _measured(visit: Visit, names: Sequence[str]) -> list[TopicInfo]:
+    try:
+        return await visit.admin.describe_topics(names, brief=True)
+    except UnknownTopicError:
+        # One has been deleted since the list.
+        left = {
+            each.name: each
+            for each in await visit.admin.list_topics(include_internal=True, brief=True)
+        }
+        return [left[name] for name in names if name in left]
