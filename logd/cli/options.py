@@ -96,11 +96,14 @@ def invocation_of(context: typer.Context) -> Invocation:
     return found
 
 
+def asks(invocation: Invocation) -> bool:
+    """Whether `confirm` puts its question to the user."""
+    return not invocation.yes and sys.stdin.isatty()
+
+
 def confirm(invocation: Invocation, question: str) -> None:
     """Ask at a terminal, unless -y was given; raises KeyboardInterrupt for a no."""
-    if invocation.yes or not sys.stdin.isatty():
-        return
-    if not typer.confirm(question, err=True):
+    if asks(invocation) and not typer.confirm(question, err=True):
         raise KeyboardInterrupt
 
 

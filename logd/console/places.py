@@ -6,14 +6,22 @@ import re
 import time
 from typing import Final
 
+from logd.console.typed import plain
 from logd.console.web import Problem
-from logd.reports.places import Selection, parse_selection
+from logd.reports.places import NAMED, Selection, parse_selection
 
 _PLACES: Final = "Give an offset, start, end, a time such as -1h, or one such as 2026-11-01 10:00."
 #: Parsing takes the square of the length, on the loop that all visitors share.
 _PLACE_CHARACTERS_MAX: Final = 100
 _PARTITIONS_CHARACTERS_MAX: Final = 4_000
-_DATE: Final = r"(\d{4}-\d\d-\d\d)(?:[T ](\d\d:[\d:.]+))?(?: ?UTC)?"
+#: Stricter than `datetime.fromisoformat`, which takes any character between the date and the time.
+_MOMENT: Final = re.compile(
+    r"(?P<date>\d{4}-\d\d-\d\d|\d{8}(?=T))"
+    r"(?:(?:T| +)(?P<time>\d\d(?::?\d\d(?::?\d\d(?:[.,]\d{1,9})?)?)?)"
+    r"(?: ?(?P<zone>[+-]\d\d(?::?\d\d)?))?)?"
+    r"(?(zone)|(?: ?(?:Z|UTC|GMT))?)",
+    re.ASCII,
+)
 
 
 def now_ms() -> int:
@@ -26,11 +34,30 @@ def spelled(text: str) -> str:
     text = text.strip()
     if len(text) > _PLACE_CHARACTERS_MAX:
         raise Problem(400, f"{text[:40]}… is too long for a place in a log", hint=_PLACES)
-    if date := re.fullmatch(_DATE, text.removeprefix("@")):
-        return f"@{date[1]}T{date[2] or '00:00'}Z"
-    if re.fullmatch(r"now|-[\d.]+[a-z][\da-z.]*|\d{4}-\d\d-\d\d[T ].*", text):
-        return f"@{text}"
-    return text
+    if (single := _bound(text)) is not None:
+        return single
+    for colon in re.finditer(":", text):
+        since, until = _bound(text[: colon.start()]), _bound(text[colon.end() :])
+        if since is not None and until is not None:
+            return f"{since}:{until}"
+    raise Problem(400, f"{text} is no place in a log", hint=_PLACES)
+
+
+def _bound(text: str) -> str | None:
+    """One end of a range, with a zone if it is a date; None if `text` is none."""
+    text = text.strip()
+    bare = text.removeprefix("@")
+    if moment := _MOMENT.fullmatch(bare):
+        time_of_day = (moment["time"] or "00:00").replace(",", ".")
+        return f"@{moment['date']}T{time_of_day}{moment['zone'] or 'Z'}"
+    if bare == "now":
+        return "@now"
+    amount = plain(bare.removesuffix(" ago"))
+    if re.fullmatch(r"-?(?:[0-9]+(?:\.[0-9]+)?(?:ms|[smhdw]))+", amount):
+        return f"@-{amount.removeprefix('-')}"
+    if re.fullmatch(r"[+-]?[0-9]+", plain(bare)):
+        return text.removesuffix(bare) + plain(bare)
+    return text if not text or text in NAMED else None
 
 
 def selection_of(text: str) -> Selection:
@@ -41,6 +68,10 @@ def selection_of(text: str) -> Selection:
         selection = None
     if selection is None or any(abs(bound.value) >= 2**62 for bound in selection.bounds()):
         raise Problem(400, f"{text[:80]} is no place in a log", hint=_PLACES)
+    since, until = selection.since, selection.until
+    # A time with a typing error, such as 10:75, also reads as a range.
+    if until is not None and until.kind is since.kind and until.value < since.value:
+        raise Problem(400, f"{text[:80]} is a range that ends before it begins", hint=_PLACES)
     return selection
 
 
@@ -52,7 +83,8 @@ def partition_numbers(text: str, count: int) -> list[int] | None:
         raise Problem(400, "The list of partitions is too long", hint="Write ranges such as 0-3.")
     numbers: set[int] = set()
     for part in set(text.split(",")):
-        found = re.fullmatch(r" *([0-9]{1,9})(?:-([0-9]{1,9}))? *", part)
+        # With leading zeros, 1,000 would be the partitions 1 and 0.
+        found = re.fullmatch(r" *(0|[1-9][0-9]{0,8})(?:-([0-9]{1,9}))? *", part)
         span = range(int(found[1]), int(found[2] or found[1]) + 1) if found else range(0)
         if not span or span.stop > count:
             raise Problem(

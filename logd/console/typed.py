@@ -16,4 +16,8 @@ def plain(text: str) -> str:
     text = text.strip()
     if len(text) > _PRINTED_LENGTH_MAX or not _PRINTED.fullmatch(text):
         return text
-    return text.replace(",", "").replace(" ", "").replace("min", "m")
+    text = text.replace(",", "").replace(" ", "").replace("min", "m")
+    if size := re.fullmatch(r"([0-9]+\.[0-9]+)([KMGT])iB", text):
+        # Pages round sizes, and a setting refuses parts of a byte.
+        return str(round(float(size[1]) * 1024 ** ("KMGT".index(size[2]) + 1)))
+    return text

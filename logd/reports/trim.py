@@ -14,23 +14,36 @@ if TYPE_CHECKING:
 
 
 def trim_points(
-    name: str, chosen: Sequence[PartitionInfo], before: Bound, times: Mapping[int, int | None]
+    name: str, chosen: Sequence[PartitionInfo], before: Bound, found: Mapping[int, int | None]
 ) -> dict[int, int]:
     """The first offset to keep, by partition. Raises OffsetOutOfRangeError.
 
-    `times` answers a bound that is a time, as in `place`.
+    `found` answers a bound that needs a look at the records: a time, as in `place`, or one that
+    `counts_records`.
     """
     if before.kind is BoundKind.OFFSET:
         _check_ends(name, before.value, chosen)
+    if counts_records(before):
+        return {item.partition: found[item.partition] or 0 for item in chosen}
     return {
         item.partition: place(
             before,
             start_offset=item.start_offset,
             end_offset=item.end_offset,
-            time_offset=times.get(item.partition),
+            time_offset=found.get(item.partition),
         )
         for item in chosen
     }
+
+
+def counts_records(bound: Bound) -> bool:
+    """Whether a bound is so many records before the end, such as -10."""
+    return bound.kind is BoundKind.END and bound.value < 0
+
+
+def removed_by(points: Mapping[int, int], chosen: Sequence[PartitionInfo]) -> int:
+    """How many offsets a trim at `points` removes."""
+    return sum(max(points[each.partition] - each.start_offset, 0) for each in chosen)
 
 
 def _check_ends(name: str, offset: int, chosen: Iterable[PartitionInfo]) -> None:

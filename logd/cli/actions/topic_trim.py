@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from logd_wire.errors import (
-    LogdError,
-)
+from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.words import counted
 
+from logd.cli.actions.range_reader import offset_of_last
 from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Invocation
+from logd.cli.options import Invocation, asks, confirm
 from logd.cli.terminal.output import emit
 from logd.reports.places import Bound, BoundKind, parse_selection
 from logd.reports.times import parse_time_ms
-from logd.reports.trim import chosen_partitions, trim_points
+from logd.reports.trim import chosen_partitions, counts_records, removed_by, trim_points
 
 if TYPE_CHECKING:
-    from logd_client import Consumer, TopicInfo
+    from logd_client import Admin, Consumer, PartitionInfo, TopicInfo
 
 
 def parse_before(text: str) -> Bound:
@@ -58,6 +59,36 @@ def offsets_at(
     }
 
 
+def _looked_up(
+    invocation: Invocation, info: TopicInfo, chosen: Sequence[PartitionInfo], before: Bound
+) -> dict[int, int | None]:
+    """The offsets of a bound that needs a look at the records."""
+    from logd_client import TopicPartition
+
+    if before.kind is BoundKind.TIME:
+        # The ends in `info` are high watermarks, so the search must reach them too.
+        with open_consumer(invocation, isolation_level="read_uncommitted") as consumer:
+            return offsets_at(consumer, info, before.value)
+    if not counts_records(before):
+        return {}
+    with open_consumer(invocation) as consumer:
+        return {
+            each.partition: offset_of_last(
+                consumer, TopicPartition(info.name, each.partition), -before.value
+            )
+            for each in chosen
+        }
+
+
+def check_same_topic(admin: Admin, asked: TopicInfo) -> None:
+    """Raises UnknownTopicError if the topic of a question has made way for another of its name."""
+    if admin.describe_topic(asked.name).id != asked.id:
+        raise UnknownTopicError(
+            f"topic {asked.name!r} has been deleted and created again since the question",
+            hint="nothing was changed; run the command again if you mean the new one",
+        )
+
+
 def trim_topic(
     invocation: Invocation,
     name: str,
@@ -66,19 +97,21 @@ def trim_topic(
     *,
     dry_run: bool,
 ) -> None:
-    """Trim the chosen partitions and print where each begins now."""
+    """Trim the chosen partitions and print where each begins now.
+
+    The offsets are fixed before the question, because `end` moves on while a user reads it.
+    """
     with open_admin(invocation) as admin:
         try:
             info = admin.describe_topic(name)
         except LogdError as error:
             raise suggest_topic(error, name, invocation) from None
         chosen = chosen_partitions(info, numbers)
-        times: dict[int, int | None] = {}
-        if before.kind is BoundKind.TIME:
-            # The ends in `info` are high watermarks, so the search must reach them too.
-            with open_consumer(invocation, isolation_level="read_uncommitted") as consumer:
-                times = offsets_at(consumer, info, before.value)
-        targets = trim_points(name, chosen, before, times)
+        targets = trim_points(name, chosen, before, _looked_up(invocation, info, chosen, before))
+        if not dry_run and asks(invocation):
+            records = counted(removed_by(targets, chosen), "record")
+            confirm(invocation, f"Remove {records} of {name} for good?")
+            check_same_topic(admin, info)
         started = {item.partition: item.start_offset for item in info.partitions}
         if not dry_run:
             after = dict(admin.delete_records(name, targets))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from typing import Annotated
 
@@ -11,7 +12,7 @@ from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_assignment, parse_pairs, parse_partitions
-from logd.cli.options import Command, DryRun, confirm, group, invocation_of
+from logd.cli.options import Command, DryRun, asks, confirm, group, invocation_of
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
 app = group("Create, list, describe, alter, delete, trim and compact topics.", name="topic")
@@ -296,13 +297,20 @@ def delete(
         bool, typer.Option("--if-exists", help="A missing topic is no error.")
     ] = False,
 ) -> None:
+    from logd.cli.actions.topic_trim import check_same_topic
     from logd.cli.connection.connect import open_admin, suggest_topic
 
     invocation = invocation_of(ctx)
-    confirm(invocation, f"Delete {', '.join(names)} with all records?")
     with open_admin(invocation) as admin:
+        asked = {}
+        for name in names if asks(invocation) else ():
+            with contextlib.suppress(UnknownTopicError):
+                asked[name] = admin.describe_topic(name)
+        confirm(invocation, f"Delete {', '.join(names)} with all records?")
         for name in names:
             try:
+                if name in asked:
+                    check_same_topic(admin, asked[name])
                 admin.delete_topic(name)
             except UnknownTopicError as error:
                 if if_exists:
@@ -341,8 +349,6 @@ def trim(
     invocation = invocation_of(ctx)
     numbers = parse_partitions(partitions)
     bound = topic_trim.parse_before(before)
-    if not dry_run:
-        confirm(invocation, f"Remove records of {name} before {before} for good?")
     topic_trim.trim_topic(invocation, name, bound, numbers, dry_run=dry_run)
 
 

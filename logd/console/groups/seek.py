@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
+import operator
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from logd_client import OffsetChange, TopicPartition
+from logd_client import GroupLag, OffsetChange, TopicPartition
 from logd_wire.words import counted
 
 from logd.console.places import now_ms, partition_numbers, spelled
@@ -48,6 +51,12 @@ class Plan:
         return sorted({each.change.partition.topic for each in self.moves})
 
     @property
+    def promised(self) -> str:
+        """The moves, for the form that applies them."""
+        changes = (each.change for each in self.moves)
+        return json.dumps([[*each.partition, each.before, each.after] for each in changes])
+
+    @property
     def effect(self) -> str:
         again = f"{counted(self.again, 'record')} will come again"
         return f"{again}, and {self.skipped:,} will be skipped." if self.skipped else f"{again}."
@@ -60,9 +69,12 @@ async def preview(visit: Visit) -> Response:
 
 
 async def seek(visit: Visit) -> Response:
+    """Apply the moves that a preview has `promised`, or else those of `to` at this moment."""
     plan = await _plan(visit)
     title = f"Move group {plan.group}?"
-    if ask := visit.confirm(title, plan.effect, command=plan.command, button="Move group"):
+    if ask := visit.confirm(
+        title, plan.effect, command=plan.command, button="Move group", promised=plan.promised
+    ):
         return ask
     offsets = {each.change.partition: each.change.after for each in plan.moves}
     await visit.admin.alter_group_offsets(plan.group, offsets, dry_run=False)
@@ -80,23 +92,45 @@ async def _plan(visit: Visit) -> Plan:
     if isinstance(moment := place.get("to"), datetime):
         to = f"@{format_time(max(round(moment.timestamp() * 1000), 0))}"
         place = _place(to)
+    changes = await admin.alter_group_offsets(group, **place, topics=[topic] if topic else ())
+    planned = changes = [each for each in changes if each.partition in chosen]
+    if promised := visit.form.get("promised"):
+        changes = _as_promised(promised, planned, lags)
     moves = []
-    for change in await admin.alter_group_offsets(group, **place, topics=[topic] if topic else ()):
-        if change.partition in chosen:
-            known = lags.get(change.partition)
-            start, end = (known.start_offset, known.end_offset) if known else (None, None)
-            # What retention has removed is not skipped by this move.
-            before = change.after if change.before is None else max(change.before, start or 0)
-            ahead = change.after - before
-            lag = None if end is None else max(end - change.after, 0)
-            moves.append(Move(change, max(-ahead, 0), max(ahead, 0), lag))
+    for change in changes:
+        known = lags.get(change.partition)
+        start, end = (known.start_offset, known.end_offset) if known else (None, None)
+        # What retention has removed is not skipped by this move.
+        before = change.after if change.before is None else max(change.before, start or 0)
+        ahead = change.after - before
+        lag = None if end is None else max(end - change.after, 0)
+        moves.append(Move(change, max(-ahead, 0), max(ahead, 0), lag))
     if not moves:
         hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
         raise Problem(400, "There is nothing to move", hint=hint)
-    if is_offset or visit.text("partition").strip():
+    if is_offset or changes != planned or visit.text("partition").strip():
         return Plan(group, to, moves, _command_with_offsets(group, moves))
     options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")
     return Plan(group, to, moves, command_on(("group", "seek"), group, *options))
+
+
+def _as_promised(
+    promised: str, planned: list[OffsetChange], lags: Mapping[TopicPartition, GroupLag]
+) -> list[OffsetChange]:
+    """The moves of a preview. `end` moves on, and topics grow, while a visitor reads it."""
+    committed = {each.partition: each.before for each in planned}
+    changes = []
+    try:
+        for topic, number, before, after in json.loads(promised):
+            partition = TopicPartition(topic, number)
+            if committed.get(partition, -1) != before:
+                hint = "Nothing was changed. Preview the seek again."
+                raise Problem(409, "The group has moved since the preview", hint=hint)
+            start = lags[partition].start_offset if partition in lags else None
+            changes.append(OffsetChange(partition, before, max(operator.index(after), start or 0)))
+    except (ValueError, TypeError, RecursionError):
+        raise Problem(400, "The field `promised` is damaged", hint="Preview again.") from None
+    return changes
 
 
 async def _chosen(visit: Visit, topic: str, read: list[TopicPartition]) -> set[TopicPartition]:

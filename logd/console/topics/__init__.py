@@ -5,6 +5,7 @@ records    `/topics/NAME`, with its search
 tail       the live tail
 whole      one record, and downloads
 actions    the changes
+keys       the partitions that hold a key
 view       the records that a URL asks for
 reading    ranges of partitions, in either direction
 matching   the search in a record, and what a list keeps of one
@@ -31,4 +32,5 @@ ROUTES = [
     get(_RECORD, whole.record_page),
     get(f"{_RECORD}/value", whole.record_value),
     post(f"{_RECORD}/produce", actions.produce_again),
+    post(f"{_RECORD}/delete", actions.delete_key),
 ]

@@ -4,21 +4,28 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Sequence
 from typing import Final
 
-from logd_client import Record, TopicPartition
+from logd_client import PartitionInfo, Record, TopicInfo, TopicPartition
+from logd_wire import partition_for_key
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 from logd_wire.words import counted
 
+from logd.console.formats import clip
 from logd.console.places import partition_numbers, partition_options, selection_of, spelled
+from logd.console.topics.keys import partitions_with
 from logd.console.topics.matching import RawRecord
 from logd.console.topics.reading import Reader
-from logd.console.topics.view import offsets_at
+from logd.console.topics.view import offsets_at, reader_of
 from logd.console.topics.whole import consume_command, record_at
+from logd.console.typed import plain
 from logd.console.web import Problem, Response, Visit, command_on, quoted
+from logd.model.queue_config import is_queue
+from logd.reports.places import Bound
 from logd.reports.records import envelope
 from logd.reports.topics import summary_document
-from logd.reports.trim import chosen_partitions, trim_points
+from logd.reports.trim import chosen_partitions, counts_records, removed_by, trim_points
 
 _SEND_S: Final = 10
 _COMMAND_CHARACTERS_MAX: Final = 1_000
@@ -30,7 +37,8 @@ async def create(visit: Visit) -> Response:
     name = visit.required("name").strip()
     partitions = visit.integer("partitions", None, low=1, high=PARTITIONS_PER_TOPIC_MAX)
     replicas = visit.integer("replicas", None, low=1, high=2**15 - 1)
-    config = dict(_pairs(visit.text("config"), "retention.ms=3600000"))
+    pairs = _pairs(visit.text("config"), "retention.ms=3600000")
+    config = {setting: plain(value) for setting, value in pairs}
     await visit.admin.create_topic(
         name, partitions=partitions, replication_factor=replicas or -1, config=config
     )
@@ -60,7 +68,56 @@ async def produce(visit: Visit) -> Response:
     headers = tuple((name, _encoded(value)) for name, value in pairs)
     key = _encoded(visit.text("key")) or None
     record = Record(topic.name, -1, -1, key, _value(visit), headers, -1)
-    return await _send(visit, record, partition, _produce_command(record, partition))
+    if key is not None and record.value is None and partition is None:
+        return await _delete_everywhere(visit, topic, record)
+    return await _send(visit, record, [partition], _produce_command(record, partition))
+
+
+async def _delete_everywhere(visit: Visit, topic: TopicInfo, tombstone: RawRecord) -> Response:
+    """Send a tombstone to each partition that has its key, whichever partitioner placed that."""
+    key = tombstone.key or b""
+    found, doubt = await partitions_with(visit, topic, key)
+    if doubt or not found:
+        found.add(partition_for_key(key, len(topic.partitions)))
+    shown = " && ".join(_produce_command(tombstone, number) for number in sorted(found))
+    note = doubt and f" {doubt} If another partition has the key, name that partition."
+    return await _send(visit, tombstone, sorted(found), shown, note)
+
+
+async def delete_key(visit: Visit) -> Response:
+    """Send a tombstone for a record's key to that record's partition."""
+    topic, record = await record_at(visit)
+    if record.key is None or is_queue(topic.config):
+        why = "A queue's records are jobs." if record.key is not None else "The record has no key."
+        raise Problem(400, "There is no key to delete", hint=why)
+    tombstone = record._replace(value=None, headers=(), timestamp_ms=-1)
+    shown = _produce_command(tombstone, record.partition)
+    effect = "Compaction then removes every value of this key there, also those behind this record."
+    if "compact" not in topic.config.get("cleanup.policy", ""):
+        effect = "Readers take it for a deletion. This topic is not compacted, so its records stay."
+    if ask := _confirm(
+        visit,
+        topic,
+        f"Delete the key {clip(record.key, 100)}?",
+        f"This adds a tombstone to partition {record.partition} of {topic.shown_name}. {effect}",
+        command=shown,
+        button="Delete key",
+    ):
+        return ask
+    return await _send(visit, tombstone, [record.partition], shown)
+
+
+def _confirm(
+    visit: Visit, topic: TopicInfo, question: str, text: str, **rest: str
+) -> Response | None:
+    """`Visit.confirm`, whose answer counts only for this topic, not for a later one of its name."""
+    if visit.form.get("topic_id", topic.id) != topic.id:
+        raise Problem(
+            409,
+            f"{topic.shown_name} has been deleted and created again since the question",
+            hint="Nothing was changed.",
+        )
+    return visit.confirm(question, text, topic_id=topic.id, **rest)
 
 
 def _encoded(text: str) -> bytes:
@@ -106,19 +163,25 @@ async def produce_again(visit: Visit) -> Response:
     """Append a copy of a record to its partition, with the present time."""
     topic, record = await record_at(visit)
     sent = command_on(("produce",), topic.name, "-p", record.partition, "-J")
-    return await _send(visit, record, record.partition, f"{consume_command(record)} | {sent}")
+    return await _send(visit, record, [record.partition], f"{consume_command(record)} | {sent}")
 
 
-async def _send(visit: Visit, record: RawRecord, partition: int | None, shown: str) -> Response:
+async def _send(
+    visit: Visit, record: RawRecord, partitions: Sequence[int | None], shown: str, note: str = ""
+) -> Response:
     limit_ms = _SEND_S * 1000
     async with visit.clients.producer(
         max_block_ms=limit_ms, delivery_timeout_ms=limit_ms
     ) as sender:
-        sent = await sender.send_and_wait(
-            record.topic, record.value, key=record.key, headers=record.headers, partition=partition
-        )
+        sent = [
+            await sender.send_and_wait(
+                record.topic, record.value, key=record.key, headers=record.headers, partition=each
+            )
+            for each in partitions
+        ]
+    places = ", and ".join(f"offset {each.offset} of partition {each.partition}" for each in sent)
     return visit.done(
-        f"Produced a record at offset {sent.offset} of partition {sent.partition}.",
+        f"Produced a record at {places}.{note}",
         to=visit.url("topics", record.topic),
         command=shown,
     )
@@ -132,17 +195,15 @@ async def trim(visit: Visit) -> Response:
         raise Problem(400, f"{before} is a range", hint="Give the first record to keep.")
     numbers = partition_numbers(visit.text("partition"), len(topic.partitions))
     chosen = chosen_partitions(topic, numbers)
-    # The ends in `chosen` are high watermarks, so the search for a time must reach them too.
-    async with visit.clients.consumer(isolation_level="read_uncommitted") as consumer:
-        partitions = [TopicPartition(topic.name, each.partition) for each in chosen]
-        times = await offsets_at(Reader(consumer, topic.name), partitions, selection.since)
-    points = trim_points(topic.name, chosen, selection.since, times)
+    found = await _looked_up(visit, topic.name, chosen, selection.since)
+    points = trim_points(topic.name, chosen, selection.since, found)
     points = _within_question(points, visit.text("asked"))
-    count = sum(max(points[each.partition] - each.start_offset, 0) for each in chosen)
-    records = counted(count, "record")
+    records = counted(removed_by(points, chosen), "record")
     options = ("--before", before, *partition_options(numbers))
     shown = command_on(("topic", "trim"), topic.name, *options)
-    if ask := visit.confirm(
+    if ask := _confirm(
+        visit,
+        topic,
         f"Trim {topic.shown_name}?",
         f"This removes {records} for good, from {counted(len(chosen), 'partition')}.",
         command=shown,
@@ -152,6 +213,22 @@ async def trim(visit: Visit) -> Response:
         return ask
     await visit.admin.delete_records(topic.name, points)
     return visit.done(f"Removed {records}.", to=visit.url("topics", topic.name), command=shown)
+
+
+async def _looked_up(
+    visit: Visit, name: str, chosen: Sequence[PartitionInfo], before: Bound
+) -> dict[int, int]:
+    """The offsets of a bound that needs a look at the records."""
+    partitions = [TopicPartition(name, each.partition) for each in chosen]
+    if counts_records(before):
+        async with reader_of(visit, name) as reader:
+            ends = await reader.consumer.end_offsets(partitions)
+            pairs = zip(chosen, partitions, strict=True)
+            spans = {each.partition: range(each.start_offset, ends[at]) for each, at in pairs}
+            return await reader.starts_of_last(spans, -before.value)
+    # The ends in `chosen` are high watermarks, so the search for a time must reach them too.
+    async with visit.clients.consumer(isolation_level="read_uncommitted") as consumer:
+        return await offsets_at(Reader(consumer, name), partitions, before)
 
 
 def _within_question(points: dict[int, int], asked: str) -> dict[int, int]:
@@ -167,13 +244,16 @@ def _within_question(points: dict[int, int], asked: str) -> dict[int, int]:
 async def change_setting(visit: Visit) -> Response:
     """Set one setting. An empty value restores its default."""
     name, setting = visit.path["name"], visit.required("setting")
-    value = visit.text("value").strip() or None
+    value = plain(visit.text("value")) or None
     options = ("--delete-config", setting) if value is None else ("-c", f"{setting}={value}")
     shown = command_on(("topic", "alter"), name, *options)
     change = f"{setting} to {value or 'its default'}"
     if re.search(_REMOVING, setting):
         await visit.admin.alter_topic_config(name, {setting: value}, validate_only=True)
-        if ask := visit.confirm(
+        topic = await visit.admin.describe_topic(name)
+        if ask := _confirm(
+            visit,
+            topic,
             f"Set {change}?",
             f"Records of {name} that the new value does not keep are removed for good.",
             command=shown,
@@ -190,7 +270,9 @@ async def add_partitions(visit: Visit) -> Response:
     least = len(topic.partitions) + 1
     total = visit.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
     shown = command_on(("topic", "alter"), topic.name, "-p", total)
-    if ask := visit.confirm(
+    if ask := _confirm(
+        visit,
+        topic,
         f"Grow {topic.shown_name} to {total:,} partitions?",
         "Keys may go to other partitions from then on, and partitions cannot be removed.",
         command=shown,
@@ -206,9 +288,12 @@ async def delete(visit: Visit) -> Response:
     topic = await visit.admin.describe_topic(visit.path["name"])
     count = summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
-    if ask := visit.confirm(
+    if ask := _confirm(
+        visit,
+        topic,
         f"Delete topic {topic.shown_name}?",
-        f"This removes {'its records' if count is None else counted(count, 'record')} for good.",
+        f"This removes {'its records' if count is None else counted(count, 'record')} for good, "
+        "and every record that arrives until you answer.",
         command=shown,
         button="Delete topic",
     ):

@@ -11,6 +11,7 @@ from typing import Final
 
 from logd_client import Record
 
+from logd.reports.messages import readable_headers
 from logd.reports.search import TextSearch
 
 RawRecord = Record[bytes, bytes]
@@ -56,8 +57,9 @@ class Search:
             for field in (_KEY, _VALUE):
                 if may_be_in(_joined(map(field, some))):
                     hits.update(at for at, data in enumerate(map(field, some)) if is_in(data))
-            if may_be_in(_joined(_header_lines(chain.from_iterable(map(_HEADERS, some))))):
-                lines = (_header_lines(record.headers) for record in some)
+            headers = [each and readable_headers(each) for each in map(_HEADERS, some)]
+            if may_be_in(_joined(_header_lines(chain.from_iterable(headers)))):
+                lines = map(_header_lines, headers)
                 hits.update(at for at, each in enumerate(lines) if any(map(is_in, each)))
             found += [some[at] for at in sorted(hits)]
         return found
@@ -65,7 +67,7 @@ class Search:
     def locate(self, record: RawRecord) -> Match | None:
         """Where the text is in a record."""
         fields = [("value", record.value), ("key", record.key)]
-        fields += [("header", line) for line in _header_lines(record.headers)]
+        fields += [("header", line) for line in _header_lines(readable_headers(record.headers))]
         for field, stored in fields:
             if stored and (place := self._text.place_in(stored)):
                 data, start, end = place.spelling, place.start, place.end
@@ -116,15 +118,16 @@ def _line(data: bytes, size: int) -> str:
 
 def excerpt(record: RawRecord, search: Search | None = None) -> Excerpt:
     """What a list keeps of `record`: at most 15 KiB."""
+    headers = tuple(readable_headers(record.headers))
     short = record._replace(
         key=record.key and head(record.key, FIELD_BYTES),
         value=record.value and head(record.value, VALUE_BYTES),
         headers=tuple(
             (name[:FIELD_BYTES], value and head(value, FIELD_BYTES))
-            for name, value in record.headers[:HEADERS_SHOWN]
+            for name, value in headers[:HEADERS_SHOWN]
         ),
     )
-    is_cut = short != record._replace(headers=tuple(record.headers))
+    is_cut = short != record._replace(headers=headers)
     match = None if search is None else search.locate(record)
     return Excerpt(short, len(record.value or b""), is_cut, match)
 

@@ -151,6 +151,6 @@ async def _about(visit: Visit, view: View) -> dict[str, Any]:
         "rate": None if figures is None else figures.rate,
         "series": seen.series("records", topic.name),
         "groups": sorted(groups, key=lambda each: (-(each.lag or 0), each.name)),
-        "knows_groups": "groups" in seen.sampled and "groups" not in seen.failures,
+        "knows_groups": seen.knows("groups"),
         "further": f"{further[0]}-{further[-1]}" if further else None,
     }

@@ -9,14 +9,14 @@ from typing import Final
 
 from logd_client import TopicInfo, TopicPartition
 
-from logd.console.topics.matching import RawRecord, head
+from logd.console.topics.matching import RawRecord
 from logd.console.topics.reading import Spans
 from logd.console.topics.view import View, reader_of
 from logd.console.web import Problem, Response, Visit, command_on
+from logd.model.queue_config import is_queue
+from logd.reports.messages import readable_headers
 from logd.reports.records import envelope, timestamp_type
 
-#: What the page of a record shows of its value.
-PAGE_BYTES: Final = 256 * 1024
 _PART_BYTES: Final = 256 * 1024
 
 
@@ -29,6 +29,12 @@ async def record_at(visit: Visit) -> tuple[TopicInfo, RawRecord]:
             async with reader_of(visit, topic.name) as reader:
                 where = TopicPartition(topic.name, partition)
                 ends = await reader.consumer.end_offsets([where])
+                if ends[where] <= offset < topic.partitions[partition].end_offset:
+                    raise Problem(
+                        404,
+                        f"An open transaction holds back offset {offset} of partition {partition}",
+                        hint="See `logd transaction list --open`, and try again when it has ended.",
+                    )
                 span = range(offset, offset + 1) if 0 <= offset < ends[where] else range(0)
                 async with aclosing(reader.read({partition: span})) as found:
                     async for records in found:
@@ -37,7 +43,7 @@ async def record_at(visit: Visit) -> tuple[TopicInfo, RawRecord]:
         404,
         f"There is no record at offset {visit.path['offset']} of partition "
         f"{visit.path['partition']}",
-        hint="Retention or compaction may have removed it, or its transaction is not committed.",
+        hint="Retention or compaction may have removed it, or its transaction was aborted.",
     )
 
 
@@ -58,8 +64,8 @@ async def record_page(visit: Visit) -> Response:
         "topics/record.html",
         topic=topic,
         record=record,
-        value=record.value and head(record.value, PAGE_BYTES),
-        page_bytes=PAGE_BYTES,
+        headers=readable_headers(record.headers),
+        has_key_to_delete=record.key is not None and not (topic.internal or is_queue(topic.config)),
         consume=consume_command(record),
         produce=command_on(("produce",), topic.name, "-p", record.partition, "-J"),
     )
@@ -68,6 +74,8 @@ async def record_page(visit: Visit) -> Response:
 async def record_value(visit: Visit) -> Response:
     """The bytes of a record's value, as a file."""
     topic, record = await record_at(visit)
+    if record.value is None:
+        raise Problem(404, "This record is a tombstone", hint="It has no value to download.")
 
     async def parts() -> AsyncGenerator[bytes, None]:
         value = record.value or b""
@@ -89,13 +97,18 @@ async def download(visit: Visit) -> Response:
         )
     with visit.slot():
         async with reader_of(visit, view.topic.name) as reader:
-            spans = await view.spans(reader, await view.ends(reader))
+            ends = await view.ends(reader)
+            spans = await view.spans(reader, ends)
             # A refusal must come as a page, before the file begins.
             sample = next(({number: span[:1]} for number, span in spans.items() if span), {})
             async for _ in reader.read(sample):
                 pass
-    lines = _lines(visit, view, spans)
-    return visit.stream(lines, "application/x-ndjson", filename=f"{view.topic.name}.jsonl")
+    held_back = view.gaps(ends, spans).held_back
+    name = f"{view.topic.name}{'.partial' if held_back else ''}.jsonl"
+    answer = visit.stream(_lines(visit, view, spans), "application/x-ndjson", filename=name)
+    if held_back:
+        answer.headers["logd-held-back-by-transaction"] = str(held_back)
+    return answer
 
 
 async def _lines(visit: Visit, view: View, spans: Spans) -> AsyncGenerator[bytes, None]:

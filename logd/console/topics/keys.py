@@ -1,0 +1,49 @@
+"""The search for the partitions that hold a key."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing
+from typing import Final
+
+from logd_client import TopicInfo
+from logd_wire.errors import AuthenticationError, LogdError
+
+from logd.console.topics.reading import BUFFER_BYTES, Reader
+from logd.console.web import Visit
+
+SCAN_S: Final = 10.0
+
+
+async def partitions_with(visit: Visit, topic: TopicInfo, key: bytes) -> tuple[set[int], str]:
+    """The partitions that have a record of `key`, and a sentence if there may be more."""
+    found: set[int] = set()
+    if len(topic.partitions) == 1:
+        return found, ""
+    spans = {each.partition: range(each.start_offset, each.end_offset) for each in topic.partitions}
+    # The key may lie in or behind an open transaction.
+    consumer = visit.clients.consumer(
+        isolation_level="read_uncommitted",
+        auto_offset_reset="earliest",
+        fetch_max_bytes=BUFFER_BYTES,
+    )
+    with visit.slot():
+        try:
+            async with (
+                consumer,
+                asyncio.timeout(SCAN_S),
+                aclosing(Reader(consumer, topic.name).read(spans)) as batches,
+            ):
+                async for records in batches:
+                    if any(each.key == key for each in records):
+                        found.add(records[0].partition)
+                    # Buffered records come without a wait, and the limit acts only in one.
+                    await asyncio.sleep(0)
+        except AuthenticationError:
+            raise
+        except LogdError as error:
+            return found, f"The topic could not be searched for the key: {error.message}."
+        except TimeoutError:
+            return found, f"The search for the key has stopped after {SCAN_S:.0f} s."
+    silent = any(each.end_offset < 0 for each in topic.partitions)
+    return found, "A partition without a leader was not searched for the key." if silent else ""
