@@ -7,5 +7,6 @@ TASKS = {"default": {"BACKEND": "logd_client.django.Backend"}}
 from __future__ import annotations
 
 from logd_client.django._backend import Backend
+from logd_client.django._current import current_job
 
-__all__ = ["Backend"]
+__all__ = ["Backend", "current_job"]

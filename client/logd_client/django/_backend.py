@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import uuid
 from collections.abc import Iterator
 from typing import Any
 
@@ -25,7 +24,7 @@ from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 from logd_client._core.job_format import NAME
 from logd_client._engine.admin import AdminEngine
 from logd_client.app import App
-from logd_client.django import _declared, _outbox, _results
+from logd_client.django import _declared, _outbox, _result_ids, _results
 from logd_client.django._api import (
     BaseTaskBackend,
     Task,
@@ -34,6 +33,7 @@ from logd_client.django._api import (
     signals,
 )
 from logd_client.django._options import Options
+from logd_client.django._result_ids import Reference
 from logd_client.queue_admin import QueueAdmin
 from logd_client.queue_values import JobInfo
 
@@ -68,8 +68,7 @@ class Backend(BaseTaskBackend):
         """Return when the job is stored: in the cluster, or with the option `database` in that
         database's transaction. Raises LogdError, or the database's error."""
         self.validate_task(task)
-        # A result id may end up in a URL, so nobody must be able to guess another.
-        job_id = uuid.uuid4().hex
+        job_id = _result_ids.new_id(task.queue_name)
         result = _results.new_result(task, job_id, {"args": args, "kwargs": kwargs})
         queue, due = self._shared.queue(task.queue_name), task.run_after
         job = queue.job(
@@ -93,50 +92,75 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> TaskResult[Any]:
         """Raises TaskResultDoesNotExist, or LogdError if the cluster cannot tell."""
-        queue, _, job_id = str(result_id).partition("/")
-        is_queue = queue in self.queues if self.queues else _QUEUE_NAME.fullmatch(queue)
-        if not (is_queue and job_id.isprintable()):
-            raise TaskResultDoesNotExist(f"there is no result {result_id!r:.300}")
+        result_id = str(result_id)
+        if (reference := _result_ids.parse(result_id)) is None:
+            raise _missing(result_id)
+        queue = self._known_queue(reference)
+        if queue is None and (self.queues or reference.queue):
+            raise _missing(result_id)
         # A relay deletes a row after it has added the job, so in this order no job is missed.
         database = self._shared.database
-        if database is not None and (row := _outbox.find(database, queue, job_id)):
+        if database is not None and (found := _outbox.find(database, queue, reference.job_id)):
+            queue, row = found
             data = json.loads(row.value or b"{}")
-            result = self._result(queue, job_id, row.headers, data, row.created_ms)
+            result = self._result(queue, result_id, row.headers, data, row.created_ms)
             if row.error is not None:
                 _results.note_refusal(result, row.error)
             return result
-        job = self._job(queue, job_id)
-        if job.record is None or not _has_arguments(job):
-            raise _foreign(queue, job_id)
-        result = self._result(queue, job_id, job.record.headers, job.data, job.record.timestamp_ms)
+        job = self._job(queue or self._queue_in_cluster(reference), reference, result_id)
+        if (record := job.record) is None or not _has_arguments(job):
+            raise _foreign(result_id)
+        result = self._result(job.queue, result_id, record.headers, job.data, record.timestamp_ms)
         _results.note_history(result, job)
         return result
 
+    def _known_queue(self, reference: Reference) -> str | None:
+        """None if the backend has no such queue, or with empty QUEUES cannot tell by itself."""
+        names = self.queues or list(self._shared.app._queues)
+        for name in names:
+            if _result_ids.label_of(name) == reference.label:
+                return str(name)
+        if self.queues or (not reference.queue and _result_ids.may_be_short_form(reference.label)):
+            return None
+        name = reference.queue or reference.label
+        return name if _QUEUE_NAME.fullmatch(name) else None
+
+    def _queue_in_cluster(self, reference: Reference) -> str:
+        topics = self._shared.app._connection.run(
+            lambda engine: engine.admin.describe_topics((), include_internal=False, brief=True)
+        )
+        names = (it.name for it in topics if _result_ids.label_of(it.name) == reference.label)
+        return next(names, reference.label)
+
     def _result(
-        self, queue: str, job_id: str, headers: Headers, data: object, added_ms: int
+        self, queue: str, result_id: str, headers: Headers, data: object, added_ms: int
     ) -> TaskResult[Any]:
         name = (dict(headers).get(NAME) or b"").decode(errors="replace")
         if name not in _declared.TASKS:
             _declared.discover(self._shared.imports)
         if name not in _declared.TASKS or not isinstance(data, dict | None):
-            raise _foreign(queue, job_id)
+            raise _foreign(result_id)
         task = _results.sent_as(_declared.TASKS[name], self.alias, queue, dict(headers))
-        result = _results.new_result(task, job_id, data or {})
+        result = _results.new_result(task, result_id, data or {})
         _results.update(result, enqueued_at=_results.time_of(added_ms))
         return result
 
-    def _job(self, queue: str, job_id: str) -> JobInfo:
-        missing = TaskResultDoesNotExist(f"there is no result {f'{queue}/{job_id}'!r:.300}")
+    def _job(self, queue: str, reference: Reference, result_id: str) -> JobInfo:
         reader = _Reader(self._shared.app._connection, queue)
         try:
-            job = reader.get(job_id)
-            # `get` takes a position too, which can be guessed.
-            if job.id != job_id or job.state == "gone":
-                raise missing
+            if reference.position is None:
+                job: JobInfo = reader.get(reference.job_id)
+                # `get` takes a position too, which can be guessed.
+                is_meant = job.id == reference.job_id
+            else:
+                job = reader.at(*reference.position)
+                is_meant = result_id == _result_ids.id_of(queue, job.id, *reference.position)
+            if not is_meant or job.state == "gone":
+                raise _missing(result_id)
             has_run = job.failures or job.losses or job.state in ("leased", "done", "failed")
-            return reader.get(job_id, history=True) if has_run else job
+            return reader.at(job.partition, job.offset, history=True) if has_run else job
         except (ConfigError, InvalidRequestError, InvalidTopicNameError, UnknownTopicError) as why:
-            raise missing from why
+            raise _missing(result_id) from why
 
     def check(self, **kwargs: Any) -> Iterator[Any]:
         try:
@@ -165,9 +189,18 @@ class _Reader(QueueAdmin):
         engine: AdminEngine = self._life.use().admin
         return engine
 
+    def at(self, partition: int, offset: int, *, history: bool = False) -> JobInfo:
+        call = self._calls().get_at(f"{partition}-{offset}", history=history)
+        job: JobInfo = self._life.run(call, "get_result")
+        return job
 
-def _foreign(queue: str, job_id: str) -> Exception:
-    return TaskResultDoesNotExist(f"'{queue}/{job_id}' is no job of a task of this project")
+
+def _missing(result_id: str) -> Exception:
+    return TaskResultDoesNotExist(f"there is no result {result_id!r:.300}")
+
+
+def _foreign(result_id: str) -> Exception:
+    return TaskResultDoesNotExist(f"{result_id!r} is no job of a task of this project")
 
 
 def _has_arguments(job: JobInfo) -> bool:

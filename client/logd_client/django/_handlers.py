@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import inspect
+import logging
 from collections.abc import Mapping, Sequence
 from functools import partial
 from traceback import format_exception
 from typing import Any, Final, NamedTuple
 
 from django.utils import timezone
-from logd_wire.errors import ConfigError, SerializationError
+from logd_wire.errors import ConfigError, LogdError, SerializationError
 
 from logd_client._core.job_format import NAME
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
@@ -17,18 +20,21 @@ from logd_client._core.ports import Rng
 from logd_client._core.work_session import Failed, Retried, Run
 from logd_client._jobs.schedules import ScheduleOptions
 from logd_client.app import Queue
-from logd_client.django import _declared, _results
+from logd_client.django import _current, _declared, _result_ids, _results
 from logd_client.django._api import (
     Task,
     TaskContext,
     TaskError,
     TaskResult,
+    TaskResultDoesNotExist,
     normalize_json,
     signals,
     task_backends,
 )
 from logd_client.django._backend import Backend
 from logd_client.jobs import Job
+
+logger = logging.getLogger("logd.client.worker")
 
 #: Every queue runs every task, but only one adds its ticks.
 _OF_SCHEDULE: Final = ScheduleOptions.__annotations__.keys()
@@ -59,7 +65,23 @@ def register(backend: Backend, names: Sequence[str]) -> list[str]:
                 hint=f"choose {', '.join(sorted(backend.queues))}, or add it to QUEUES",
             )
         _register(backend, options.queue(name), tasks)
+    _warn_of_idle_limits(backend, tasks)
     return chosen
+
+
+def _warn_of_idle_limits(backend: Backend, tasks: Mapping[str, Task[Any, Any]]) -> None:
+    paths = [
+        path
+        for path, task in tasks.items()
+        if (options := backend._shared.of_task(path)).get("time_limit")
+        and not (options.get("process") or inspect.iscoroutinefunction(task.func))
+    ]
+    if paths:
+        logger.warning(
+            "a time limit cannot stop the thread of %s (give the task 'process': True, or let it "
+            "check current_job().cancelled)",
+            ", ".join(paths[:5]) + " and others" * (len(paths) > 5),
+        )
 
 
 def _register(backend: Backend, queue: Queue, tasks: Mapping[str, Task[Any, Any]]) -> None:
@@ -116,14 +138,29 @@ class _Named(NamedTuple):
 
 def _call(named: _Named, args: Any = None, kwargs: Any = None, *, job: Any) -> Any:
     sender, result = named.start(job, args, kwargs)
-    signals.task_started.send(sender, task_result=result)
-    return _plain(_called(result))
+    if job.delivery_count > 1 and result.task.takes_context:
+        _add_earlier_runs(result)
+    with _current.running(job):
+        signals.task_started.send(sender, task_result=result)
+        return _plain(_called(result))
 
 
 async def _acall(named: _Named, args: Any = None, kwargs: Any = None, *, job: Any) -> Any:
     sender, result = named.start(job, args, kwargs)
-    await signals.task_started.asend(sender, task_result=result)
-    return _plain(await _called(result))
+    if job.delivery_count > 1 and result.task.takes_context:
+        await asyncio.to_thread(_add_earlier_runs, result)
+    with _current.running(job):
+        await signals.task_started.asend(sender, task_result=result)
+        return _plain(await _called(result))
+
+
+def _add_earlier_runs(result: TaskResult[Any]) -> None:
+    """Only the job's history has them. Without it, the task runs all the same."""
+    with contextlib.suppress(LogdError, TaskResultDoesNotExist):
+        stored = result.task.get_backend().get_result(result.id)
+        _results.update(result, errors=stored.errors)
+        if stored.started_at and stored.attempts == result.attempts:
+            _results.update(result, started_at=stored.started_at, worker_ids=stored.worker_ids)
 
 
 def _called(result: TaskResult[Any]) -> Any:
@@ -147,7 +184,8 @@ def _result_of(alias: str, job: Job, *, ran_ms: float | None) -> TaskResult[Any]
     except SerializationError:
         data = {}
     task = _results.sent_as(_declared.TASKS[job.name], alias, job.queue, job.headers)
-    result = _results.new_result(task, job.id, data)
+    result_id = _result_ids.id_of(job.queue, job.id, job._run.session.partition, job._run.offset)
+    result = _results.new_result(task, result_id, data)
     _results.set_state(result, "leased")
     _results.update(result, enqueued_at=_results.time_of(job._run.record.timestamp))
     if ran_ms is not None:

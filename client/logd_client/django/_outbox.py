@@ -22,13 +22,17 @@ def open_transaction(alias: str) -> Iterator[object]:
         yield connection
 
 
-def find(alias: str, queue: str, job_id: str) -> unsent.UnsentRow | None:
-    """The job, if it is still in the outbox."""
+def find(alias: str, queue: str | None, job_id: str) -> tuple[str, unsent.UnsentRow] | None:
+    """The job and its queue, if it is still in the outbox. Without `queue`, all are searched."""
     link = joining.DjangoLink(connections[alias])
     link.schema = None if link.is_sqlite else finish(schema_of_job(link))
-    # Another id could have the wildcards of LIKE.
-    if not (re.fullmatch("[0-9a-f]+", job_id) and finish(tables.exist(link))):
+    if not (re.fullmatch("[a-zA-Z0-9_-]+", job_id) and finish(tables.exist(link))):
         return None
-    header = f'%["{ID}", "{job_id}"]%'
-    found = finish(unsent.read(link, "outbox = %s AND headers LIKE %s", rows.JOBS + queue, header))
-    return found[0] if found else None
+    condition, values = "headers LIKE %s", [f'%["{ID}", "{job_id}"]%']
+    if queue is not None:
+        condition, values = f"outbox = %s AND {condition}", [rows.JOBS + queue, *values]
+    for row in finish(unsent.read(link, condition, *values)):
+        # LIKE takes `_` for any character, and in SQLite it ignores case.
+        if row.outbox.startswith(rows.JOBS) and dict(row.headers).get(ID) == job_id.encode():
+            return row.outbox.removeprefix(rows.JOBS), row
+    return None

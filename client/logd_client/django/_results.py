@@ -44,11 +44,11 @@ def sent_as(
     )
 
 
-def new_result(task: Task[Any, Any], job_id: str, data: Mapping[str, Any]) -> TaskResult[Any]:
+def new_result(task: Task[Any, Any], result_id: str, data: Mapping[str, Any]) -> TaskResult[Any]:
     """That of a job which has not run. Raises TypeError or ValueError if `data` is not JSON."""
     return TaskResult(
         task=task,
-        id=f"{task.queue_name}/{job_id}",
+        id=result_id,
         status=TaskResultStatus("READY"),
         enqueued_at=None,
         started_at=None,

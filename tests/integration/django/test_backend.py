@@ -25,6 +25,7 @@ TASKS["default"]["OPTIONS"]["tasks"] |= {
     "shop.chores.flaky": {"attempts": 2},
     "shop.chores.tick": {"every": 1, "limit": 1},
     "shop.chores.slow": {"time_limit": 0.05},
+    "shop.chores.overrun": {"time_limit": 0.2, "attempts": 2},
     "shop.chores.in_a_process": {"process": True},
 }
 """
@@ -60,12 +61,13 @@ def test_the_page_and_the_checks_of_an_application_pass_beside_a_worker(node, tm
             check=False,
         )
         assert checks.returncode == 0, checks.stderr
-        assert "Ran 14 tests" in checks.stderr
+        assert "Ran 17 tests" in checks.stderr
         worker.terminate()
         assert worker.wait(60) == 0
     finally:
         worker.kill()
         worker.wait()
         print(log.read_text())
+    assert "cannot stop the thread of shop.chores.overrun (" in log.read_text()
     assert "working on default (" in log.read_text()
     assert "\nos.Declined" not in log.read_text()

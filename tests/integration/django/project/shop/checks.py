@@ -3,8 +3,10 @@
 import asyncio
 import json
 import os
+import re
 import threading
 import time
+import uuid
 from datetime import timedelta
 from pathlib import Path
 
@@ -16,6 +18,8 @@ from logd_client import Admin, JobFailedError
 
 from shop import chores
 from shop.api import Missing, tasks
+
+SLUG = "[a-zA-Z0-9_-]{1,63}"
 
 
 def ended(result):
@@ -83,7 +87,31 @@ class Backend(SimpleTestCase):
 
     def test_a_task_runs_in_a_process(self):
         result = ended(chores.in_a_process.enqueue())
-        assert result.return_value == [int(os.environ["WORKER"]), 1]
+        pid, attempt = result.return_value
+        assert (pid != int(os.environ["WORKER"]), attempt) == (True, 1)
+
+    def test_a_task_is_retried_only_if_it_has_seen_its_time_limit(self):
+        results = [ended(chores.overrun.enqueue(looks)) for looks in (False, True)]
+        assert [(each.status, each.attempts) for each in results] == [("FAILED", 1), ("FAILED", 2)]
+
+    def test_an_id_is_short_and_fits_a_url_whatever_the_queue(self):
+        names = ["q" * 27, "q" * 28, "q" * 200 + "a", "q" * 200 + "b", "eu.mail", "a_" + "0" * 12]
+        with changed(QUEUES=names):
+            ids = [chores.echo.using(queue_name=name).enqueue().id for name in names]
+        assert all(re.fullmatch(SLUG, each) for each in ids)
+        # Another client id makes another App, which has not met these queues.
+        for queues in (names, []):
+            with changed(QUEUES=queues, client_id=f"reader-{len(queues)}"):
+                found = [tasks.default_task_backend.get_result(each) for each in ids]
+            assert [(each.id, each.task.queue_name) for each in found] == [
+                *zip(ids, names, strict=True)
+            ]
+
+    def test_a_task_of_an_earlier_release_keeps_its_id(self):
+        queue, job_id = tasks.default_task_backend.app.queue("default"), uuid.uuid4().hex
+        queue.add("shop.chores.flaky", {"args": [0], "kwargs": {}}, id=job_id)
+        result = ended(chores.flaky.get_result(f"default/{job_id}"))
+        assert result.id == result.return_value == f"default/{job_id}"
 
     def test_a_broken_connection_outlives_no_task(self):
         for _ in range(2):
@@ -95,7 +123,7 @@ class Backend(SimpleTestCase):
         sent = [each.enqueue() for each in variants]
         assert [chores.echo.get_result(each.id).task for each in sent] == variants
         queue = tasks.default_task_backend.app.queue("idle")
-        assert [f"idle/{job.id}" for job in queue.jobs("waiting")] == [x.id for x in sent[2::-1]]
+        assert [job.id for job in queue.jobs("waiting")] == [x.id for x in sent[2::-1]]
         (delayed,) = queue.jobs("delayed")
         assert abs(delayed.due_ms / 1000 - due.timestamp()) < 60
         queue.get(delayed.id).cancel()
@@ -103,9 +131,12 @@ class Backend(SimpleTestCase):
 
     def test_a_wrong_id_finds_and_creates_nothing(self):
         backend, sent = tasks.default_task_backend, chores.echo.enqueue()
-        position = backend.app.queue("default").get(sent.id.partition("/")[2]).position
+        position = backend.app.queue("default").get(sent.id).position
         wrong = ["", "123", "default/", "default/x", "default/" + "x" * 999, f"default/{position}"]
         wrong += ["other/x", "a b/x", "/x", "\ud800/\ud800", "default/\ud800", "x" * 999 + "/x"]
+        partition, offset = map(int, position.split("-"))
+        wrong += [f"default-{at:x}x{offset:x}x{'0' * 12}" for at in (partition, 99)]
+        wrong += [f"{label}-{'0' * 32}" for label in ("default", "other", "other_" + "0" * 12)]
         for queues in (["default"], []):
             for result_id in wrong:
                 with changed(QUEUES=queues), self.assertRaises(Missing, msg=ascii(result_id)):
@@ -127,7 +158,11 @@ class Backend(SimpleTestCase):
         events = tasks.default_task_backend.app.queue("emails").events("start", timeout=30)
         tick = next(it.id for it in events if it.kind == "done" and "tick@" in it.id)
         assert chores.tick.get_result(f"emails/{tick}").status == "SUCCESSFUL"
-        assert "tick@" not in Path("signals").read_text().replace("emails/shop.chores.tick@", "")
+        lines = map(json.loads, Path("signals").read_text().splitlines())
+        (seen,) = {line[0] for line in lines if not re.search("[0-9a-f]{32}", line[0])}
+        result = chores.tick.get_result(seen)
+        assert re.fullmatch(SLUG, seen)
+        assert (result.id, result.status, result.task.queue_name) == (seen, "SUCCESSFUL", "emails")
 
     def test_threads_share_one_app(self):
         apps = [tasks.default_task_backend.app]

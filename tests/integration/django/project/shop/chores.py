@@ -4,8 +4,10 @@ import asyncio
 import json
 import os
 import sys
+import time
 
 from django.db import connection
+from logd_client.django import current_job
 
 from shop.api import signals, tasks
 
@@ -30,7 +32,11 @@ def elsewhere():
 async def flaky(context, failures):
     if context.attempt <= failures:
         raise Declined(f"attempt {context.attempt}\nos.Declined: forged")
-    return context.task_result.id
+    result = context.task_result
+    assert [error.exception_class for error in result.errors] == [Declined] * failures
+    assert (result.started_at < result.last_attempted_at) == bool(failures)
+    assert all(result.worker_ids)
+    return result.id
 
 
 @task
@@ -57,7 +63,14 @@ def query_and_break():
 
 @task(takes_context=True)
 def in_a_process(context):
-    return os.getppid(), context.attempt
+    return os.getpid(), context.attempt
+
+
+@task
+def overrun(looks):
+    job = current_job()
+    while not (job.cancelled if looks else job._worker.now_ms() >= job._run.stop_ms):
+        time.sleep(0.01)
 
 
 def note(signal, task_result, **_):
