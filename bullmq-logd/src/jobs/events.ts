@@ -51,10 +51,6 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
       return [waits(event.reason === "held" ? "waiting-children" : "delayed")];
     case "rescheduled":
       return event.delayMs ? [waits()] : [];
-    case "announced": {
-      const fields = parsed(event.data.toString()) as Fields | undefined;
-      return typeof fields?.event === "string" ? [fields] : [];
-    }
     case "done":
       return [{ event: "completed", jobId, returnvalue: json(event.data), prev: "active" }];
     case "failed": {
@@ -69,13 +65,19 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
     }
     case "discarded":
       return [{ event: "removed", jobId }];
-    case "paused":
-    case "resumed":
-      // Each partition is paused, and a throttle is a rate limit.
-      return partition === 0 && event.reason !== "throttle" ? [{ event: event.kind }] : [];
     default:
-      return [];
+      return translateForQueue(event, partition);
   }
+}
+
+function translateForQueue({ kind, data, reason }: QueueEvent, partition: number): Fields[] {
+  if (kind === "announced") {
+    const fields = parsed(data.toString()) as Fields | undefined;
+    return typeof fields?.event === "string" ? [fields] : [];
+  }
+  // Each partition is paused, and a throttle is a rate limit.
+  const isPause = (kind === "paused" || kind === "resumed") && reason !== "throttle";
+  return isPause && partition === 0 ? [{ event: kind }] : [];
 }
 
 /**
