@@ -79,6 +79,11 @@ class JobNote(NamedTuple):
     placement: str = ""
 
 
+class JobRemoval(NamedTuple):
+    offset: int
+    rule: bytes
+
+
 def reports_to_log(reports: Sequence[JobProgress]) -> tuple[JobProgress, ...]:
     """All log lines, and each job's latest `REPORTS_MAX` other reports, in their order."""
     left = Counter(each.offset for each in reports if not each.is_log)
@@ -131,6 +136,7 @@ class WorkRequest(NamedTuple):
     progress: tuple[JobProgress, ...] = ()
     ping: bool = False
     leave: bool = False
+    removals: tuple[JobRemoval, ...] = ()
     notes: tuple[JobNote, ...] = ()
 
     @property

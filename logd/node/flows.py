@@ -8,7 +8,7 @@ from logd_wire.errors import InvalidRecordError, RecordTooLargeError
 
 from logd.metadata import RaiseLevel
 from logd.metadata.records import FLOWS_VERSION
-from logd.model.access import Operation
+from logd.model.access import Operation, Resource
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -30,19 +30,32 @@ async def reach_level(broker: Broker, level: int) -> None:
     await broker.submit(RaiseLevel(level))
 
 
+def may_remove(access: Access, caller: Caller, name: str) -> bool:
+    """A rule of removal needs DELETE, or the right to set `queue.keep_done` to the same effect."""
+    rights = (Operation.DELETE, Operation.ALTER_CONFIGS)
+    return any(access.may(caller, right, Resource.TOPIC, name) for right in rights)
+
+
+def check_may_remove(access: Access, caller: Caller, name: str) -> None:
+    if not may_remove(access, caller, name):
+        access.check_topic(caller, Operation.DELETE, name)
+
+
 def admit_roles(
     broker: Broker, access: Access, caller: Caller, demands: Mapping[str, Demand], level: int
 ) -> None:
     """An `Admit`. A flow's parents are in the batch's own queue or in those of `demands`."""
-    for name in demands:
+    for name, demand in demands.items():
         access.check_topic(caller, Operation.WRITE, name)
+        if demand.removes:
+            check_may_remove(access, caller, name)
     image = broker.image
     if image.level < level:
         what = "schedules and flows" if level == FLOWS_VERSION else "the options of these jobs"
         error = MetadataLacksError(f"{what} need cluster level {level}")
         error.level = level
         raise error
-    for name, (partition, size) in demands.items():
+    for name, (partition, size, *_) in demands.items():
         if image.stored_name(name) not in image.topic_ids:
             raise MetadataLacksError(
                 f"the flow has a child for queue {name!a}, which does not exist",

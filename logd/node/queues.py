@@ -11,12 +11,13 @@ from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
 from logd.model.access import Operation, Resource
 from logd.model.ids import TopicPartitionId
+from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range
-from logd.node.flows import reach_level
+from logd.node.flows import check_may_remove, may_remove, reach_level
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
@@ -59,6 +60,7 @@ _RIGHTS_AT_LEVEL: Final = {
 #: The same, for the level `CONTROLS_VERSION`.
 _RIGHTS_OF_CONTROLS: Final = {
     "prepare_controls": Operation.WRITE,
+    "release": Operation.WRITE,
 }
 _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
     _RIGHTS_OF_CONTROLS, CONTROLS_VERSION
@@ -88,11 +90,15 @@ class WorkerLink:
 
     def submit(self, frame: WorkRequest) -> None:
         _check_frame(frame)
-        self._link.submit(_within_level(frame, self._broker))
+        self._link.submit(self._allowed(frame))
 
     async def submit_in_parts(self, frame: WorkRequest) -> None:
         _check_frame(frame)
-        await self._link.submit_in_parts(_within_level(frame, self._broker))
+        await self._link.submit_in_parts(self._allowed(frame))
+
+    def _allowed(self, frame: WorkRequest) -> WorkRequest:
+        frame = _within_level(frame, self._broker)
+        return _within_rights(frame, self._access, self._caller, self._name)
 
     def close(self, *, broken: bool = True) -> None:
         self._access.watchers.pop(self._check_again, None)
@@ -153,6 +159,7 @@ class QueueService:
         dispatcher = (await self._broker.queues.driver_of(partition)).dispatcher()
         if rights is not self._broker.image.access:
             self._access.check_topic(caller, Operation.READ, partition.topic)
+        first = _within_rights(first, self._access, caller, partition.topic)
         link = dispatcher.attach(
             attach, _within_level(first, self._broker), budget or self._broker.budgets["fetch"]
         )
@@ -250,6 +257,13 @@ class QueueService:
         jobs, behind = await inspection.page(which, start, limit or PAGE_JOBS, skip)
         return jobs, behind or ()
 
+    async def holder_of(
+        self, caller: Caller, name: str, partition: int, dedup_id: bytes
+    ) -> list[JobDescription]:
+        """The job that holds a deduplication id, if any."""
+        inspection = await self._inspect(caller, Operation.READ, name, partition)
+        return await inspection.holder_of(dedup_id)
+
     async def children(
         self,
         caller: Caller,
@@ -329,6 +343,13 @@ class QueueService:
         dispatcher.check_writable()
         return dispatcher
 
+    async def prepare_removal(self, caller: Caller, name: str, partition: int) -> None:
+        """Raise unless the caller's rules of removal would be followed."""
+        led = self._partition(caller, Operation.DESCRIBE, name, partition)
+        check_may_remove(self._access, caller, led.topic)
+        if self._broker.image.level < CONTROLS_VERSION:
+            await reach_level(self._broker, CONTROLS_VERSION)
+
     async def change(
         self,
         caller: Caller,
@@ -374,6 +395,8 @@ class QueueService:
                 count = queue.reschedule(offsets, wall_ms, delay_ms, priority)
             case "throttle":
                 queue.throttle(delay_ms, wall_ms)
+            case "release":
+                count = queue.release(schedule, offsets, wall_ms)
             case "unschedule":
                 count = queue.unschedule(schedule, wall_ms)
             case "pause" | "resume":
@@ -407,10 +430,18 @@ def _one_of(what: str, word: str, words: Collection[str]) -> str:
     return word
 
 
+def _within_rights(frame: WorkRequest, access: Access, caller: Caller, name: str) -> WorkRequest:
+    """The frame without the removals that `prepare_removal` would refuse. Its answers count."""
+    if not frame.removals or may_remove(access, caller, name):
+        return frame
+    keeping = (each for each in frame.removals if parse_rule(each.rule) == KEEP_ALL)
+    return frame._replace(removals=tuple(keeping))
+
+
 def _within_level(frame: WorkRequest, broker: Broker) -> WorkRequest:
-    """Drop the notes while a node could not replay them, as a node without notes would."""
-    is_early = frame.notes and broker.image.level < CONTROLS_VERSION
-    return frame._replace(notes=()) if is_early else frame
+    """Drop notes and removals while a node could not replay them, as an older node would."""
+    is_early = (frame.notes or frame.removals) and broker.image.level < CONTROLS_VERSION
+    return frame._replace(notes=(), removals=()) if is_early else frame
 
 
 def _check_notes(notes: Sequence[JobNote]) -> None:
@@ -436,5 +467,9 @@ def _check_frame(frame: WorkRequest) -> None:
                 hint="send none, or one for each",
             )
         check_range("the size of a result", max(map(len, frame.results)), 0, work.RESULT_BYTES_MAX)
+    if frame.removals:
+        check_count("removals", len(frame.removals), work.ANSWERS_MAX)
+        if not all(parse_rule(each.rule) for each in frame.removals):
+            raise InvalidRequestError("a rule of removal is malformed", hint=f"use {RULE_SYNTAX}")
     for report in frame.progress:
         check_range("the size of a progress", len(report.value), 0, work.PROGRESS_BYTES_MAX)

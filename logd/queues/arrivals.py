@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
+from logd_wire import RecordView
+
 from logd.queues import steps
 from logd.queues.chains import Link, LinkedJob, delayed_job
+from logd.queues.duplicates import DeduplicatedBatch, DeduplicationTerms
 from logd.queues.state import State
 from logd.queues.steps import Arrived, Member, Outcome, Step
 
@@ -77,6 +81,15 @@ class Options:
     placements: Mapping[int, str] | None = None
     #: A move has brought the batch, so a full queue could not refuse it.
     is_forwarded: bool = False
+    #: By index, the records with headers of deduplication or removal, until these are read.
+    with_terms: dict[int, RecordView] | None = None
+    removals: Sequence[bytes] = ()
+    #: By index.
+    deduplications: Mapping[int, DeduplicationTerms] | None = None
+
+    @property
+    def may_have_duplicates(self) -> bool:
+        return bool(self.ids or self.deduplications)
 
 
 def used(column: Sequence[T]) -> tuple[T, ...]:
@@ -91,7 +104,8 @@ def arrivals(state: State, options: Options, first: int, at_ms: int, ttl_ms: int
     """
     skip = max(state.seen_end - first, 0)
     has_options = options.delays or options.ranks or options.ttls or options.ids or options.roles
-    if ttl_ms < 0 and not (has_options or options.keys or options.sizes):
+    has_terms = options.removals or options.deduplications
+    if ttl_ms < 0 and not (has_options or has_terms or options.keys or options.sizes):
         return [Arrived(at_ms, first + skip, options.size - skip)]
     return _Batch(state, options, first, at_ms, _lives(options, ttl_ms)).steps(skip)
 
@@ -130,29 +144,36 @@ class _Batch(NamedTuple):
             else:
                 yield from self._reported(_of(ChildReport, found))
 
-    def _jobs(self, begin: int, end: int, roles: Mapping[int, Role]) -> Iterator[Arrived]:
-        options, first = self.options, self.first
+    def _jobs(self, begin: int, end: int, roles: Mapping[int, Role]) -> Iterator[Step]:
+        arrived = partial(self._arrived, roles)
+        if terms := self.options.deduplications:
+            where = self.state, self.first, self.at_ms
+            columns = terms, self.options.ids, self.options.placements or {}
+            yield from DeduplicatedBatch(*where, *columns, arrived).steps(begin, end)
+            return
         for start in range(begin, end, _STEP_RECORDS_MAX):
-            some = slice(start, min(start + _STEP_RECORDS_MAX, end))
-            members = [
-                role._replace(
-                    offset=first + at, flow=role.flow + (first + at) * (not role.is_child)
-                )
-                for at in (range(start, some.stop) if roles else ())
-                if isinstance(role := roles.get(at), Member)
-            ]
-            yield Arrived(
-                self.at_ms,
-                first + start,
-                some.stop - start,
-                used(options.delays[some]),
-                used(options.ranks[some]),
-                used(self.lives[some]),
-                used(options.keys[some]),
-                used(options.ids[some]),
-                used(options.sizes[some]),
-                tuple(members),
-            )
+            yield arrived(start, min(start + _STEP_RECORDS_MAX, end))
+
+    def _arrived(self, roles: Mapping[int, Role], start: int, end: int) -> Arrived:
+        options, first, some = self.options, self.first, slice(start, end)
+        members = [
+            role._replace(offset=first + at, flow=role.flow + (first + at) * (not role.is_child))
+            for at in (range(start, end) if roles else ())
+            if isinstance(role := roles.get(at), Member)
+        ]
+        return Arrived(
+            self.at_ms,
+            first + start,
+            end - start,
+            used(options.delays[some]),
+            used(options.ranks[some]),
+            used(self.lives[some]),
+            used(options.keys[some]),
+            used(options.ids[some]),
+            used(options.sizes[some]),
+            tuple(members),
+            removals=used(options.removals[some]),
+        )
 
     def _declared(self, found: Mapping[int, Declaration]) -> Iterator[Step]:
         schedules = self.state.schedules

@@ -35,6 +35,14 @@ class Changes(Decisions):
             self._do(steps.Unscheduled(offset))
         return int(offset is not None)
 
+    def release(self, dedup_id: bytes, holders: Collection[int], wall_ms: int) -> int:
+        """Free a deduplication id; if `holders` are given, only while one of them holds it."""
+        holding = self.state.deduplication.holding(dedup_id, wall_ms)
+        if holding is None or (holders and holding.offset not in holders):
+            return 0
+        self._do(steps.Freed((dedup_id,)))
+        return 1
+
     def _not_moving(self, offsets: Iterable[int]) -> set[int]:
         return set(offsets).difference(self.state.move.offsets if self.state.move else ())
 

@@ -6,6 +6,7 @@ concatenated, and one that is missing is empty. Names are part of the on-disk fo
 
 from __future__ import annotations
 
+import json
 import sys
 from array import array
 from collections import deque
@@ -17,6 +18,7 @@ from typing import Final, NamedTuple
 from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
+from logd.queues.deduplication import Deduplication, Holding
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, Owed
@@ -25,7 +27,16 @@ from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.schedules import Schedule, Schedules
 from logd.queues.state import Holder, State
-from logd.queues.steps import Forwarding, Kind, MoveTarget, Moving, Outcome
+from logd.queues.steps import (
+    Arrived,
+    Claim,
+    Deferred,
+    Forwarding,
+    Kind,
+    MoveTarget,
+    Moving,
+    Outcome,
+)
 from logd.queues.totals import Totals
 from logd.queues.work import Tries
 
@@ -106,6 +117,8 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     yield from _dump_flows(state.flows)
     yield from _dump_forwards(state.forwards)
     yield _later("needed", list(state.schedules.by_offset))
+    yield _texts("removals", state.removals)
+    yield from _dump_deduplication(state.deduplication)
     yield from _dump_revisions(state)
     yield from _dump_minutes(state)
 
@@ -157,6 +170,37 @@ def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
     # A tick changes these in place.
     times = [s.next_ms for s in found], [s.ticks for s in found], [s.last_ms for s in found]
     yield _later("schedules", chain.from_iterable(zip(digests, *times, strict=True)))
+
+
+def _dump_deduplication(known: Deduplication) -> Iterator[Iterator[Piece]]:
+    holdings, successors = list(known.claims.values()), list(known.successors.values())
+    yield _texts("dedup.ids", known.id_of)
+    yield _text_pieces("claims", (each.offset for each in holdings), iter(list(known.claims)))
+    yield _later("claims", chain.from_iterable(each[1:] for each in holdings))
+    offsets = [each.jobs[0].first for each in successors]
+    yield _text_pieces("successors", iter(offsets), map(_successor_json, successors))
+    # The record of a holder that is gone tells its job id.
+    yield _later("needed", chain(offsets, (each.offset for each in holdings)))
+
+
+def _successor_json(step: Deferred) -> bytes:
+    """With the fields of its `Arrived` by name, and bytes as Latin-1."""
+    job = step.jobs[0]._replace(claims=())._asdict()
+    used = {name: value for name, value in job.items() if value != ()}
+    fields = [step.id, step.holder, step.placement, used]
+    return json.dumps(fields, default=lambda text: text.decode("latin-1")).encode()
+
+
+def _successor_of(text: bytes) -> Deferred:
+    dedup_id, holder, placement, fields = json.loads(text)
+    for name, value in fields.items():
+        if isinstance(value, list):
+            fields[name] = tuple(
+                it.encode("latin-1") if isinstance(it, str) else it for it in value
+            )
+    claim = Claim(fields["first"], dedup_id.encode("latin-1"), 0)
+    job = Arrived(**fields, claims=(claim,))
+    return Deferred(job.at_ms, claim.id, holder, (job,), placement)
 
 
 def _dump_flows(flows: Flows) -> Iterator[Piece | Iterator[Piece]]:
@@ -313,6 +357,8 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
         state.schedules.add(offset, Schedule(name, *row))
     _restore_flows(state.flows, columns)
     _restore_forwards(state.forwards, columns)
+    state.removals = columns.texts("removals")
+    _restore_deduplication(state.deduplication, columns)
     _restore_revisions(state, columns)
     if kept := columns.numbers("minutes"):
         state.minutes_kept = kept[0]
@@ -329,6 +375,15 @@ def _restore_revisions(state: State, columns: _Columns) -> None:
     for offset, position in columns.pairs("positions").items():
         state.waiting.add_at(offset, position)
     state.placements = {at: _PLACES[to] for at, to in columns.pairs("placements").items()}
+
+
+def _restore_deduplication(known: Deduplication, columns: _Columns) -> None:
+    known.id_of = columns.texts("dedup.ids")
+    claims = zip(columns.texts("claims").items(), columns.rows("claims", 2), strict=True)
+    for (offset, dedup_id), times in claims:
+        known.hold(dedup_id, Holding(offset, *times))
+    successors = map(_successor_of, columns.texts("successors").values())
+    known.successors = {each.id: each for each in successors}
 
 
 def _restore_flows(flows: Flows, columns: _Columns) -> None:

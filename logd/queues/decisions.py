@@ -8,8 +8,10 @@ from typing import Final
 from logd_wire.limits import KIB
 
 from logd.model.queue_config import QueueConfig
+from logd.model.removal import RemovalRule
 from logd.model.work import JobFailure, JobNote
 from logd.queues import steps
+from logd.queues.removal import removed_by
 from logd.queues.sessions import Session, Sessions
 from logd.queues.state import State
 from logd.queues.steps import Step, Turn
@@ -19,6 +21,7 @@ from logd.queues.work import Reply
 #: A turn ends with the step that takes it beyond this size. No step is larger, so it fits a record.
 TURN_BYTES: Final = 480 * KIB
 CANCELLED: Final = "cancelled"
+_ENDS: Final = (steps.Settled, steps.Failed)
 
 
 class Decisions:
@@ -35,6 +38,8 @@ class Decisions:
         self._turns: list[Turn] = []
         self._replies: dict[Session, Reply] = {}
         self._lazy_until_ms: int | None = None
+        #: By job, the rules of removal in the frame whose answers are being taken.
+        self._answered: dict[int, RemovalRule] = {}
 
     def _do(self, step: Step, *, urgent: bool = True, wall_ms: int = 0) -> None:
         """`wall_ms` is the time of a step that has none of its own."""
@@ -43,6 +48,8 @@ class Decisions:
             self._steps.append(part)
             self._urgent = self._urgent or urgent
             self._bytes += size
+            if isinstance(part, _ENDS):
+                self._follow_end(part)
             if self._bytes > TURN_BYTES:
                 self._end_turn()
         if self.state.woken:
@@ -62,6 +69,19 @@ class Decisions:
         if found:
             self._do(steps.Noted(wall_ms, found))
         return len(found)
+
+    def _follow_end(self, end: steps.Settled | steps.Failed) -> None:
+        """Add what the end of jobs entails to the same turn, so that no failover parts them."""
+        state, sequels = self.state, list[Step]()
+        if (state.removals or self._answered) and (gone := removed_by(state, end, self._answered)):
+            sequels.append(steps.Removed(gone))
+        if ready := state.deduplication.ready:
+            delays = tuple(sum(each.jobs[0].delays) for each in ready.values())
+            sequels.append(steps.Admitted(end.at_ms, tuple(ready), delays))
+        for step in sequels:
+            state.apply(step)
+            self._steps.append(step)
+            self._bytes += steps.bytes_of(step)
 
     def _end_turn(self) -> None:
         state = self.state

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress, islice, repeat, takewhile
 from typing import Final, NamedTuple
@@ -88,6 +88,11 @@ class Ended:
 
     def oldest_first(self) -> Iterator[int]:
         return map(self._offsets.__getitem__, self._rows())
+
+    def latest_until(self, until_ms: int) -> Iterator[int]:
+        """The jobs that had ended by that time, latest first."""
+        rows = range(self._head, bisect_right(self._times, until_ms, self._head))
+        return filter(_REMOVED.__ne__, map(self._offsets.__getitem__, reversed(rows)))
 
     def count_until(self, until_ms: int, at_most: int) -> int:
         rows = takewhile(lambda row: self._times[row] <= until_ms, self._rows())

@@ -23,6 +23,7 @@ _BY_OFFSETS: Final = (
     steps.Moved,
     steps.Cancelled,
     steps.Rescheduled,
+    steps.Admitted,
     steps.Woken,
 )
 
@@ -53,6 +54,10 @@ class Event(NamedTuple):
     data: bytes = b""
     reason: str = ""
     delay_ms: int = 0
+    deduplication_id: bytes = b""
+    #: With a deduplication id: the job that holds it afterwards.
+    holder: int = 0
+    holder_id: bytes = b""
 
 
 def offsets_of(step: Step) -> Sequence[int]:
@@ -64,13 +69,17 @@ def offsets_of(step: Step) -> Sequence[int]:
             return [job.offset for job in step.jobs]
         case steps.Paused() | steps.Throttled() | steps.Announced():
             return (QUEUE,)
+        case steps.Deduplicated() | steps.Replaced():
+            return (step.offset,)
+        case steps.Deferred():
+            return (step.jobs[0].first,)
         case steps.Amended():
             return (step.job,)
         case _:
             return step.offsets if isinstance(step, _BY_OFFSETS) else ()
 
 
-def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:
+def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:  # noqa: C901
     """The event about `offsets_of(step)[index]`, which is `offset`."""
     at_ms = _time_of(step, turn_ms)
     match step:
@@ -96,6 +105,8 @@ def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:
             return Event(at_ms, "rescheduled", offset, delay_ms=max(step.delay_ms, 0))
         case steps.Woken():
             return Event(at_ms, "due", offset, reason="delayed" if step.was_delayed else "held")
+        case steps.Deduplicated() | steps.Deferred() | steps.Replaced() | steps.Admitted():
+            return _of_deduplication(step, index, offset)
         case _:
             return Event(at_ms, type(step).__name__.lower(), offset)
 
@@ -109,6 +120,21 @@ def _event_of_queue(step: steps.Paused | steps.Throttled | steps.Announced, at_m
             return Event(at_ms, kind, QUEUE, reason="throttle", delay_ms=delay_ms)
         case steps.Announced():
             return Event(at_ms, "announced", QUEUE, step.data)
+
+
+def _of_deduplication(
+    step: steps.Deduplicated | steps.Deferred | steps.Replaced | steps.Admitted,
+    index: int,
+    offset: int,
+) -> Event:
+    if isinstance(step, steps.Admitted):
+        return Event(step.at_ms, "added", offset, reason="deferred", delay_ms=step.delays[index])
+    event = Event(step.at_ms, "deduplicated", offset, deduplication_id=step.id, holder=step.holder)
+    if isinstance(step, steps.Replaced):
+        return event._replace(kind="discarded", reason="replaced")
+    if isinstance(step, steps.Deferred):
+        return event._replace(reason="deferred")
+    return event._replace(reason="late") if step.is_late else event
 
 
 def _time_of(step: Step, turn_ms: int) -> int:

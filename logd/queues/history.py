@@ -21,6 +21,8 @@ def ended_in(turn: Turn) -> Iterator[int]:
     for step in turn.steps:
         if isinstance(step, steps.Settled | steps.Discarded | steps.Chained):
             yield from step.offsets
+        elif isinstance(step, steps.Replaced):
+            yield step.offset
         elif isinstance(step, steps.Failed):
             yield from (job.offset for job in step.jobs)
 
@@ -71,6 +73,12 @@ def _detail(step: Step, event: Event) -> str:
     match step:
         case steps.Leased() | steps.Returned():
             return f"session {step.session:x}"
+        case steps.Deduplicated():
+            return f"offset {step.holder} has its deduplication id"
+        case steps.Deferred():
+            return f"it follows offset {step.holder}"
+        case steps.Replaced():
+            return f"offset {step.holder} replaces it"
         case steps.Retried() if event.delay_ms:
             return f"{text} (again in {format_duration(event.delay_ms)})".lstrip()
         case steps.Rescheduled():

@@ -11,7 +11,8 @@ from itertools import compress
 class OffsetMap:
     """A map from offsets to integers, as two sorted arrays.
 
-    `extend` takes offsets in ascending order. The value 0 stands for no entry.
+    `extend` takes offsets in ascending order, and is quick if they follow all others.
+    The value 0 stands for no entry.
     """
 
     __slots__ = ("_removed", "offsets", "values")
@@ -24,6 +25,10 @@ class OffsetMap:
         return len(self.offsets) - self._removed
 
     def extend(self, offsets: Sequence[int], values: Sequence[int]) -> None:
+        if offsets and self.offsets and offsets[0] <= self.offsets[-1]:
+            for offset, value in compress(zip(offsets, values, strict=True), values):
+                self.put(offset, value)
+            return
         self.offsets.extend(compress(offsets, values))
         self.values.extend(filter(None, values))
 

@@ -18,6 +18,7 @@ from itertools import islice, takewhile
 from typing import Final, TypeVar
 
 from logd.model.queue_config import Keep, QueueConfig
+from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
     LEASES_MAX,
     WORKER,
@@ -33,6 +34,7 @@ from logd.queues import chains, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
+from logd.queues.deduplication import IDS_PER_STEP
 from logd.queues.ended import Ended
 from logd.queues.lengths import overflow, without_room
 from logd.queues.rate import RateLimiter
@@ -117,7 +119,9 @@ class Queue(Changes):
         if (start := state.seen_end) < end:
             self._arrived_ms = self._arrived_ms or wall_ms
             for step in arrivals(state, options, first, wall_ms, self.config.ttl_ms):
-                is_plain = isinstance(step, steps.Arrived) and not (step.ids or step.delays)
+                is_plain = isinstance(step, steps.Arrived) and not (
+                    step.ids or step.delays or step.claims
+                )
                 self._do(step, urgent=not is_plain)
             state.seen_end = end
             if options.placements:
@@ -200,6 +204,8 @@ class Queue(Changes):
 
     def _take_answers(self, session: Session, frame: WorkRequest, wall_ms: int) -> None:
         held, received = self._held(session), frame.received
+        if frame.removals:
+            self._answered = {at: parse_rule(rule) or KEEP_ALL for at, rule in frame.removals}
         # An answer cannot be meant for a lease that its worker has not received.
         unknown = received + 1
 
@@ -233,6 +239,7 @@ class Queue(Changes):
                 self._do(steps.Retried(wall_ms, tuple(map(JobRetry.bounded, retries)), session.id))
         if frame.failed and (failures := own(frame.failed)):
             self._fail([job.bounded() for job in failures], wall_ms, session.id, by_worker=True)
+        self._answered.clear()
 
     def _delivered_enough(self, offsets: Iterable[int]) -> list[JobFailure]:
         limit, tries = self.config.delivery_limit, self.state.tries
@@ -329,9 +336,18 @@ class Queue(Changes):
         if excess := overflow(self.state, self.config, _AT_ONCE_MAX):
             self._fail(_too_many(excess), wall_ms)
         self._drop_surplus(wall_ms)
+        if self.state.deduplication.claims:
+            self._release_expired(wall_ms)
         if self._steps and not self._urgent:
             self._lazy_until_ms = self._lazy_until_ms or now_ms + LAZY_MS
             self._urgent = self._lazy_until_ms <= now_ms
+
+    def _release_expired(self, wall_ms: int) -> None:
+        known = self.state.deduplication
+        if known.release_ms is not None and known.release_ms <= wall_ms:
+            for _ in range(BULK_MAX // IDS_PER_STEP):
+                if expired := known.take_expired(wall_ms):
+                    self._do(steps.Freed(expired))
 
     def _drop_surplus(self, wall_ms: int) -> None:
         self._has_surplus = False
@@ -392,6 +408,8 @@ class Queue(Changes):
         if self.config.rate:
             monotonic += self._limiter.deadlines_ms()
         wall = [state.timers.next_due_ms, state.throttled_until_ms or None]
+        if state.deduplication.claims:
+            wall.append(state.deduplication.release_ms)
         # A tick that has come is its forwarder's, which asks for the next turn.
         if state.schedules.names and state.schedules.due_ms > wall_ms:
             wall.append(state.schedules.due_ms)

@@ -21,6 +21,7 @@ from typing import Any, Final
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
 from logd.queues import chains, steps
+from logd.queues.deduplication import Deduplication, Holding
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import DUPLICATE, Forwards, Owed
@@ -90,6 +91,9 @@ class State:
         self.id_of: dict[int, bytes] = {}
         #: For each dropped record, how far before it the job with its id lies.
         self.duplicates = OffsetMap()
+        self.deduplication = Deduplication()
+        #: The rules of removal, as in `Arrived`, of the jobs that have any.
+        self.removals: dict[int, bytes] = {}
         #: Until when how many leases count against the rate.
         self.starts: deque[tuple[int, int]] = deque()
         #: The reasons of the failed jobs that are to go to the dead letter exchange, oldest first.
@@ -167,7 +171,9 @@ class State:
         return range(first, self.seen_end)
 
     def _arrived(self, step: steps.Arrived) -> None:
-        offsets: Sequence[int] = self._see(step.first, step.size)
+        self._add_jobs(step, self._see(step.first, step.size))
+
+    def _add_jobs(self, step: steps.Arrived, offsets: Sequence[int]) -> None:
         delays, ranks, lives, keys, sizes = columns = (*step[3:7], step.sizes)
         self.work += step.size // 8 + sum(map(len, step[3:]))
         if step.ids and not all(new := self._claim_ids(offsets, step.ids)):
@@ -175,6 +181,8 @@ class State:
             delays, ranks, lives, keys, sizes = (tuple(compress(each, new)) for each in columns)
         self.totals.added += len(offsets)
         self.alive.update(offsets)
+        if step.removals or step.claims:
+            self._note_terms(step, offsets)
         if ranks:
             self.waiting.ranks.extend(offsets, ranks)
         if keys:
@@ -189,6 +197,16 @@ class State:
         if lives:
             self.expiries.extend(offsets, [life and step.at_ms + life for life in lives])
         self._wait(offsets, step.at_ms, delays)
+
+    def _note_terms(self, step: steps.Arrived, offsets: Sequence[int]) -> None:
+        for offset in offsets if step.removals else ():
+            if rules := step.removals[offset - step.first]:
+                self.removals[offset] = rules
+        for offset, dedup_id, until_ms in step.claims:
+            if offset in self.alive:
+                due_ms = step.at_ms + (step.delays[offset - step.first] if step.delays else 0)
+                self.deduplication.id_of[offset] = dedup_id
+                self.deduplication.hold(dedup_id, Holding(offset, until_ms, due_ms))
 
     def _claim_ids(self, offsets: Sequence[int], ids: Sequence[bytes]) -> list[bool]:
         """Whether each record is a new job."""
@@ -259,6 +277,39 @@ class State:
 
     def _measured(self, step: steps.Measured) -> None:
         self.minutes_kept = step.minutes
+
+    # --- deduplication -----------------------------------------------------------------------
+
+    def _deduplicated(self, step: steps.Deduplicated) -> None:
+        self._drop_duplicate(step.offset, step.holder)
+        self.deduplication.extend(step.id, step.until_ms)
+
+    def _deferred(self, step: steps.Deferred) -> None:
+        self._drop_duplicate(step.jobs[0].first, step.holder)
+        self.deduplication.extend(step.id, 0)
+        self.deduplication.successors[step.id] = step
+
+    def _drop_duplicate(self, offset: int, holder: int) -> None:
+        self._note_duplicates(self._see(offset, 1), [offset - holder])
+        self.totals.deduplicated += 1
+
+    def _admitted(self, step: steps.Admitted) -> None:
+        for offset in step.offsets:
+            successor = self.deduplication.ready.pop(offset)
+            (job,) = successor.jobs
+            if successor.placement and self.ids.keys().isdisjoint(job.ids):
+                self.placements[offset] = Placement(successor.placement)
+            self._add_jobs(job._replace(at_ms=step.at_ms), [offset])
+
+    def _replaced(self, step: steps.Replaced) -> None:
+        offsets = [step.offset]
+        if (timer := (self.deduplication.claims[step.id].due_ms, step.offset)) in self.timers:
+            self.timers.remove(*timer)
+        else:
+            self._withdraw(offsets)
+        self.deduplication.withdraw(offsets)
+        self.waiting.end(offsets)
+        self._forget(offsets)
 
     # --- schedules and flows -----------------------------------------------------------------
 
@@ -366,6 +417,7 @@ class State:
     def _settled(self, step: steps.Settled) -> None:
         self._release(step.session, step.offsets)
         self.waiting.end(step.offsets)
+        self.deduplication.end(step.offsets)
         if self.flows.children:
             self._owe_reports(step.offsets, is_done=True)
         if step.kept:
@@ -398,6 +450,7 @@ class State:
         else:
             self._withdraw(offsets)
         self.waiting.end(offsets)
+        self.deduplication.end(offsets)
         self.failed.extend(offsets, self.totals.failed, self._ending(step.at_ms))
         self.totals.failed += len(offsets)
         if self.minutes_kept:
@@ -439,7 +492,13 @@ class State:
         self.expiries.discard(step.offsets)
         self._wait([at for at in step.offsets if not self.flows.hold_again(at)], step.at_ms, ())
 
+    def _removed(self, step: steps.Removed) -> None:
+        for ended in (self.done, self.failed):
+            ended.remove([offset for offset in step.offsets if offset in ended])
+        self._forget(step.offsets)
+
     def _discarded(self, step: steps.Discarded) -> None:
+        self.deduplication.withdraw(step.offsets)
         self._withdraw([offset for offset in step.offsets if not self.has_ended(offset)])
         for ended in (self.done, self.failed):
             ended.remove([offset for offset in step.offsets if offset in ended])
@@ -492,6 +551,8 @@ class State:
             offsets = self.ended(step.state).pop(step.size)
         if len(offsets) != step.size:
             raise ValueError(f"only {len(offsets)} jobs are {step.state}")
+        if step.state not in (JobState.DONE, JobState.FAILED):
+            self.deduplication.withdraw(offsets)
         self._forget(offsets)
 
     def _paused(self, step: steps.Paused) -> None:
@@ -514,6 +575,8 @@ class State:
         if self.flows.parents or self.flows.children:
             for offset in self.flows.forget(offsets):
                 self.forwards.report_gone(offset)
+        _discard(self.removals, offsets)
+        _discard(self.deduplication.id_of, offsets)
         if self.on_gone is not None:
             self.on_gone(offsets)
         for offset in offsets if self.id_of else ():
@@ -558,4 +621,10 @@ _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {
     steps.Orphaned: State._orphaned,
     steps.Forwarding: lambda state, step: state.forwards.begin(step),
     steps.Forwarded: lambda state, step: state.forwards.end(step),
+    steps.Removed: State._removed,
+    steps.Deduplicated: State._deduplicated,
+    steps.Deferred: State._deferred,
+    steps.Admitted: State._admitted,
+    steps.Replaced: State._replaced,
+    steps.Freed: lambda state, step: state.deduplication.release(step.ids),
 }

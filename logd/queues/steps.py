@@ -61,6 +61,14 @@ class Member(NamedTuple):
     queues: tuple[bytes, ...] = ()
 
 
+class Claim(NamedTuple):
+    """A new job's hold on a deduplication id. `until_ms` is 0 if it lasts until the job's end."""
+
+    offset: int
+    id: bytes
+    until_ms: int
+
+
 class Arrived(NamedTuple):
     """The step by which records become jobs. A column is empty, or has one value each."""
 
@@ -75,6 +83,9 @@ class Arrived(NamedTuple):
     sizes: tuple[int, ...] = ()
     #: No column: only the jobs that are in flows.
     members: tuple[Member, ...] = ()
+    removals: tuple[bytes, ...] = ()
+    #: No column: only the jobs that have a deduplication id.
+    claims: tuple[Claim, ...] = ()
 
 
 class Due(NamedTuple):
@@ -339,6 +350,58 @@ class Forwarded(NamedTuple):
     refused: tuple[int, ...]
 
 
+class Removed(NamedTuple):
+    """The step by which ended jobs go, for the rules of those that the step before has ended."""
+
+    offsets: tuple[int, ...]
+
+
+class Deduplicated(NamedTuple):
+    """The step that drops a record because a job holds its deduplication id, until `until_ms`."""
+
+    at_ms: int
+    offset: int
+    id: bytes
+    holder: int
+    until_ms: int
+    #: The record would have replaced a delayed holder.
+    is_late: bool
+
+
+class Deferred(NamedTuple):
+    """The step by which a record becomes the successor of a running job. `jobs` has one entry."""
+
+    at_ms: int
+    id: bytes
+    holder: int
+    jobs: tuple[Arrived, ...]
+    #: A `Placement`, for the time when it becomes a job.
+    placement: str
+
+
+class Admitted(NamedTuple):
+    """The step by which successors become jobs, because the step before has ended the holders."""
+
+    at_ms: int
+    offsets: tuple[int, ...]
+    delays: tuple[int, ...]
+
+
+class Replaced(NamedTuple):
+    """The step that removes a delayed job, for the record that takes its deduplication id."""
+
+    at_ms: int
+    offset: int
+    id: bytes
+    holder: int
+
+
+class Freed(NamedTuple):
+    """The step that frees deduplication ids, which have expired or which a caller gives up."""
+
+    ids: tuple[bytes, ...]
+
+
 Step = (
     Arrived
     | Due
@@ -371,6 +434,12 @@ Step = (
     | Orphaned
     | Forwarding
     | Forwarded
+    | Removed
+    | Deduplicated
+    | Deferred
+    | Admitted
+    | Replaced
+    | Freed
 )
 
 
@@ -393,7 +462,9 @@ def _bytes_of_arrived(step: Arrived) -> int:
     if not any(step[3:]):
         return 0
     members = [32 + 2 * len(each.policies) + 18 * len(each.queues) for each in step.members]
-    return 10 * sum(map(len, step[3:])) + sum(map(len, step.ids)) + sum(members)
+    claims = [16 + len(each.id) for each in step.claims]
+    texts = sum(map(len, step.ids)) + sum(map(len, step.removals))
+    return 10 * sum(map(len, step[3:])) + texts + sum(members) + sum(claims)
 
 
 def _bytes_of_move(step: Moving | Forwarding) -> int:
@@ -421,6 +492,12 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Staged: lambda step: 4 * len(step.policies) + sum(map(len, step.policies)),
     Reported: lambda step: sum([48 + 4 * len(report.error) for report in step.reports]),
     Forwarded: lambda step: 10 * len(step.refused),
+    Removed: lambda step: 10 * len(step.offsets),
+    Deduplicated: lambda step: len(step.id),
+    Deferred: lambda step: len(step.id) + bytes_of(step.jobs[0]),
+    Admitted: lambda step: 20 * len(step.offsets),
+    Replaced: lambda step: len(step.id),
+    Freed: lambda step: 4 * len(step.ids) + sum(map(len, step.ids)),
 }
 
 

@@ -65,6 +65,13 @@ class Timers:
             self.chunks.insert(index, (dues[:half], offsets[:half]))
             self._lasts.insert(index, (dues[half - 1], offsets[half - 1]))
 
+    def __contains__(self, entry: tuple[int, int]) -> bool:
+        index = bisect_left(self._lasts, entry)
+        if index == len(self.chunks):
+            return False
+        (dues, offsets), (due_ms, offset) = self.chunks[index], entry
+        return offset in offsets[bisect_left(dues, due_ms) : bisect_right(dues, due_ms)]
+
     def remove(self, due_ms: int, offset: int) -> None:
         """Remove an entry that is there."""
         index = bisect_left(self._lasts, (due_ms, offset))

@@ -197,6 +197,7 @@ def _response(ready: list[tuple[int, Result]]) -> log_pb2.ProduceResponse:
             log_start_offset=result.log_start_offset,
             duplicate=result.duplicate,
             deduplicated=result.deduplicated,
+            deduplicated_ids=result.deduplicated.ids if result.deduplicated else None,
             is_append_time=result.log_append_time_ms >= 0,
         )
     return response

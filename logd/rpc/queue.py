@@ -89,6 +89,9 @@ class QueueHandlers:
                 async for child in self._pacer().each(children)
             ]
             return queue_pb2.JobsResponse(children=found, cursor=cursor)
+        if request.state == "holder":
+            jobs = await self._queues.holder_of(*where, request.id)
+            return queue_pb2.JobsResponse(jobs=await self._described(jobs))
         if request.state:
             jobs, cursor = await self._queues.jobs(
                 *where,
@@ -112,6 +115,9 @@ class QueueHandlers:
         self, request: queue_pb2.ChangeQueueRequest, caller: Caller
     ) -> queue_pb2.ChangeQueueResponse:
         where = caller, request.queue, request.partition
+        if request.action == "prepare_removal":
+            await self._queues.prepare_removal(*where)
+            return queue_pb2.ChangeQueueResponse()
         if request.action == "report":
             report = JobProgress(request.report.offset, request.report.value, request.report.is_log)
             return queue_pb2.ChangeQueueResponse(count=await self._queues.report(*where, report))

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WorkRequest(_message.Message):
-    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave", "notes")
+    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave", "removals", "notes")
     ATTACH_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class WorkRequest(_message.Message):
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     PING_FIELD_NUMBER: _ClassVar[int]
     LEAVE_FIELD_NUMBER: _ClassVar[int]
+    REMOVALS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     attach: WorkAttach
     sequence: int
@@ -34,8 +35,9 @@ class WorkRequest(_message.Message):
     progress: _containers.RepeatedCompositeFieldContainer[JobProgress]
     ping: bool
     leave: bool
+    removals: _containers.RepeatedCompositeFieldContainer[JobRemoval]
     notes: _containers.RepeatedCompositeFieldContainer[JobNote]
-    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
+    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., removals: _Optional[_Iterable[_Union[JobRemoval, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
 
 class WorkAttach(_message.Message):
     __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient", "schedules")
@@ -94,6 +96,14 @@ class JobNote(_message.Message):
     text: bytes
     placement: str
     def __init__(self, offset: _Optional[int] = ..., text: _Optional[bytes] = ..., placement: _Optional[str] = ...) -> None: ...
+
+class JobRemoval(_message.Message):
+    __slots__ = ("offset", "rule")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    RULE_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    rule: bytes
+    def __init__(self, offset: _Optional[int] = ..., rule: _Optional[bytes] = ...) -> None: ...
 
 class JobProgress(_message.Message):
     __slots__ = ("offset", "value", "is_log")
@@ -476,7 +486,7 @@ class EventsResponse(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[QueueEvent, _Mapping]]] = ..., cursor: _Optional[_Iterable[int]] = ..., at_end: bool = ..., now_ms: _Optional[int] = ...) -> None: ...
 
 class QueueEvent(_message.Message):
-    __slots__ = ("at_ms", "kind", "offset", "id", "name", "data", "reason", "delay_ms", "cursor")
+    __slots__ = ("at_ms", "kind", "offset", "id", "name", "data", "reason", "delay_ms", "cursor", "deduplication_id", "holder", "holder_id")
     AT_MS_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -486,6 +496,9 @@ class QueueEvent(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
+    DEDUPLICATION_ID_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_ID_FIELD_NUMBER: _ClassVar[int]
     at_ms: int
     kind: str
     offset: int
@@ -495,4 +508,7 @@ class QueueEvent(_message.Message):
     reason: str
     delay_ms: int
     cursor: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., name: _Optional[bytes] = ..., data: _Optional[bytes] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ...) -> None: ...
+    deduplication_id: bytes
+    holder: int
+    holder_id: bytes
+    def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., name: _Optional[bytes] = ..., data: _Optional[bytes] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ..., deduplication_id: _Optional[bytes] = ..., holder: _Optional[int] = ..., holder_id: _Optional[bytes] = ...) -> None: ...

@@ -20,7 +20,7 @@ class QueueTurn(_message.Message):
     def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ...) -> None: ...
 
 class QueueStep(_message.Message):
-    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "amended", "noted", "woken", "announced", "measured")
+    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "removed", "deduplicated", "deferred", "admitted", "replaced", "freed", "amended", "noted", "woken", "announced", "measured")
     class Member(_message.Message):
         __slots__ = ("offset", "flow", "is_child", "policies", "places", "queues")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -36,8 +36,17 @@ class QueueStep(_message.Message):
         places: bytes
         queues: _containers.RepeatedScalarFieldContainer[bytes]
         def __init__(self, offset: _Optional[int] = ..., flow: _Optional[int] = ..., is_child: bool = ..., policies: _Optional[bytes] = ..., places: _Optional[bytes] = ..., queues: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    class Claim(_message.Message):
+        __slots__ = ("offset", "id", "until_ms")
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        ID_FIELD_NUMBER: _ClassVar[int]
+        UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+        offset: int
+        id: bytes
+        until_ms: int
+        def __init__(self, offset: _Optional[int] = ..., id: _Optional[bytes] = ..., until_ms: _Optional[int] = ...) -> None: ...
     class Arrived(_message.Message):
-        __slots__ = ("at_ms", "first", "size", "delays", "ranks", "lives", "keys", "ids", "sizes", "members")
+        __slots__ = ("at_ms", "first", "size", "delays", "ranks", "lives", "keys", "ids", "sizes", "members", "removals", "claims")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         FIRST_FIELD_NUMBER: _ClassVar[int]
         SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -48,6 +57,8 @@ class QueueStep(_message.Message):
         IDS_FIELD_NUMBER: _ClassVar[int]
         SIZES_FIELD_NUMBER: _ClassVar[int]
         MEMBERS_FIELD_NUMBER: _ClassVar[int]
+        REMOVALS_FIELD_NUMBER: _ClassVar[int]
+        CLAIMS_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         first: int
         size: int
@@ -58,7 +69,9 @@ class QueueStep(_message.Message):
         ids: _containers.RepeatedScalarFieldContainer[bytes]
         sizes: _containers.RepeatedScalarFieldContainer[int]
         members: _containers.RepeatedCompositeFieldContainer[QueueStep.Member]
-        def __init__(self, at_ms: _Optional[int] = ..., first: _Optional[int] = ..., size: _Optional[int] = ..., delays: _Optional[_Iterable[int]] = ..., ranks: _Optional[_Iterable[int]] = ..., lives: _Optional[_Iterable[int]] = ..., keys: _Optional[_Iterable[int]] = ..., ids: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., members: _Optional[_Iterable[_Union[QueueStep.Member, _Mapping]]] = ...) -> None: ...
+        removals: _containers.RepeatedScalarFieldContainer[bytes]
+        claims: _containers.RepeatedCompositeFieldContainer[QueueStep.Claim]
+        def __init__(self, at_ms: _Optional[int] = ..., first: _Optional[int] = ..., size: _Optional[int] = ..., delays: _Optional[_Iterable[int]] = ..., ranks: _Optional[_Iterable[int]] = ..., lives: _Optional[_Iterable[int]] = ..., keys: _Optional[_Iterable[int]] = ..., ids: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., members: _Optional[_Iterable[_Union[QueueStep.Member, _Mapping]]] = ..., removals: _Optional[_Iterable[bytes]] = ..., claims: _Optional[_Iterable[_Union[QueueStep.Claim, _Mapping]]] = ...) -> None: ...
     class Due(_message.Message):
         __slots__ = ("size",)
         SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -352,6 +365,64 @@ class QueueStep(_message.Message):
         kind: str
         refused: _containers.RepeatedScalarFieldContainer[int]
         def __init__(self, kind: _Optional[str] = ..., refused: _Optional[_Iterable[int]] = ...) -> None: ...
+    class Removed(_message.Message):
+        __slots__ = ("offsets",)
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+    class Deduplicated(_message.Message):
+        __slots__ = ("at_ms", "offset", "id", "holder", "until_ms", "is_late")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        ID_FIELD_NUMBER: _ClassVar[int]
+        HOLDER_FIELD_NUMBER: _ClassVar[int]
+        UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+        IS_LATE_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offset: int
+        id: bytes
+        holder: int
+        until_ms: int
+        is_late: bool
+        def __init__(self, at_ms: _Optional[int] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., holder: _Optional[int] = ..., until_ms: _Optional[int] = ..., is_late: bool = ...) -> None: ...
+    class Deferred(_message.Message):
+        __slots__ = ("at_ms", "id", "holder", "jobs", "placement")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        ID_FIELD_NUMBER: _ClassVar[int]
+        HOLDER_FIELD_NUMBER: _ClassVar[int]
+        JOBS_FIELD_NUMBER: _ClassVar[int]
+        PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        id: bytes
+        holder: int
+        jobs: _containers.RepeatedCompositeFieldContainer[QueueStep.Arrived]
+        placement: str
+        def __init__(self, at_ms: _Optional[int] = ..., id: _Optional[bytes] = ..., holder: _Optional[int] = ..., jobs: _Optional[_Iterable[_Union[QueueStep.Arrived, _Mapping]]] = ..., placement: _Optional[str] = ...) -> None: ...
+    class Admitted(_message.Message):
+        __slots__ = ("at_ms", "offsets", "delays")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        DELAYS_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        delays: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., delays: _Optional[_Iterable[int]] = ...) -> None: ...
+    class Replaced(_message.Message):
+        __slots__ = ("at_ms", "offset", "id", "holder")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        ID_FIELD_NUMBER: _ClassVar[int]
+        HOLDER_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offset: int
+        id: bytes
+        holder: int
+        def __init__(self, at_ms: _Optional[int] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., holder: _Optional[int] = ...) -> None: ...
+    class Freed(_message.Message):
+        __slots__ = ("ids",)
+        IDS_FIELD_NUMBER: _ClassVar[int]
+        ids: _containers.RepeatedScalarFieldContainer[bytes]
+        def __init__(self, ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
     ARRIVED_FIELD_NUMBER: _ClassVar[int]
     DUE_FIELD_NUMBER: _ClassVar[int]
     LEASED_FIELD_NUMBER: _ClassVar[int]
@@ -378,6 +449,12 @@ class QueueStep(_message.Message):
     ORPHANED_FIELD_NUMBER: _ClassVar[int]
     FORWARDING_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DEDUPLICATED_FIELD_NUMBER: _ClassVar[int]
+    DEFERRED_FIELD_NUMBER: _ClassVar[int]
+    ADMITTED_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_FIELD_NUMBER: _ClassVar[int]
+    FREED_FIELD_NUMBER: _ClassVar[int]
     AMENDED_FIELD_NUMBER: _ClassVar[int]
     NOTED_FIELD_NUMBER: _ClassVar[int]
     WOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -409,12 +486,18 @@ class QueueStep(_message.Message):
     orphaned: QueueStep.Orphaned
     forwarding: QueueStep.Forwarding
     forwarded: QueueStep.Forwarded
+    removed: QueueStep.Removed
+    deduplicated: QueueStep.Deduplicated
+    deferred: QueueStep.Deferred
+    admitted: QueueStep.Admitted
+    replaced: QueueStep.Replaced
+    freed: QueueStep.Freed
     amended: QueueStep.Amended
     noted: QueueStep.Noted
     woken: QueueStep.Woken
     announced: QueueStep.Announced
     measured: QueueStep.Measured
-    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ..., amended: _Optional[_Union[QueueStep.Amended, _Mapping]] = ..., noted: _Optional[_Union[QueueStep.Noted, _Mapping]] = ..., woken: _Optional[_Union[QueueStep.Woken, _Mapping]] = ..., announced: _Optional[_Union[QueueStep.Announced, _Mapping]] = ..., measured: _Optional[_Union[QueueStep.Measured, _Mapping]] = ...) -> None: ...
+    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ..., removed: _Optional[_Union[QueueStep.Removed, _Mapping]] = ..., deduplicated: _Optional[_Union[QueueStep.Deduplicated, _Mapping]] = ..., deferred: _Optional[_Union[QueueStep.Deferred, _Mapping]] = ..., admitted: _Optional[_Union[QueueStep.Admitted, _Mapping]] = ..., replaced: _Optional[_Union[QueueStep.Replaced, _Mapping]] = ..., freed: _Optional[_Union[QueueStep.Freed, _Mapping]] = ..., amended: _Optional[_Union[QueueStep.Amended, _Mapping]] = ..., noted: _Optional[_Union[QueueStep.Noted, _Mapping]] = ..., woken: _Optional[_Union[QueueStep.Woken, _Mapping]] = ..., announced: _Optional[_Union[QueueStep.Announced, _Mapping]] = ..., measured: _Optional[_Union[QueueStep.Measured, _Mapping]] = ...) -> None: ...
 
 class QueueCheckpointPart(_message.Message):
     __slots__ = ("last", "names", "pieces")

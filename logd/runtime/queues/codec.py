@@ -25,7 +25,7 @@ PART_BYTES: Final = 256 * KIB
 
 _STEP_NAMES: Final = snake_case_names(get_args(Step))
 #: The fields of steps that hold messages.
-_NESTED: Final = frozenset({"members", "jobs", "targets", "ticks", "reports"})
+_NESTED: Final = frozenset({"members", "claims", "jobs", "targets", "ticks", "reports"})
 
 
 @cache

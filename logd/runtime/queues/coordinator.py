@@ -26,10 +26,12 @@ from logd.runtime.queues.event_reader import EventReader
 from logd.runtime.queues.flows import Place
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.intake import Intake, Unchecked
+from logd.runtime.queues.job_terms import check_claims
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import (
     MOVED_AT_ONCE,
     Admit,
+    admit_terms,
     check_forwarded,
     check_schedules,
     forwarded_roles,
@@ -39,7 +41,7 @@ from logd.runtime.queues.roles import (
 )
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
-from logd.runtime.records.outcomes import Answer, ProduceOutcome
+from logd.runtime.records.outcomes import Answer, Duplicates, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import appended_then, not_open_yet
 
@@ -183,6 +185,8 @@ class QueueCoordinator:
         header = verify_produced_batch(records)
         options = options_of(records, config, header)
         options.is_forwarded = is_forwarded
+        if options.with_terms:
+            admit_terms(options, partition.topic, admit)
         if options.placements and self._image().level < CONTROLS_VERSION:
             options.placements = None
         check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
@@ -210,15 +214,15 @@ class QueueCoordinator:
             if driver is None or driver.machine is None or not driver.leads:
                 raise not_open_yet(partition.name)
             check_room(driver.machine.queue.state, config, options, incoming)
+        if options.deduplications and not is_forwarded and driver and driver.machine:
+            check_claims(driver.machine.queue.state.deduplication, options)
 
         def appended(outcome: ProduceOutcome | LogdError) -> None:
             incoming.pop(options, None)
-            if isinstance(outcome, LogdError) or not (options.ids and acks):
+            if isinstance(outcome, LogdError) or not (options.may_have_duplicates and acks):
                 reply(outcome)
             else:
-                task = self._spawn(
-                    self._add_duplicates(partition, outcome, options.size), "duplicates"
-                )
+                task = self._spawn(self._add_duplicates(partition, outcome, options), "duplicates")
                 task.add_done_callback(partial(_pass_on, reply))
 
         incoming[options] = None
@@ -249,17 +253,22 @@ class QueueCoordinator:
         return ()
 
     async def _add_duplicates(
-        self, partition: Partition, outcome: ProduceOutcome, size: int
+        self, partition: Partition, outcome: ProduceOutcome, options: Options
     ) -> ProduceOutcome | LogdError:
         try:
-            dispatcher = (await self.driver_of(partition)).dispatcher()
+            driver = await self.driver_of(partition)
+            dispatcher = driver.dispatcher()
             partition.check_epoch(outcome.leader_epoch)
             first = outcome.base_offset
-            distances = dispatcher.queue.state.duplicates.between(first, first + size)
-            await dispatcher.commit()
+            distances = dispatcher.queue.state.duplicates.between(first, first + options.size)
+            duplicates = Duplicates((at, at - distance) for at, distance in distances.items())
+            if duplicates and options.deduplications:
+                inspection = Inspection(driver, self._context.disk)
+                duplicates.ids = await inspection.ids_of(duplicates.values())
+            else:
+                await dispatcher.commit()
         except LogdError as error:
             return appended_then(error.message)
-        duplicates = {offset: offset - distance for offset, distance in distances.items()}
         return outcome._replace(deduplicated=duplicates)
 
 

@@ -195,7 +195,7 @@ class QueueDriver(Leadership[Dispatcher]):
         if dispatcher.queue.sessions.with_capacity:
             return dispatcher.take_turn_early
         for options in self.incoming:
-            if options.ids:
+            if options.may_have_duplicates:
                 return dispatcher.take_turn_early
         return None
 

@@ -149,7 +149,7 @@ class EventReader:
     def _judged(self, found: Found) -> Found:
         """Only the state knows which arrivals were duplicates."""
         event = found.event
-        if event.kind == "added" and self._state.duplicates.get(event.offset):
+        if event.kind == "added" and not event.reason and self._state.duplicates.get(event.offset):
             return found._replace(event=event._replace(kind="deduplicated", delay_ms=0))
         return found
 

@@ -143,14 +143,19 @@ def _labelled(
     view: LogView, found: list[Found], cursor: EventCursor
 ) -> tuple[list[Found], EventCursor]:
     """The first events with their labels, as many as fit into a page and into `SCAN_BYTES`."""
-    labels = _Labels(view, sorted({each.event.offset for each in found}))
+    holders = {each.event.holder for each in found if each.event.deduplication_id}
+    labels = _Labels(view, sorted({each.event.offset for each in found} | holders))
     page: list[Found] = []
     size = 0
     for event, behind, _ in found:
         if size > PAGE_BYTES or labels.is_spent_for(event.offset):
             return page, page[-1].cursor
         label = labels.of(event.offset)
-        page.append(Found(event, behind, label))
+        holder_id = labels.of(event.holder).id if event.deduplication_id else b""
+        page.append(
+            Found(event._replace(holder_id=holder_id) if holder_id else event, behind, label)
+        )
+        size += len(event.deduplication_id) + len(holder_id)
         size += _EVENT_BYTES + len(event.data) + len(label.id) + len(label.name)
     return page, cursor
 

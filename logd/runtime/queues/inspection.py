@@ -98,6 +98,25 @@ class Inspection:
     async def stranded_chains(self, limit: int) -> list[JobDescription]:
         return await self._completed(listing.stranded_chains(self._state, limit), records=True)
 
+    async def holder_of(self, dedup_id: bytes) -> list[JobDescription]:
+        """The job that holds a deduplication id. It may be gone."""
+        holding = self._state.deduplication.holding(dedup_id, self._dispatcher.clock.wall_ms())
+        jobs = [listing.describe(self._state, holding.offset)] if holding else []
+        return self._dated(await self._completed(jobs, records=True))
+
+    async def ids_of(self, offsets: Iterable[int]) -> dict[int, bytes]:
+        """The ids of those of the jobs that have one. The log tells that of a job that is gone."""
+        state, wanted = self._state, sorted(set(offsets))
+        ids = {offset: state.id_of[offset] for offset in wanted if offset in state.id_of}
+        gone = [JobDescription(at, JobState.GONE) for at in wanted if at not in state.alive]
+        while True:
+            page = await self._completed(gone, records=True)
+            for job in page:
+                if job.record and (job_id := dict(job.record.headers).get("logd-id")):
+                    ids[job.offset] = job_id
+            if not (gone := gone[len(page) :]):
+                return ids
+
     async def children(self, offset: int, start: int, limit: int) -> tuple[list[JobChild], int]:
         """A page of a job's children, and where the next begins; 0 after the last."""
         parent = self._state.flows.parents.get(offset)
@@ -164,7 +183,8 @@ class Inspection:
             trace.lines = deque(maxlen=history.LINES_MAX) if lines else None
             await self._search({offset: trace}, offset, to_the_end=not is_gone or traced, last=last)
             job.history = tuple(trace.lines) if trace.lines is not None else trace.history
-            if job.history and (distance := state.duplicates.get(offset)):
+            is_added = job.history and job.history[0].kind == "added"
+            if is_added and (distance := state.duplicates.get(offset)):
                 detail = f"offset {offset - distance} has its id"
                 job.history = (JobEvent(job.history[0].at_ms, "deduplicated", detail),)
         return self._dated([job])[0]

@@ -7,7 +7,7 @@ from hashlib import blake2b
 from operator import sub
 from typing import Final
 
-from logd_wire import BatchHeader, Buffer, iter_keys, iter_records, read_header
+from logd_wire import BatchHeader, Buffer, RecordView, iter_keys, iter_records, read_header
 from logd_wire.batch import CODEC_MASK
 from logd_wire.compression import decompress
 from logd_wire.errors import InvalidRecordError, LogdError
@@ -16,6 +16,7 @@ from logd_wire.limits import BATCH_HEADER_BYTES
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
 from logd.model.work import DELAY_MS_MAX, Placement
 from logd.queues.arrivals import Options, used
+from logd.runtime.queues.job_terms import TERM_HEADERS
 
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
@@ -32,16 +33,18 @@ CONTROL_HEADERS: Final = frozenset(f"logd-{name}" for name in _CONTROLS)
 #: A record with one of these headers may have a role, or need a level.
 _MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every", *_CONTROLS)
 _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
-_OPTION: Final = re.compile(rb"logd-(?:id|delay|ttl|priority|place|%s)" % "|".join(_MARKS).encode())
+_OPTION: Final = re.compile(
+    rb"logd-(?:id|dedup|keep-|delay|ttl|priority|place|%s)" % "|".join(_MARKS).encode()
+)
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
-_MARK: Final = re.compile(rb"logd-(?:%s)" % "|".join(_MARKS).encode())
+_MARK: Final = re.compile(rb"logd-(?:dedup|keep-|%s)" % "|".join(_MARKS).encode())
 _PLACEMENTS: Final[dict[bytes | None, str]] = {each.encode(): each.value for each in Placement}
 #: Name, value, and the rule that the value breaks.
 _BadHeader = tuple[str, bytes | None, str]
 
 
 def may_be_marked(batch: Buffer) -> bool:
-    """False only if no record has a role. The batch may be damaged, and is not decompressed."""
+    """False only if no record has a role or terms. The batch may be damaged, and stays packed."""
     try:
         return bool(read_header(batch).attributes & CODEC_MASK or _MARK.search(batch))
     except LogdError:
@@ -84,6 +87,7 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     if is_quorum:
         numbers["amqp-priority"] = (ahead, QUORUM_PRIORITY_MAX)
     bad: dict[int, _BadHeader] = {}
+    with_terms: dict[int, RecordView] = {}
     placements: dict[int, str] = {}
     for index, record in enumerate(iter_records(batch)):
         for name, value in record.headers:
@@ -99,14 +103,17 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
                     bad.setdefault(index, (name, value, f"1 to {ID_BYTES_MAX} bytes"))
             elif name == "logd-place" and value in _PLACEMENTS:
                 placements[index] = _PLACEMENTS[value]
+            elif name in TERM_HEADERS:
+                with_terms[index] = record
             else:
                 is_marked |= name in _MARK_HEADERS
     _refuse_any(bad)
-    if any(ahead):
-        ranks = list(map(sub, ranks, ahead))
+    ranks = list(map(sub, ranks, ahead)) if any(ahead) else ranks
     has_ttl = max(ttls, default=-1) >= 0
     columns = used(delays), used(ranks), ttls if has_ttl else (), used(ids)
-    return Options(size, *columns, is_marked=is_marked, placements=placements)
+    return Options(
+        size, *columns, is_marked=is_marked, with_terms=with_terms, placements=placements
+    )
 
 
 def _refuse_any(bad: dict[int, _BadHeader]) -> None:

@@ -15,13 +15,16 @@ from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import FLOW_HEADERS, Place
+from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
 from logd.runtime.queues.revised import NOTE_HEADER
 from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of, with_first_tick
 from logd.runtime.records.large_level import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
-ROLE_HEADERS: Final = FLOW_HEADERS | SCHEDULE_HEADERS | {NOTE_HEADER, "logd-place", "logd-kind"}
+ROLE_HEADERS: Final = (
+    FLOW_HEADERS | SCHEDULE_HEADERS | TERM_HEADERS | {NOTE_HEADER, "logd-place", "logd-kind"}
+)
 _KINDS: Final = ("job", "schedule", "child", "report", "amendment")
 #: The search for the tick of a cron line that rarely fires takes a millisecond.
 SCHEDULES_AT_ONCE: Final = 2
@@ -34,6 +37,8 @@ class Demand(NamedTuple):
 
     partition: int = 0
     record_bytes: int = 0
+    #: Whether the end of a job removes other jobs of the queue.
+    removes: bool = False
 
 
 #: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues,
@@ -56,6 +61,15 @@ def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]
     if (level := level_of(batch)) > FLOWS_VERSION or roles:
         admit(demands, level)
     return roles
+
+
+def admit_terms(options: Options, queue: str, admit: Admit | None) -> None:
+    """Read and check a batch's deduplications and removals. Raises LogdError."""
+    trimmed = read_terms(options, queue)
+    if admit is not None:
+        admit(dict.fromkeys(trimmed, Demand(removes=True)), CONTROLS_VERSION)
+    elif not options.is_forwarded:
+        raise InvalidRecordError("only producers may set the headers of deduplication and removal")
 
 
 def level_of(batch: Buffer) -> int:
@@ -117,6 +131,9 @@ def forwarded_roles(batch: Buffer, place: Place) -> dict[int, Role]:
 def stored_options(batch: Buffer, config: QueueConfig, place: Place) -> Options:
     """For a batch in the log. An older node has stored any headers, as those of plain jobs."""
     options = options_of(batch, config)
+    if options.with_terms and place.image.level >= CONTROLS_VERSION:
+        with contextlib.suppress(InvalidRecordError):
+            read_terms(options, place.topic)
     if place.image.level < CONTROLS_VERSION:
         options.placements = None
     if options.is_marked and place.image.level >= FLOWS_VERSION:

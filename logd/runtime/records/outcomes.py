@@ -9,6 +9,13 @@ from typing import NamedTuple
 from logd_wire.errors import LogdError
 
 
+class Duplicates(dict[int, int]):
+    """The offsets of the records that a queue has dropped, each with that of the earlier job."""
+
+    #: For a batch with deduplication ids: the ids of those jobs that have one, by their offsets.
+    ids: Mapping[int, bytes] | None = None
+
+
 class ProduceOutcome(NamedTuple):
     """What was true of a batch when it was acknowledged."""
 
@@ -21,8 +28,7 @@ class ProduceOutcome(NamedTuple):
     duplicate: bool
     #: The timestamp that the records got in place of the producer's; -1: they kept theirs.
     log_append_time_ms: int = -1
-    #: In a queue: the offsets of records whose id is taken, and of the jobs that have the ids.
-    deduplicated: Mapping[int, int] | None = None
+    deduplicated: Duplicates | None = None
 
 
 #: The reply to a batch.

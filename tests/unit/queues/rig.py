@@ -25,6 +25,8 @@ def essence(state):
     control = ("cancelled", "priorities", "throttled_until_ms")
     return {name: getattr(state, name) for name in (*plain, "starts", "totals", *control)} | {
         "alive": list(state.alive),
+        "removals": state.removals,
+        "deduplication": {k: v for k, v in vars(state.deduplication).items() if k[0] != "_"},
         "schedules": (state.schedules.by_offset, state.schedules.names, state.schedules.next_ms),
         "flows": vars(state.flows) | {"held": list(state.flows.held)},
         "forwards": (state.forwards.owed, state.forwards.moves),
