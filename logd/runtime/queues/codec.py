@@ -24,7 +24,7 @@ from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, Con
 PART_BYTES: Final = 256 * KIB
 
 _STEP_NAMES: Final = snake_case_names(get_args(Step))
-#: The fields of steps that hold messages.
+#: The fields of steps that hold messages, if they are tuples.
 _NESTED: Final = frozenset({"members", "claims", "jobs", "targets", "ticks", "reports"})
 
 
@@ -41,7 +41,8 @@ def _fields(value: Any) -> dict[str, Any]:
     """Those that are not empty. protobuf fills a message from a dict without running Python."""
     fields = dict(itertools.compress(zip(value._fields, value, strict=True), value))
     if not _NESTED.isdisjoint(fields):
-        fields |= {name: list(map(_fields, fields[name])) for name in fields if name in _NESTED}
+        nested = [name for name in fields if name in _NESTED and isinstance(fields[name], tuple)]
+        fields |= {name: list(map(_fields, fields[name])) for name in nested}
     return fields
 
 
