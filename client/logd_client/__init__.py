@@ -134,6 +134,7 @@ if TYPE_CHECKING:
     from logd_client.jobs import (
         Backoff,
         Breaker,
+        Deduplication,
         Fail,
         InvalidJobError,
         Job,
@@ -183,8 +184,8 @@ else:
         "event_stream": "EventStream",
         "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MessageRoute",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
-        "jobs": "Backoff Breaker Fail InvalidJobError Job JobFailedError Message ProcessError"
-        " Retry TimeLimitError exponential fixed",
+        "jobs": "Backoff Breaker Deduplication Fail InvalidJobError Job JobFailedError Message"
+        " ProcessError Retry TimeLimitError exponential fixed",
         "on_error": "",
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
@@ -239,6 +240,7 @@ __all__ = [
     "CoordinatorLoadingError",
     "CorruptBatchError",
     "DataLossError",
+    "Deduplication",
     "Delivery",
     "Denial",
     "DenialReport",

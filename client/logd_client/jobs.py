@@ -17,6 +17,7 @@ from logd_wire.words import printable
 from logd_client import _fork
 from logd_client._core import job_format
 from logd_client._core.job_breaker import Breaker
+from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_policy import (
     Backoff,
     Duration,
@@ -38,6 +39,7 @@ from logd_client.serializers import json_deserializer
 __all__ = [
     "Backoff",
     "Breaker",
+    "Deduplication",
     "Fail",
     "InvalidJobError",
     "Job",

@@ -11,6 +11,7 @@ from logd_wire.errors import ConfigError
 
 from logd_client._config import choice
 from logd_client._core.job_conditions import Where
+from logd_client._core.job_deduplication import deduplication_id_of
 from logd_client._core.job_policy import Duration
 from logd_client._engine.admin import AdminEngine
 from logd_client._engine.queue_admin import QueueCalls
@@ -213,6 +214,19 @@ class QueueAdmin:
         raw = text_of("the name of a schedule", name)
         calls = self._calls()
         return self._life.run(calls.unschedule(raw), "unschedule")
+
+    def deduplication_holder(self, deduplication_id: str, /) -> StoredJob | None:
+        """The job that holds this deduplication id, if any. Within a ttl it may be `gone`."""
+        raw = deduplication_id_of(deduplication_id)
+        calls = self._calls()
+        job = self._life.run(calls.holder(raw), "deduplication_holder")
+        return None if job is None else self._stored(job)
+
+    def release_deduplication(self, deduplication_id: str, /) -> bool:
+        """Let the next job with this deduplication id be added; False if no job holds it."""
+        raw = deduplication_id_of(deduplication_id)
+        calls = self._calls()
+        return self._life.run(calls.release(raw), "release_deduplication")
 
     def pause(self) -> None:
         """Hand out no more jobs. Workers finish those they hold, and jobs can still be added."""

@@ -39,6 +39,8 @@ class Ack(NamedTuple):
     deduplicated: dict[int, int] | None = None
     #: Whether the append time has replaced the timestamps of the records.
     is_append_time: bool = False
+    #: The ids of the jobs to which `deduplicated` points, by offset.
+    deduplicated_ids: dict[int, bytes] | None = None
 
 
 class ProducerBatch:
@@ -64,6 +66,7 @@ class ProducerBatch:
         "created_ms",
         "deadline_ms",
         "deduplicated",
+        "deduplicated_ids",
         "done",
         "durable",
         "encoded",
@@ -120,6 +123,7 @@ class ProducerBatch:
         self.replicas = 0
         #: In a queue: offset of a record whose id was taken -> offset of the job that has it.
         self.deduplicated: dict[int, int] | None = None
+        self.deduplicated_ids: dict[int, bytes] | None = None
         self.callbacks: list[DoneCallback] = []
         #: Whatever a facade keeps to wait with; one for all its waiting threads.
         self.waiter: object = None
@@ -174,8 +178,9 @@ class ProducerBatch:
 
     def accept(self, ack: Ack) -> None:
         """Note where the leader has it."""
-        self.base_offset, time_ms, self.durable, self.replicas, self.deduplicated, is_stamped = ack
-        if is_stamped:
+        self.base_offset, time_ms, self.durable, self.replicas, self.deduplicated, _, _ = ack
+        self.deduplicated_ids = ack.deduplicated_ids
+        if ack.is_append_time:
             self.append_time_ms = time_ms
 
     def add_done_callback(self, callback: DoneCallback, lock: Lock) -> None:

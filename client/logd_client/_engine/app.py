@@ -110,6 +110,8 @@ class AppEngine:
         self._topic_ids: dict[str, bytes] = {}
         #: The ids of the topics whose cluster is known to take schedules and flows.
         self._prepared: set[bytes] = set()
+        #: The same for deduplication, which an old node would ignore.
+        self._deduplicating: set[bytes] = set()
         self._results: dict[tuple[bytes, int], JobResults] = {}
         self._workers: dict[Worker, asyncio.Task[None]] = {}
         self._closed = False
@@ -123,6 +125,7 @@ class AppEngine:
                 del self._declared[name]
                 self._prepared.discard(self._topic_ids.pop(name, b""))
         ids = set(self._topic_ids.values())
+        self._deduplicating &= ids
         self._results = {at: it for at, it in self._results.items() if at[0] in ids or it.is_in_use}
 
     async def declare(self, queue: Declaration) -> bytes:
@@ -163,6 +166,8 @@ class AppEngine:
         topic = self.producer.accumulator.topics.get(queue.name)
         if topic is None or job[0].children or not self.is_in_force(queue):
             return None
+        if job[0].deduplication_id and not self._deduplicates(queue):
+            return None
         (envelope, value), stamp = job, self.clock.wall_ms()
         target = queue_for(topic, envelope.key, _partition_of(envelope, topic))
         batch = loan.send(topic, target, (stamp, envelope.key, value, envelope.headers))
@@ -176,11 +181,23 @@ class AppEngine:
             return None
         if not (accumulator.has_room() and self.is_in_force(queue)):
             return None
+        if job[0].deduplication_id and not self._deduplicates(queue):
+            return None
         try:
             return _append(topic, job, self.clock.wall_ms())
         except RecordTooLargeError:
             # The queue's limit may have risen.
             return None
+
+    def _deduplicates(self, queue: Declaration) -> bool:
+        return self._topic_ids.get(queue.name) in self._deduplicating
+
+    async def _prepare_deduplication(self, queue: Declaration, job: Outgoing) -> None:
+        if (topic_id := await self.declare(queue)) not in self._deduplicating:
+            count = len(await self.producer.partitions_for(queue.name))
+            partition = partition_for_key(job[0].chooser() or b"", count)
+            await self.calls(queue.name).prepare(partition, controls=True)
+            self._deduplicating.add(topic_id)
 
     async def add(self, queue: Declaration, job: Outgoing) -> JobReceipt:
         """Add one job, and wait for its outcome."""
@@ -201,6 +218,8 @@ class AppEngine:
 
     async def _append(self, queue: Declaration, jobs: Sequence[Outgoing], bulk: Bulk) -> None:
         await self._declare_anew_if_deleted(queue)
+        if first := next((job for job in jobs if job[0].deduplication_id), None):
+            await self._prepare_deduplication(queue, first)
         topic = await self.producer.topic(queue.name)
         add, stamp, receipts = topic.add, self.clock.wall_ms(), bulk.receipts
         for job in jobs:
@@ -209,7 +228,8 @@ class AppEngine:
                 bulk.flows.append(flow := Flow(job, self.rng))
                 receipts.append(await self._append_flow(queue, flow, bulk))
                 continue
-            partition = None if envelope.id is None else _partition_of(envelope, topic)
+            is_placed = envelope.id or envelope.deduplication_id
+            partition = _partition_of(envelope, topic) if is_placed else None
             receipt = add(value, JobReceipt, int, envelope.key, envelope.headers, partition, stamp)
             if receipt is None:
                 await self.producer.wait_room()
@@ -284,6 +304,8 @@ class AppEngine:
         builder.append(stamp, envelope.key, value, envelope.headers)
         async with self._in_time(queue, bulk := Bulk()):
             await self._declare_anew_if_deleted(queue)
+            if envelope.deduplication_id:
+                await self._prepare_deduplication(queue, job)
             count = len(await self.producer.partitions_for(queue.name))
             holders = await calls.partitions_with_schedule(name) if count > 1 else []
             partition = holders[0] if holders else partition_for_key(name, count)
@@ -408,10 +430,10 @@ class AppEngine:
 
 
 def _partition_of(envelope: Envelope, topic: TopicQueues) -> int | None:
-    """A job without a key goes where its id is known."""
-    if envelope.id is None or envelope.key is not None:
+    """A job without a key goes where its deduplication id, or else its id, is known."""
+    if envelope.key is not None or (envelope.id is None and envelope.deduplication_id is None):
         return None
-    return partition_for_key(envelope.id.encode(), topic.partitions)
+    return partition_for_key(envelope.chooser() or b"", topic.partitions)
 
 
 def _append(topic: TopicQueues, job: Outgoing, stamp: int) -> JobReceipt:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from logd_wire import Headers
 
+from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_types import ANY, Codec
 from logd_client._engine.queue_setup import Declaration
 
@@ -25,6 +26,23 @@ class Envelope(NamedTuple):
     children: tuple[tuple[Envelope, bytes], ...] = ()
     #: The SQL transaction in which it goes to the outbox.
     tx: object = None
+    #: The option, until the job's data are known. `deduplicated` turns it into headers.
+    deduplication: Deduplication | None = None
+    deduplication_id: bytes | None = None
+
+    def deduplicated(self, task: str, value: bytes) -> Envelope:
+        """The envelope of a job with these data. Raises ConfigError."""
+        if self.deduplication is None:
+            return self
+        dedup_id = self.deduplication.id_for(task, value)
+        headers = (*self.headers, *self.deduplication.headers(dedup_id))
+        return self._replace(headers=headers, deduplication=None, deduplication_id=dedup_id)
+
+    def chooser(self) -> bytes | None:
+        """What chooses the partition: the key, else the deduplication id, else the id."""
+        if self.key is not None:
+            return self.key
+        return self.deduplication_id or (None if self.id is None else self.id.encode())
 
 
 Outgoing = tuple[Envelope, bytes]

@@ -127,7 +127,7 @@ class Flow:
 
 
 def _partition_of(member: _Member, counts: Mapping[str, int]) -> int:
-    key = member.envelope.key
+    key = member.envelope.chooser()
     chooser = member.id.encode() if key is None else key
     return partition_for_key(chooser, counts[member.envelope.queue])
 

@@ -32,6 +32,11 @@ class JobReceipt(Receipt):
         own = self.record_offset()
         return (self.batch.deduplicated or {}).get(own, own)
 
+    def holder_id(self) -> str | None:
+        """The id of the job that has deduplicated this one, if that job has an id."""
+        found = (self.batch.deduplicated_ids or {}).get(self.job_offset())
+        return found.decode(errors="replace") if found else None
+
 
 class FlowReceipt(JobReceipt):
     """The place of a flow's root."""

@@ -86,6 +86,9 @@ class JobSender:
             chosen = {partition: [number]}
         else:
             chosen = _by_partition(jobs, len(topic.partitions))
+        if any(jobs[row][0].deduplication_id for rows in chosen.values() for row in rows):
+            calls = QueueCalls(self._cluster, self._clock, self._rng, topic.name)
+            await calls.prepare(next(iter(chosen)), controls=True)
         plan = []
         for partition, rows in chosen.items():
             place = (topic.topic_id.hex(), partition)
@@ -242,8 +245,7 @@ def _by_partition(jobs: Mapping[int, Outgoing], partitions: int) -> dict[int, li
     sizes: dict[int, int] = {}
     for number, job in jobs.items():
         envelope = job[0]
-        chooser = (envelope.id or "").encode() if envelope.key is None else envelope.key
-        partition = partition_for_key(chooser, partitions)
+        partition = partition_for_key(envelope.chooser() or b"", partitions)
         sizes[partition] = sizes.get(partition, 0) + _size(job)
         is_full = partition in chosen and sizes[partition] > _BATCH_BYTES
         if is_full or envelope.children or _queue_of(job) != queue:

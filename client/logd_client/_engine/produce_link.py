@@ -326,6 +326,7 @@ def ack_of(result: log_pb2.ProduceResult) -> Ack:
         result.replicas,
         dict(taken) if taken else None,
         result.is_append_time,
+        dict(result.deduplicated_ids) if taken else None,
     )
 
 

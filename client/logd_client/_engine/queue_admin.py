@@ -194,6 +194,15 @@ class QueueCalls:
         count, resent = await self._change(partition, "unschedule", name=name)
         return bool(count) or resent
 
+    async def holder(self, dedup_id: bytes) -> JobInfo | None:
+        """A key may have chosen the partition, so all are asked."""
+        pages = await self.everywhere(lambda part: self.jobs(part, state="holder", id=dedup_id))
+        return next((job for jobs, _ in pages for job in jobs), None)
+
+    async def release(self, dedup_id: bytes) -> bool:
+        changes = await self.everywhere(lambda part: self._change(part, "release", name=dedup_id))
+        return any(count for count, _ in changes)
+
     async def prepare(self, partition: int, *, controls: bool = False) -> None:
         """Make sure that the cluster knows schedules and flows, or the headers of level 15."""
         await self._change(partition, "prepare_controls" if controls else "prepare")

@@ -12,6 +12,7 @@ from typing import Any, Final
 from logd_wire import WireRecord
 from logd_wire.errors import ConfigError
 
+from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_format import DURATION_MS_MAX, FIELDS, NAME, NOT_JSON, TIME_LIMIT
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
 from logd_client._core.job_signature import Signature
@@ -40,6 +41,8 @@ class Handler:
         self.name = name
         self.function = function
         self.policy = policy
+        #: For the jobs that are sent through the task.
+        self.deduplication: Deduplication | None = None
         self.signature = Signature(name, function, Job)
         self.is_coroutine = inspect.iscoroutinefunction(function)
         #: 0: none.

@@ -14,6 +14,7 @@ from logd_wire.errors import ConfigError
 from logd_client._config import choice, integer
 from logd_client._core import job_format
 from logd_client._core.job_breaker import Breaker
+from logd_client._core.job_deduplication import Deduplication, deduplication_of
 from logd_client._core.job_policy import Backoff, Duration, duration_ms, positive_ms
 from logd_client._core.job_types import ANY, Codec
 from logd_client._engine.envelope import Envelope
@@ -59,6 +60,8 @@ class RunOptions(TypedDict, total=False):
     backoff: Backoff | None
     #: A run that takes longer is stopped, and uses an attempt.
     time_limit: Duration | None
+    #: The job is dropped while another holds this id. With True, the id stands for the arguments.
+    deduplication: Deduplication | str | bool | None
 
 
 class TaskOptions(RunOptions, total=False):
@@ -204,6 +207,7 @@ def envelope_of(
         raise ConfigError(f"key is {key!r}", hint="str or bytes")
     if (on_failure := chosen.pop("on_failure", None)) is not None:
         choice("on_failure", on_failure, get_args(OnFailure))
+    deduplication = deduplication_of(chosen.pop("deduplication", None))
     if isinstance(due := chosen.get("delay"), datetime):
         chosen["delay"] = delay_ms_of(due, wall_ms) / 1000
     headers = [(job_format.NAME, text_of("the name of a task", name))]
@@ -220,4 +224,5 @@ def envelope_of(
         on_failure,
         (),
         tx,
+        deduplication,
     )

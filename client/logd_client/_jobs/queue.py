@@ -14,6 +14,7 @@ from logd_wire.words import printable
 
 from logd_client import _fork
 from logd_client._config import integer, number, switch
+from logd_client._core.job_deduplication import deduplication_of
 from logd_client._core.job_format import FIELDS, NOT_JSON, check_keys, to_json
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
 from logd_client._engine.app import AppEngine, Bulk
@@ -118,9 +119,10 @@ class BaseQueue:
         """What `add` would add, for `add_many` or `after`."""
         envelope = envelope_of(self._declaration, name, options, self._wall_ms)
         try:
-            return NewJob(envelope, to_json({} if data is None else data))
+            value = to_json({} if data is None else data)
         except NOT_JSON as problem:
             raise _unfit(name, data, problem) from None
+        return NewJob(envelope.deduplicated(name, value), value)
 
     @property
     def _life(self) -> Lifecycle[AppEngine]:
@@ -144,6 +146,7 @@ class BaseQueue:
                 hint='give one of them another name: @queue.task(name="…")',
             )
         handler = Handler(name, function, policy)
+        handler.deduplication = deduplication_of(chosen.get("deduplication"))
         self._supervise(handler, chosen.get("time_limit"), chosen.get("process", False))
         if timing:
             self._schedule_in_code(handler, handler.name, None, timing)
@@ -237,6 +240,8 @@ class BaseTask(Generic[Q, P]):
         self._handler = handler
         self._options = options
         result = handler.signature.result
+        if handler.deduplication is not None and options.get("deduplication") is None:
+            options = {**options, "deduplication": handler.deduplication}
         envelope = envelope_of(queue._declaration, self.name, options, queue._wall_ms, result)
         self._envelope = envelope._replace(children=children) if children else envelope
         self._is_dated = isinstance(options.get("delay"), datetime)
@@ -282,9 +287,11 @@ class BaseTask(Generic[Q, P]):
                 if signature.may_take_models and (fields := signature.set_fields(data)):
                     headers = (*envelope.headers, (FIELDS, to_json(fields)))
                     envelope = envelope._replace(headers=headers)
-            return envelope, value
         except NOT_JSON as problem:
             raise _unfit(self.name, data, problem) from None
+        return envelope.deduplicated(
+            self.name, value
+        ) if envelope.deduplication else envelope, value
 
     def __repr__(self) -> str:
         return f"<Task {printable(self.name)} of {self.queue.name}>"
@@ -308,11 +315,13 @@ class BaseAdded:
     @property
     def id(self) -> str:
         """The id that the job was given, or `PARTITION-OFFSET`. A flow's root always has one."""
+        if self._envelope.deduplication_id and self.deduplicated:
+            return self._receipt.holder_id() or f"{self.partition}-{self.offset}"
         return self._envelope.id or self._receipt.given_id() or f"{self.partition}-{self.offset}"
 
     @property
     def deduplicated(self) -> bool:
-        """Whether the id was taken. Nothing was added then, and this is the earlier job."""
+        """Whether the id or the deduplication id was taken, so that this is the earlier job."""
         return self.offset != self._receipt.record_offset()
 
     @property
@@ -361,6 +370,11 @@ def _jobs(children: tuple[NewJob, ...]) -> tuple[NewJob, ...]:
             )
         if child.envelope.tx is not None:
             raise ConfigError("a child has the option tx", hint="give it to the flow's root alone")
+        if child.envelope.deduplication_id:
+            raise ConfigError(
+                "a child has the option deduplication",
+                hint="give it to the flow's root alone; deduplication=False overrides a task's",
+            )
     return children
 
 

@@ -42,6 +42,11 @@ class BaseStaged(BaseAdded):
         self._app, self._envelope = app, envelope
 
     @property
+    def id(self) -> str:
+        """The id that the job has if a relay adds it."""
+        return self._envelope.id or ""
+
+    @property
     def partition(self) -> NoReturn:
         raise _no_place()
 

@@ -21,6 +21,7 @@ from logd_wire.names import check_topic_name
 
 from logd_client._config import integer
 from logd_client._core import job_format
+from logd_client._core.job_deduplication import DEDUPLICATION
 from logd_client._core.job_types import ANY, NEVER, Codecs
 from logd_client._engine.envelope import Envelope, Outgoing
 from logd_client._engine.queue_setup import Declaration
@@ -237,4 +238,5 @@ def _envelope_from(headers: Headers, key: bytes | None, plain: dict[str, Any]) -
         declaration=queue,
         on_failure=plain.get("on_failure"),
         children=children,
+        deduplication_id=dict(headers).get(DEDUPLICATION),
     )

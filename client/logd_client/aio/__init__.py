@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from logd_client.jobs import (
         Backoff,
         Breaker,
+        Deduplication,
         Fail,
         InvalidJobError,
         Job,
@@ -58,6 +59,7 @@ __all__ = [
     "Batch",
     "Breaker",
     "Consumer",
+    "Deduplication",
     "EventStream",
     "Fail",
     "InvalidJobError",

@@ -1,0 +1,146 @@
+"""Deduplication from Python's jobs to the queue's log, on several partitions and through crashes."""
+
+import asyncio
+
+import pytest
+from logd_client import ConfigError, Deduplication, JobFailedError, LogdError
+
+from tests.integration.jobs.scenes import in_memory, leader_of, now
+
+
+@pytest.mark.parametrize("partitions", [1, 4])
+@in_memory
+async def test_a_job_holds_its_id_until_it_ends(cluster, partitions):
+    app, runs = cluster.app(), []
+    queue = app.queue("q", partitions=partitions)
+
+    @queue.task(deduplication=Deduplication(by="user"))
+    async def sync(user: int, why: str = ""):
+        runs.append((user, why))
+        return why
+
+    first = await sync.options(id="first").send(1, "a")
+    second = await sync.options(id="second").send(1, "b")
+    others = await sync.send_many([{"user": n % 3, "why": "c"} for n in range(9)])
+    assert (second.deduplicated, second.id) == (True, "first")
+    assert [each.deduplicated for each in others] == [False, True, False] + [True] * 6
+    assert [each.id for each in others[3:6]] == [others[0].id, "first", others[2].id]
+    assert not (await sync.options(deduplication=False).send(1, "d")).deduplicated
+    async with cluster.worker(app):
+        assert [await each.result() for each in (first, second)] == ["a", "a"]
+        assert await (await sync.send(1, "e")).result() == "e"
+        await asyncio.sleep(1)
+    assert sorted(runs) == [(0, "c"), (1, "a"), (1, "d"), (1, "e"), (2, "c")]
+
+
+@in_memory(nodes=3)
+async def test_a_ttl_outlasts_the_job_and_its_leader(cluster):
+    app = cluster.app()
+    queue = app.queue("q", keep_done=0)
+    task = queue.task(name="t", deduplication=Deduplication("once", ttl=60))(lambda: None)
+    async with cluster.worker(app):
+        began = now()
+        await (await task.options(id="first").send()).result()
+    await cluster.crash(await leader_of(cluster))
+    again = await task.send()
+    assert (again.deduplicated, again.id) == (True, "first")
+    holder = await queue.deduplication_holder("once")
+    assert (holder.id, holder.state) == ("first", "gone")
+    await asyncio.sleep(began + 61 - now())
+    assert await queue.deduplication_holder("once") is None
+    assert not (await task.send()).deduplicated
+    assert [await queue.release_deduplication("once") for _ in range(2)] == [True, False]
+    assert not (await task.send()).deduplicated
+
+
+@in_memory
+async def test_a_debounced_task_runs_once_with_the_last_data(cluster):
+    app, runs = cluster.app(), []
+    queue = app.queue("q")
+
+    @queue.task(deduplication=Deduplication("d", replace=True))
+    async def index(n: int):
+        runs.append((n, now()))
+
+    async with cluster.worker(app):
+        sent = []
+        for n in range(5):
+            await asyncio.sleep(3)
+            sent.append(await index.options(delay=5).send(n))
+        last = now()
+        with pytest.raises(JobFailedError):
+            await sent[0].result()
+        await sent[-1].result()
+    assert runs == [(4, pytest.approx(last + 5, abs=0.1))]
+
+
+@in_memory(nodes=3)
+async def test_the_last_job_sent_during_a_run_follows_it_after_a_failover(cluster):
+    app, runs, started, may_end = cluster.app(), [], asyncio.Event(), asyncio.Event()
+    queue = app.queue("q")
+
+    @queue.task(deduplication=Deduplication("d", keep_last=True))
+    async def deploy(n: int):
+        runs.append(n)
+        started.set()
+        await may_end.wait()
+
+    async with cluster.worker(app, concurrency=5):
+        first = await deploy.send(0)
+        await started.wait()
+        assert [(await deploy.options(id=f"j{n}").send(n)).id for n in (1, 2)] == [first.id] * 2
+        await cluster.crash(await leader_of(cluster))
+        await asyncio.sleep(10)
+        assert runs == [0]
+        may_end.set()
+        await first.result()
+        await asyncio.sleep(1)
+    assert runs == [0, 2]
+    job = await queue.get("j2", history=True)
+    assert [event.kind for event in job.history] == ["deduplicated", "added", "leased", "done"]
+
+
+@in_memory
+async def test_a_flow_is_deduplicated_as_a_whole(cluster):
+    queue = cluster.app().queue("q", partitions=3)
+    child = queue.job("child")
+    flows = [queue.job("root", deduplication="f").after(child) for _ in range(2)]
+    first, second = await queue.add_many(flows)
+    assert (second.deduplicated, second.id) == (True, first.id)
+    await asyncio.sleep(1)
+    counts = await queue.counts()
+    assert (counts.held, counts.waiting) == (1, 1)
+    with pytest.raises(ConfigError, match="a child has the option deduplication"):
+        queue.job("root").after(queue.job("child", deduplication=True))
+    last = queue.job("root", deduplication=Deduplication(keep_last=True)).after(child)
+    with pytest.raises(LogdError, match="keep-last"):
+        await queue.add_many([last])
+
+
+@in_memory
+async def test_equal_arguments_have_one_id_in_any_order(cluster):
+    queue = cluster.app().queue("q")
+    data = [("a", {"x": 1, "y": 2}), ("a", {"y": 2, "x": 1}), ("a", {"x": 2}), ("b", {"x": 2})]
+    added = [await queue.add(name, each, deduplication=True) for name, each in data]
+    assert [each.deduplicated for each in added] == [False, True, False, False]
+    with pytest.raises(ConfigError, match="lacks that argument"):
+        queue.job("a", {"x": 1}, deduplication=Deduplication(by="z"))
+
+
+@pytest.mark.parametrize(
+    "terms",
+    [
+        {"id": ""},
+        {"id": "x" * 1025},
+        {"id": "a", "by": "b"},
+        {"by": 1},
+        {"ttl": 0},
+        {"extend": True},
+        {"replace": True, "reschedule": True},
+        {"keep_last": True, "ttl": 1},
+    ],
+    ids=lambda terms: str(terms)[:40],
+)
+def test_terms_that_mean_nothing_are_refused(terms):
+    with pytest.raises(ConfigError):
+        Deduplication(**terms)
