@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from logd.model.amqp_properties import decode_properties
-from logd.model.amqp_values import MalformedError, Typed, decode_table, plain, to_bytes, to_text
+from logd.model.amqp_values import MalformedError, Typed, decode_table, plain, to_bytes
 from logd.model.messages import BCC, EXCHANGE, PROPERTIES
 from logd.reports.times import format_time
 
@@ -55,17 +55,21 @@ def message_of(headers: Headers) -> Message | None:
     if "timestamp" in properties:
         properties["timestamp"] = _time(properties["timestamp"])
     others = [each for each in headers if each[0] not in _NOTES]
-    return Message(to_text(stored.get(EXCHANGE) or b""), properties, _readable(table), others)
+    exchange = _readable(stored.get(EXCHANGE) or b"")
+    return Message(exchange, _readable(properties), _readable(table), others)
 
 
 def _readable(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _readable(each) for name, each in value.items()}
+        return {_readable(name): _readable(each) for name, each in value.items()}
     if isinstance(value, list):
         return [_readable(each) for each in value]
     if isinstance(value, Typed) and value.tag == "T":
         return _time(plain(value))
     value = plain(value)
+    if isinstance(value, str):
+        # AMQP's strings need not be UTF-8.
+        return to_bytes(value).decode(errors="backslashreplace")
     # JSON has no NaN and no infinity.
     return repr(value) if isinstance(value, float) and value - value != 0 else value
 
@@ -76,7 +80,7 @@ def _time(seconds: int) -> str | int:
 
 def as_bytes(value: object) -> bytes:
     """The value of a property or a header: text as it is, and anything else as JSON."""
-    return to_bytes(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+    return (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)).encode()
 
 
 def readable_headers(headers: Headers) -> Headers:
@@ -85,10 +89,7 @@ def readable_headers(headers: Headers) -> Headers:
         return headers
     exchange = {"exchange": message.exchange} if message.exchange else {}
     parts = [*exchange.items(), *message.properties.items(), *message.headers.items()]
-    unfolded = [
-        (to_bytes(name).decode(errors="backslashreplace"), as_bytes(value)) for name, value in parts
-    ]
-    return [*unfolded, *message.others]
+    return [*((name, as_bytes(value)) for name, value in parts), *message.others]
 
 
 def task_of(job: JobInfo) -> str:

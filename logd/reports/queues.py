@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import asdict
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from logd.reports import exact_json
+from logd.reports.messages import message_of, task_of
 from logd.reports.records import envelope
 
 if TYPE_CHECKING:
@@ -20,6 +22,20 @@ COUNTED_LAST: Final = ("held", "schedules")
 PARTITION_KEYS: Final = ("partition", "leader", "replicas", "isr")
 #: Data that is nested deeper is shown as text only: printing it would exhaust the stack.
 _DEPTH_MAX: Final = 100
+_POSITION: Final = re.compile(r"[0-9]{1,9}-[0-9]{1,18}")
+
+
+def is_position(text: str) -> bool:
+    """Whether it is spelled like `PARTITION-OFFSET`, as the id of an order's line may be."""
+    return bool(_POSITION.fullmatch(text))
+
+
+def fingerprint(job: JobInfo) -> str:
+    """What a question remembers of a job, to know it again at the answer.
+
+    It changes when the job ends or is retried, and differs in a queue that was created anew.
+    """
+    return f"{job.position}.{job.record.timestamp_ms if job.record else 0}.{job.ended_ms or 0}"
 
 
 def summary_document(name: str, counts: QueueCounts | None, topic: str) -> dict[str, Any]:
@@ -65,6 +81,20 @@ def job_document(job: JobInfo) -> dict[str, Any]:
         "progress": _json(job.raw_progress),
         "result": _json(job.raw_result),
         "record": envelope(job.record) if job.record else None,
+        "position": job.position,
+        "task": task_of(job),
+        "message": _message_document(job),
+    }
+
+
+def _message_document(job: JobInfo) -> dict[str, Any] | None:
+    if job.record is None or (message := message_of(job.record.headers)) is None:
+        return None
+    return {
+        "exchange": message.exchange,
+        "routing_key": (job.record.key or b"").decode(errors="backslashreplace"),
+        "properties": message.properties,
+        "headers": message.headers,
     }
 
 

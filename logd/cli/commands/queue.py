@@ -16,7 +16,7 @@ from logd_wire.errors import (
 )
 
 from logd.cli.commands import queue_failures, queue_jobs, queue_schedules, queue_watch
-from logd.cli.commands.queue_jobs import Name, State, admin_for
+from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.input.arguments import parse_pairs
 from logd.cli.options import Command, DryRun, VhostFilter, confirm, group, invocation_of
@@ -247,39 +247,6 @@ def resume(ctx: typer.Context, name: Name) -> None:
     with admin_for(invocation, name) as admin:
         admin.queue(name).resume()
     invocation.say(f"{name} resumed")
-
-
-PURGE_HELP = """Discard all waiting and delayed jobs, or those in other states.
-
-Leased jobs stay. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
-
-\b
-Examples:
-  logd queue purge emails
-  logd queue purge emails --state failed -y
-"""
-
-
-@app.command("purge", cls=Command, help=PURGE_HELP)
-def purge(
-    ctx: typer.Context,
-    name: Name,
-    states: Annotated[
-        list[State] | None,
-        typer.Option("--state", "-s", metavar="STATE", help="Any but leased; repeatable."),
-    ] = None,
-) -> None:
-    invocation = invocation_of(ctx)
-    chosen = list(dict.fromkeys(states or [State.WAITING, State.DELAYED]))
-    if State.LEASED in chosen:
-        raise UsageProblem("leased jobs cannot be purged: stop their workers first")
-    with admin_for(invocation, name) as admin:
-        queue = admin.queue(name)
-        counts = queue.counts()
-        amounts = " and ".join(f"{getattr(counts, state):,} {state}" for state in chosen)
-        confirm(invocation, f"Discard {amounts} jobs of {name}?")
-        count = queue.purge(*(state.value for state in chosen))
-    queue_jobs.report_change(invocation, name, "discarded", count)
 
 
 DELETE_HELP = """Delete queues with all their jobs.

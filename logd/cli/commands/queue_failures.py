@@ -46,6 +46,8 @@ def failures(
 ) -> None:
     from logd.cli.terminal.output import hand_over
     from logd.cli.views import queue_view
+    from logd.reports.job_search import job_conditions
+    from logd.reports.messages import task_of
 
     invocation = invocation_of(ctx)
     line = StatusLine(invocation)
@@ -53,7 +55,8 @@ def failures(
         stack.callback(line.clear)
         found = admin.queue(name).failures(
             by=by.value,
-            where=where,
+            where=job_conditions(where),
+            task_of=task_of,
             limit=limit,
             on_progress=lambda count: line.write(f"{count:,} jobs read"),
         )

@@ -1,14 +1,15 @@
-"""`logd queue add`, `jobs`, `show`, `retry`, `cancel` and `discard`."""
+"""`logd queue add`, `jobs`, `show`, `retry`, `reschedule`, `cancel`, `discard` and `purge`."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+import sys
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from logd_wire.errors import InvalidTopicNameError, LogdError, UnknownTopicError
+from logd_wire.errors import AuthError, InvalidTopicNameError, LogdError, UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.exits import ExitCode, NotFound, UsageProblem, complain, one_line
@@ -18,7 +19,7 @@ from logd.cli.terminal.status_line import StatusLine
 from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
-    from logd_client import Admin
+    from logd_client import Admin, QueueAdmin, StoredJob
 
 app = typer.Typer()
 
@@ -41,7 +42,13 @@ Where = Annotated[
         "--where",
         metavar="CONDITION",
         help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, pattern, type, reason, "
-        "name, id, key or header.NAME; repeatable, and all must hold.",
+        "name, id, key, data or header.NAME; text~TEXT looks in all. Repeatable: all must hold.",
+    ),
+]
+Positions = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is; repeatable."
     ),
 ]
 _IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
@@ -139,8 +146,6 @@ def add(
 
 def arguments_of(data: str) -> tuple[dict[str, Any], str]:
     """The arguments for the client's checks, and as compact JSON with all their digits."""
-    import sys
-
     from logd.reports.queues import job_arguments
 
     given = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if data == "-" else data
@@ -173,6 +178,7 @@ Examples:
   logd queue jobs emails --state failed            the dead letters
   logd queue jobs emails --state failed -F wide    with key, first failure and offset
   logd queue jobs emails --state failed --where 'error~Timeout' --all -F json
+  logd queue jobs emails --where 'data~"user_id": 17'
 """
 
 
@@ -189,13 +195,14 @@ def jobs(
 ) -> None:
     from logd.cli.terminal.output import hand_over
     from logd.cli.views import queue_view
+    from logd.reports.job_search import job_conditions
 
     invocation = invocation_of(ctx)
     found, line = [], StatusLine(invocation)
     with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
         stack.callback(line.clear)
         most = None if everything else limit + 1
-        for job in admin.queue(name).jobs(state.value, where=where, limit=most):
+        for job in admin.queue(name).jobs(state.value, where=job_conditions(where), limit=most):
             found.append(job)
             if len(found) % 1_000 == 0:
                 line.write(f"{len(found):,} jobs read")
@@ -209,7 +216,8 @@ def jobs(
 
 SHOW_HELP = """Show one job with its data, headers, children, history and traceback.
 
-ID is the id that the job was given, or PARTITION-OFFSET.
+ID is the id that the job was given, or else PARTITION-OFFSET. An AMQP message also shows its
+properties.
 
 \b
 Examples:
@@ -219,19 +227,31 @@ Examples:
 
 
 @app.command("show", cls=Command, help=SHOW_HELP)
-def show(ctx: typer.Context, name: Name, job_id: Annotated[str, _IDS]) -> None:
+def show(
+    ctx: typer.Context,
+    name: Name,
+    job_id: Annotated[str | None, _IDS] = None,
+    at: Annotated[
+        str | None,
+        typer.Option("--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is."),
+    ] = None,
+) -> None:
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
+    if (job_id is None) == (at is None):
+        raise UsageProblem("give either the job's ID or --at PARTITION-OFFSET")
     with admin_for(invocation, name) as admin:
-        queue_view.emit_job(invocation, admin.queue(name).get(job_id, history=True))
+        queue = admin.queue(name)
+        read = queue.get if at is None else queue.get_at
+        queue_view.emit_job(invocation, read(job_id or at or "", history=True))
 
 
 RETRY_HELP = """Let failed jobs run again, with all their attempts.
 
 Without ids it takes the jobs that have failed so far, oldest failure first; after an interruption,
-run it again for the rest. Before it retries all of them, it asks at a terminal. An id may also name
-a job that is done.
+run it again for the rest. Before it retries all of them, it asks at a terminal, and leaves the jobs
+that fail after the question. An id may also name a job that is done.
 
 \b
 Examples:
@@ -253,12 +273,15 @@ def retry(
     rate: Annotated[
         str | None, typer.Option("--rate", metavar="RATE", help="No faster than 10/s, 100/m.")
     ] = None,
+    at: Positions = None,
 ) -> None:
+    from logd.reports.job_search import job_conditions
+
     invocation = invocation_of(ctx)
-    if ids:
+    if ids or at:
         if where or limit or rate is not None:
             raise UsageProblem("give either ids, or --where, --limit and --rate")
-        _change_each(invocation, name, ids, "retry", "retried")
+        _change_each(invocation, name, ids, at, lambda job: job.retry(), "retried")
         return
     line, count = StatusLine(invocation, tells=True), 0
 
@@ -268,13 +291,16 @@ def retry(
         line.write(f"{retried:,} of {counted(selected, 'job')} retried")
 
     with admin_for(invocation, name) as admin:
-        queue = admin.queue(name)
+        queue, wanted = admin.queue(name), job_conditions(where)
         # Wrong options are refused before the question.
-        queue.retry_failed(where=where, limit=0, rate=rate)
-        if not where and not limit and (failed := queue.counts().failed):
-            confirm(invocation, f"Retry {counted(failed, 'failed job')} of {name}?")
+        queue.retry_failed(where=wanted, limit=0, rate=rate)
+        mark = queue.failure_mark()
+        if not where and not limit and mark.count:
+            confirm(invocation, f"Retry {counted(mark.count, 'failed job')} of {name}?")
         try:
-            queue.retry_failed(where=where, limit=limit, rate=rate, on_progress=progress)
+            queue.retry_failed(
+                where=wanted, limit=limit, rate=rate, on_progress=progress, until=mark.text
+            )
         except BaseException:
             line.clear()
             if count:
@@ -282,6 +308,38 @@ def retry(
             raise
     line.clear()
     report_change(invocation, name, "retried", count)
+
+
+RESCHEDULE_HELP = """Let delayed jobs run now, or change when waiting and delayed jobs run.
+
+Without options, the jobs are due at once. --priority alone leaves their time as it is.
+
+\b
+Examples:
+  logd queue reschedule emails welcome:1
+  logd queue reschedule emails welcome:1 --delay 1h --priority 5
+"""
+
+
+@app.command("reschedule", cls=Command, help=RESCHEDULE_HELP)
+def reschedule(
+    ctx: typer.Context,
+    name: Name,
+    ids: Annotated[list[str] | None, typer.Argument(metavar="ID")] = None,
+    delay: Annotated[
+        str | None, typer.Option("--delay", metavar="TIME", help="From now: 30s, 1h, 7d.")
+    ] = None,
+    priority: Annotated[
+        int | None, typer.Option("--priority", min=0, metavar="N", help="0 runs first.")
+    ] = None,
+    at: Positions = None,
+) -> None:
+    delay_s = 0 if delay is None and priority is None else seconds_of("--delay", delay)
+
+    def change(job: StoredJob) -> None:
+        job.reschedule(delay_s, priority=priority)
+
+    _change_each(invocation_of(ctx), name, ids, at, change, "rescheduled")
 
 
 CANCEL_HELP = """Cancel jobs that have not ended.
@@ -297,15 +355,18 @@ Examples:
 
 @app.command("cancel", cls=Command, help=CANCEL_HELP)
 def cancel(
-    ctx: typer.Context, name: Name, ids: Annotated[list[str], typer.Argument(metavar="ID")]
+    ctx: typer.Context,
+    name: Name,
+    ids: Annotated[list[str] | None, typer.Argument(metavar="ID")] = None,
+    at: Positions = None,
 ) -> None:
-    _change_each(invocation_of(ctx), name, ids, "cancel", "cancelled")
+    _change_each(invocation_of(ctx), name, ids, at, lambda job: job.cancel(), "cancelled")
 
 
 DISCARD_HELP = """Remove jobs that no worker holds, and free their ids.
 
 With --where it takes the failed jobs that match. It asks first when it runs at a terminal;
-elsewhere, and with -y, it does not.
+elsewhere, and with -y, it does not. Jobs that fail after the question stay.
 
 \b
 Examples:
@@ -320,50 +381,148 @@ def discard(
     name: Name,
     ids: Annotated[list[str] | None, _IDS] = None,
     where: Where = None,
+    at: Positions = None,
 ) -> None:
+    from logd.reports.job_search import job_conditions
+
     invocation = invocation_of(ctx)
-    if bool(ids) == bool(where):
+    if bool(ids or at) == bool(where):
         raise UsageProblem("give either ids or --where; `logd queue purge` empties a state")
-    if ids:
-        confirm(invocation, f"Discard {counted(len(ids), 'job')} of {name}?")
-        _change_each(invocation, name, ids, "discard", "discarded")
+    if ids or at:
+        _change_each(invocation, name, ids, at, lambda job: job.discard(), "discarded", "Discard")
         return
     line = StatusLine(invocation, tells=True)
     with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
         stack.callback(line.clear)
-        queue = admin.queue(name)
-        # A wrong condition or name is refused before the question.
-        queue.failed(0, where=where)
-        failed = counted(queue.counts().failed, "failed job")
-        confirm(invocation, f"Discard those that match, of {failed} of {name}?")
+        queue, wanted = admin.queue(name), job_conditions(where)
+        mark = queue.failure_mark()
+        if _will_ask(invocation):
+            matching = queue.failures(
+                where=wanted, until=mark.text, on_progress=lambda n: line.write(f"{n:,} match")
+            ).counted
+            line.clear()
+            failed = counted(mark.count, "failed job")
+            confirm(invocation, f"Discard those that match, {matching:,} of {failed} of {name}?")
         count = queue.discard_failed(
-            where=where,
+            where=wanted,
             on_progress=lambda gone, _: line.write(f"{gone:,} discarded"),
+            until=mark.text,
         )
     report_change(invocation, name, "discarded", count)
 
 
-def _change_each(invocation: Invocation, name: str, ids: list[str], action: str, did: str) -> None:
-    """A job that is missing or in the wrong state is reported, and the others are still changed."""
+PURGE_HELP = """Discard all waiting and delayed jobs, or those in other states.
+
+Leased jobs stay. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+Jobs that come to these states after the question stay too, unless the question says otherwise: it
+does for more than 100 000 jobs, and without the right to read them.
+
+\b
+Examples:
+  logd queue purge emails
+  logd queue purge emails --state failed -y
+"""
+
+
+@app.command("purge", cls=Command, help=PURGE_HELP)
+def purge(
+    ctx: typer.Context,
+    name: Name,
+    states: Annotated[
+        list[State] | None,
+        typer.Option("--state", "-s", metavar="STATE", help="Any but leased; repeatable."),
+    ] = None,
+) -> None:
+    invocation = invocation_of(ctx)
+    chosen = list(dict.fromkeys(states or [State.WAITING, State.DELAYED]))
+    if State.LEASED in chosen:
+        raise UsageProblem("leased jobs cannot be purged: stop their workers first")
+    with admin_for(invocation, name) as admin:
+        queue = admin.queue(name)
+        if _will_ask(invocation):
+            count = _purge_after_question(invocation, queue, chosen)
+        else:
+            count = queue.purge(*(state.value for state in chosen))
+    report_change(invocation, name, "discarded", count)
+
+
+def _purge_after_question(invocation: Invocation, queue: QueueAdmin, states: list[State]) -> int:
+    from logd.cli.actions.job_choice import REMEMBERED_MAX, Purge
+
+    counts, named, is_exact = queue.counts(), Purge(queue, states), False
+    amounts = {state: getattr(counts, state) for state in states}
+    line = StatusLine(invocation)
+    with contextlib.ExitStack() as stack:
+        stack.callback(line.clear)
+        if sum(amounts.values()) <= REMEMBERED_MAX:
+            with contextlib.suppress(AuthError):
+                is_exact = named.count(lambda read: line.write(f"{read:,} jobs read"))
+        line.clear()
+        amounts = {state: named.counted(state) for state in states} if is_exact else amounts
+        what = " and ".join(f"{count:,} {state}" for state, count in amounts.items())
+        later = "" if is_exact else ", and all that join them until you answer"
+        confirm(invocation, f"Discard {what} jobs of {queue.name}{later}?")
+        if is_exact:
+            return named.discard(lambda gone: line.write(f"{gone:,} discarded"))
+        return queue.purge(*(state.value for state in states))
+
+
+def _will_ask(invocation: Invocation) -> bool:
+    return not invocation.yes and sys.stdin.isatty()
+
+
+def _change_each(
+    invocation: Invocation,
+    name: str,
+    ids: list[str] | None,
+    positions: list[str] | None,
+    change: Callable[[StoredJob], object],
+    did: str,
+    asks: str = "",
+) -> None:
+    """A job that is missing or in the wrong state is reported, and the others are still changed.
+
+    `asks` is the verb of a question. The jobs are found before it, because an id may be given anew.
+    """
     from logd_client import JobNotFoundError, JobStateError
 
+    from logd.cli.actions.job_choice import check_unchanged, job_to_change
+
+    if not (ids or positions):
+        raise UsageProblem("name the jobs by their ID, or with --at PARTITION-OFFSET")
     line, count, code = StatusLine(invocation, tells=True), 0, ExitCode.OK
+
+    @contextlib.contextmanager
+    def reporting() -> Iterator[None]:
+        nonlocal code
+        try:
+            yield
+        except (JobNotFoundError, JobStateError) as error:
+            line.clear()
+            complain(one_line(error))
+            is_missing = isinstance(error, JobNotFoundError)
+            code = code or (ExitCode.NOT_FOUND_OR_EXISTS if is_missing else ExitCode.FAILED)
+
     with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
         stack.callback(line.clear)
-        for job_id in dict.fromkeys(ids):
-            line.write(f"{count:,} of {counted(len(ids), 'job')} {did}")
-            try:
-                job = admin.queue(name).get(job_id)
+        queue, found = admin.queue(name), {}
+        wanted = [(each, False) for each in ids or ()] + [(each, True) for each in positions or ()]
+        for text, is_position in dict.fromkeys(wanted):
+            with reporting():
+                job = queue.get_at(text) if is_position else job_to_change(queue, text)
                 if job.state == "gone":
-                    raise JobNotFoundError(f"job {job_id!r} of {name} is gone")
-                if getattr(job, action)() is False:
-                    raise JobStateError(f"job {job_id!r} of {name} has ended already")
+                    raise JobNotFoundError(f"job {text!r} of {name} is gone")
+                found[job.position] = job
+        if has_asked := bool(asks and found and _will_ask(invocation)):
+            confirm(invocation, f"{asks} {counted(len(found), 'job')} of {name}?")
+        for job in found.values():
+            line.write(f"{count:,} of {counted(len(found), 'job')} {did}")
+            with reporting():
+                if has_asked:
+                    check_unchanged(queue, job)
+                if change(job) is False:
+                    raise JobStateError(f"job {job.id!r} of {name} has ended already")
                 count += 1
-            except (JobNotFoundError, JobStateError) as error:
-                line.clear()
-                complain(one_line(error))
-                is_missing = isinstance(error, JobNotFoundError)
-                code = code or (ExitCode.NOT_FOUND_OR_EXISTS if is_missing else ExitCode.FAILED)
     report_change(invocation, name, did, count)
     raise typer.Exit(code)
 

@@ -13,6 +13,7 @@ from logd_wire.words import printable
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import emit
 from logd.model.units import format_duration
+from logd.reports.messages import as_bytes, message_of, task_of
 from logd.reports.queues import (
     COUNTED,
     COUNTED_LAST,
@@ -121,10 +122,17 @@ def emit_job(invocation: Invocation, job: JobInfo) -> None:
     fields = _fields(job)
     known = [{"field": key, "value": value} for key, value in fields.items() if value is not None]
     headers = job.record.headers if job.record else ()
+    properties: list[tuple[str, bytes | None]] = []
+    if message := message_of(headers):
+        given = {"exchange": message.exchange or "amq.default", **message.properties}
+        properties = [(name, as_bytes(value)) for name, value in given.items()]
+        unfolded = [(name, as_bytes(value)) for name, value in message.headers.items()]
+        headers = (*unfolded, *message.others)
     events = [{"time": format_time(event.at_ms), **asdict(event)} for event in job.history]
     tables = [
         _table("job", ("field", "value"), known),
-        _table("headers", ("name", "value"), [{"name": k, "value": _text(v)} for k, v in headers]),
+        _pairs("properties", properties),
+        _pairs("headers", headers),
         _table("children", _CHILD, map(_child_fields, job.children)),
         _table("history", ("time", "kind", "detail"), events),
         _table("cause", ("traceback",), [{"traceback": x} for x in job.traceback.splitlines()]),
@@ -175,6 +183,10 @@ def emit_schedules(invocation: Invocation, schedules: Sequence[Schedule]) -> Non
     )
 
 
+def _pairs(title: str, pairs: Iterable[tuple[str, bytes | None]]) -> Table:
+    return _table(title, ("name", "value"), [{"name": k, "value": _text(v)} for k, v in pairs])
+
+
 def _child_fields(child: Child) -> dict[str, Any]:
     fields = {key: getattr(child, key) or None for key in _CHILD[:-1]}
     return fields | {"result": _cut(_text(child.raw_result))}
@@ -194,7 +206,7 @@ def _fields(job: JobInfo) -> dict[str, Any]:
     return {
         # An id with escapes in it would not find the job again.
         "id": job.id if job.id.isprintable() else job.position,
-        "name": job.name or None,
+        "name": task_of(job) or None,
         "state": job.state,
         "cancelled": job.cancelled or None,
         "queue": job.queue,
