@@ -34,7 +34,7 @@ def grouped_by(visit: Visit) -> _By:
 
 
 class _Newest:
-    """One user's recent groupings, so that a live page seldom reads the same failures again."""
+    """One user's recent groupings, which a page uses again while no job has failed or gone."""
 
     def __init__(self, _clients: Clients) -> None:
         self.found: dict[tuple[object, ...], Failures] = {}
@@ -47,7 +47,7 @@ async def newest_groups(visit: Visit, queue: NamedQueue, counts: QueueCounts) ->
     """The groups of the newest failures. The caller has just read a job with the same rights."""
     by, cache = grouped_by(visit), visit.clients.shared(_Newest).found
     key = (queue.name, by, counts.failed, counts.totals.failed, time.monotonic() // _CACHED_S)
-    if visit.wants_events and key in cache:
+    if key in cache:
         return cache[key]
     found = cache[key] = await queue.admin.failures(by=by, limit=NEWEST, max_bytes=NEWEST_BYTES)
     if len(cache) > _CACHED_MAX:

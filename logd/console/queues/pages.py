@@ -25,7 +25,9 @@ _COUNTS_S: Final = 3.0
 
 async def queue_names(visit: Visit) -> tuple[list[str], Activity]:
     """The queues that have a page, by name, and the samples."""
-    seen, topics = await asyncio.gather(activity(visit), visit.admin.list_topics(brief=True))
+    seen, topics = await asyncio.gather(
+        activity(visit), visit.admin.list_topics(brief=True, partitions=False)
+    )
     # The sampler also knows queues whose settings the visitor may not see.
     return sorted(t.shown_name for t in topics if is_queue(t) or t.shown_name in seen.queues), seen
 
