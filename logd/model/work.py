@@ -36,6 +36,9 @@ class JobRetry(NamedTuple):
     delay_ms: int = 0
     counts: bool = True
     error: str = ""
+    #: These two are only in a worker's frame, and never in a step.
+    awaits: bool = False
+    child: bytes = b""
 
     def bounded(self) -> JobRetry:
         delay_ms = min(max(self.delay_ms, 0), DELAY_MS_MAX)
@@ -95,6 +98,17 @@ def reports_to_log(reports: Sequence[JobProgress]) -> tuple[JobProgress, ...]:
     return tuple(kept)
 
 
+class JobKin(NamedTuple):
+    offset: int
+    failed_child: bytes = b""
+    parent_note: bytes = b""
+
+
+class JobRefusal(NamedTuple):
+    offset: int
+    reason: str
+
+
 class WorkAttach(NamedTuple):
     topic_id: bytes
     partition: int
@@ -105,6 +119,7 @@ class WorkAttach(NamedTuple):
     batch_bytes_max: int = BATCH_BYTES_MAX
     worker: str = ""
     patient: bool = False
+    knows_kin: bool = False
     schedules: bytes = b""
 
     @property
@@ -181,3 +196,5 @@ class WorkResponse(NamedTuple):
     waiting: int = 0
     linger_ms: int = 0
     cancelled: tuple[int, ...] = ()
+    kin: tuple[JobKin, ...] = ()
+    refused: tuple[JobRefusal, ...] = ()

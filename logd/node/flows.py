@@ -47,6 +47,8 @@ def admit_roles(
     """An `Admit`. A flow's parents are in the batch's own queue or in those of `demands`."""
     for name, demand in demands.items():
         access.check_topic(caller, Operation.WRITE, name)
+        if demand.joins:
+            access.check_topic(caller, Operation.READ, name)
         if demand.removes:
             check_may_remove(access, caller, name)
     image = broker.image

@@ -28,6 +28,7 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.event_reader import NOW, EventPage
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.link import FRAME_BYTES, Budget, Link
+from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
 from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.records.partition import Partition
@@ -60,6 +61,7 @@ _RIGHTS_AT_LEVEL: Final = {
 #: The same, for the level `CONTROLS_VERSION`.
 _RIGHTS_OF_CONTROLS: Final = {
     "prepare_controls": Operation.WRITE,
+    "detach": Operation.WRITE,
     "release": Operation.WRITE,
 }
 _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
@@ -310,6 +312,17 @@ class QueueService:
             self._access.check_topic(caller, Operation.READ, name)
         return jobs
 
+    async def moved(
+        self, caller: Caller, name: str, partition: int, offsets: Sequence[int], wait_ms: int
+    ) -> list[int]:
+        """As `until_moved`. Producers and workers both need it, and it shows no job."""
+        led = self._partition(caller, Operation.DESCRIBE, name, partition)
+        check_count("offsets", len(offsets), AWAITED_JOBS_MAX)
+        check_range("offset", min(offsets, default=0), 0, INT64_MAX)
+        check_range("max_wait_ms", wait_ms, 0, AWAIT_MS_MAX)
+        dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
+        return await until_moved(dispatcher, offsets, wait_ms)
+
     async def report(self, caller: Caller, name: str, partition: int, report: JobProgress) -> int:
         """Returns 0 if the job is gone."""
         led = self._partition(caller, Operation.READ, name, partition)
@@ -350,7 +363,7 @@ class QueueService:
         if self._broker.image.level < CONTROLS_VERSION:
             await reach_level(self._broker, CONTROLS_VERSION)
 
-    async def change(
+    async def change(  # noqa: C901 (its `match` only dispatches)
         self,
         caller: Caller,
         name: str,
@@ -393,6 +406,8 @@ class QueueService:
                 count = queue.cancel(offsets, wall_ms)
             case "reschedule":
                 count = queue.reschedule(offsets, wall_ms, delay_ms, priority)
+            case "detach":
+                count = queue.detach(offsets)
             case "throttle":
                 queue.throttle(delay_ms, wall_ms)
             case "release":

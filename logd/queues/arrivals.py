@@ -14,7 +14,7 @@ from logd.queues import steps
 from logd.queues.chains import Link, LinkedJob, delayed_job
 from logd.queues.duplicates import DeduplicatedBatch, DeduplicationTerms
 from logd.queues.state import State
-from logd.queues.steps import Arrived, Member, Outcome, Step
+from logd.queues.steps import Arrived, Member, Notice, Outcome, Step
 
 T = TypeVar("T")
 
@@ -36,6 +36,15 @@ class Outbound(NamedTuple):
     #: The index of the flow's root in the batch.
     root: int
     policies: bytes
+    #: Of an open flow: the root's `flow` and `name`, added up.
+    listing: int = 0
+
+
+class Adoption(NamedTuple):
+    """A record that gives the job at an offset children."""
+
+    parent: int
+    member: Member
 
 
 class ChildReport(NamedTuple):
@@ -56,7 +65,9 @@ class Amendment(NamedTuple):
 
 #: What a record is, unless it is a plain job. A `Member` has no offset yet, and the flow of a root
 #: lacks the root's offset, which is added to it.
-Role = Amendment | Declaration | Link | LinkedJob | Member | Outbound | ChildReport
+Role = (
+    Amendment | Declaration | Link | LinkedJob | Member | Outbound | ChildReport | Adoption | Notice
+)
 
 
 @dataclass(slots=True, eq=False)
@@ -119,7 +130,7 @@ class _Batch(NamedTuple):
     at_ms: int
     lives: Sequence[int]
 
-    def steps(self, skip: int) -> Iterator[Step]:
+    def steps(self, skip: int) -> Iterator[Step]:  # noqa: C901 (it only dispatches)
         roles, indexes = self.options.roles, range(skip, self.options.size)
         if not roles:
             yield from self._jobs(skip, self.options.size, {})
@@ -139,6 +150,8 @@ class _Batch(NamedTuple):
                     yield from self._jobs(run[0], run[-1] + 1, {})
             elif kind is Amendment:
                 yield from self._amended(_of(Amendment, found))
+            elif kind is Adoption or kind is Notice:
+                yield from self._open_flows(found)
             elif kind is Outbound:
                 yield from self._staged(_of(Outbound, found))
             else:
@@ -149,10 +162,18 @@ class _Batch(NamedTuple):
         if terms := self.options.deduplications:
             where = self.state, self.first, self.at_ms
             columns = terms, self.options.ids, self.options.placements or {}
-            yield from DeduplicatedBatch(*where, *columns, arrived).steps(begin, end)
+            for step in DeduplicatedBatch(*where, *columns, arrived).steps(begin, end):
+                if isinstance(step, steps.Deduplicated) and self._is_child(step.offset):
+                    # This comes first, so that no failover leaves a parent waiting for the record.
+                    yield steps.Detached((step.offset,))
+                yield step
             return
         for start in range(begin, end, _STEP_RECORDS_MAX):
             yield arrived(start, min(start + _STEP_RECORDS_MAX, end))
+
+    def _is_child(self, offset: int) -> bool:
+        role = (self.options.roles or {}).get(offset - self.first)
+        return isinstance(role, Member) and role.is_child
 
     def _arrived(self, roles: Mapping[int, Role], start: int, end: int) -> Arrived:
         options, first, some = self.options, self.first, slice(start, end)
@@ -197,8 +218,18 @@ class _Batch(NamedTuple):
 
     def _staged(self, found: Mapping[int, Outbound]) -> Iterator[Step]:
         start = next(iter(found))
-        if (root := self.first + found[start].root) in self.state.alive:
+        root, listing = self.first + found[start].root, found[start].listing
+        state = self.state
+        if (listing + root, 0) in state.dependencies.slots if listing else root in state.alive:
             yield steps.Staged(root, start, tuple(each.policies for each in found.values()))
+
+    def _open_flows(self, found: Mapping[int, Role]) -> Iterator[Step]:
+        for offset, (parent, member) in _of(Adoption, found).items():
+            yield steps.Adopted(parent, member._replace(offset=offset, flow=member.flow + offset))
+        slots = self.state.dependencies.slots
+        notices = (each._replace(offset=at) for at, each in _of(Notice, found).items())
+        if known := tuple(each for each in notices if (each.listing, each.place) in slots):
+            yield steps.Notified(known)
 
     def _reported(self, found: Mapping[int, ChildReport]) -> Iterator[Step]:
         reports = []

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from itertools import chain
 
 from logd.model.work import JobProgress
-from logd.queues import chains, steps
+from logd.queues import chains, open_flows, steps
 from logd.queues.decisions import Decisions, cancellations
 from logd.queues.steps import UNCHANGED, JobState
 
@@ -90,6 +90,12 @@ class Changes(Decisions):
         found = tuple(at for at in unleased if not (state.has_ended(at) or at in state.flows.held))
         if found:
             self._do(steps.Rescheduled(wall_ms, found, delay_ms, priority))
+        return len(found)
+
+    def detach(self, offsets: Collection[int]) -> int:
+        """Let children in open flows leave their parents."""
+        if found := open_flows.detachable(self.state, offsets):
+            self._do(steps.Detached(found))
         return len(found)
 
     def report(self, report: JobProgress, wall_ms: int) -> int:

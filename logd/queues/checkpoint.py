@@ -12,13 +12,14 @@ from array import array
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
-from itertools import accumulate, chain, islice, pairwise
+from itertools import accumulate, chain, count, islice, pairwise
 from typing import Final, NamedTuple
 
 from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
 from logd.queues.deduplication import Deduplication, Holding
+from logd.queues.dependencies import Dependencies, Dependency, Family, Terms, Tie
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, Owed
@@ -116,6 +117,7 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     yield from _dump_schedules(state.schedules)
     yield from _dump_flows(state.flows)
     yield from _dump_forwards(state.forwards)
+    yield from _dump_dependencies(state.dependencies)
     yield _later("needed", list(state.schedules.by_offset))
     yield _texts("removals", state.removals)
     yield from _dump_deduplication(state.deduplication)
@@ -222,6 +224,33 @@ def _parents(by_offset: Mapping[int, Parent]) -> Iterator[Piece]:
     yield "needed", _rows(filter(None, each.reports) for each in parents)
 
 
+def _dump_dependencies(known: Dependencies) -> Iterator[Iterator[Piece]]:
+    yield _families({at: family.children.copy() for at, family in known.families.items()})
+    yield _ties(known.ties.copy())
+    yield _later(
+        "open.terms", (n for at, terms in known.terms.copy().items() for n in (at, *terms))
+    )
+    yield _texts("open.doomed", known.doomed)
+    yield _pairs("open.starting", known.starting)
+
+
+def _families(families: Mapping[int, Mapping[bytes, Dependency]]) -> Iterator[Piece]:
+    yield from _pairs("open.parents", {at: len(some) for at, some in families.items()})
+    children = [child for some in families.values() for child in some.values()]
+    yield from _text_pieces("open.addresses", count(), chain.from_iterable(families.values()))
+    yield from _text_pieces("open.labels", count(), (child.label for child in children))
+    yield "open.queues", b"".join(child.queue_id for child in children)
+    rows = ((*child[:4], _OUTCOMES.index(child.outcome), child.report) for child in children)
+    yield from _later("open.children", chain.from_iterable(rows))
+    yield from _later("needed", (child.report for child in children if child.report))
+
+
+def _ties(ties: Mapping[int, Tie]) -> Iterator[Piece]:
+    yield from _text_pieces("open.ties", iter(ties), (tie.note for tie in ties.values()))
+    yield from _later("open.ties", chain.from_iterable(tie[:3] for tie in ties.values()))
+    yield from _later("needed", (tie.source for tie in ties.values() if tie.source > 0))
+
+
 def _dump_forwards(forwards: Forwards) -> Iterator[Piece | Iterator[Piece]]:
     for kind, entries in forwards.owed.items():
         yield _dump_entries(f"{kind}.owed", entries)
@@ -239,6 +268,9 @@ def _dump_entries(name: str, entries: Mapping[int, Owed]) -> Iterator[Piece]:
 def _entry_pieces(name: str, offsets: list[int], entries: list[Owed]) -> Iterator[Piece]:
     yield from _text_pieces(name, iter(offsets), (entry.text for entry in entries))
     yield name, _rows(entry[:2] for entry in entries)
+    sources = {at: each.source for at, each in zip(offsets, entries, strict=True) if each.source}
+    yield from _pairs(f"{name}.sources", sources)
+    yield from _later("needed", sources.values())
     yield from _later("needed", chain(offsets, (each.turn for each in entries if each.turn > 0)))
 
 
@@ -309,7 +341,8 @@ class _Columns:
 
     def entries(self, name: str) -> dict[int, Owed]:
         found = zip(self.texts(name).items(), self.rows(name, 2), strict=True)
-        return {offset: Owed(turn, number, text) for (offset, text), (turn, number) in found}
+        sources = {row[0]: row[1] for row in self.rows(f"{name}.sources", 2)}
+        return {at: Owed(turn, n, text, sources.get(at, 0)) for (at, text), (turn, n) in found}
 
     def texts(self, name: str) -> dict[int, bytes]:
         data = bytes(self.raw(f"{name}.bytes"))
@@ -357,6 +390,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
         state.schedules.add(offset, Schedule(name, *row))
     _restore_flows(state.flows, columns)
     _restore_forwards(state.forwards, columns)
+    _restore_dependencies(state.dependencies, columns)
     state.removals = columns.texts("removals")
     _restore_deduplication(state.deduplication, columns)
     _restore_revisions(state, columns)
@@ -405,6 +439,22 @@ def _restore_flows(flows: Flows, columns: _Columns) -> None:
             life_ms,
         )
         flows.add_parent(offset, parent)
+
+
+def _restore_dependencies(known: Dependencies, columns: _Columns) -> None:
+    texts = (columns.texts(f"open.{name}").values() for name in ("addresses", "labels"))
+    rows = zip(*texts, columns.ids("open.queues"), columns.rows("open.children", 6), strict=True)
+    for parent, size in columns.rows("open.parents", 2):
+        known.families[parent] = Family()
+        for address, label, queue_id, row in islice(rows, size):
+            serial, listing, place, policy, outcome, report = row
+            terms = policy, _OUTCOMES[outcome], report, queue_id, label
+            known.put(parent, address, Dependency(serial, listing, place, *terms))
+    ties = zip(columns.texts("open.ties").items(), columns.rows("open.ties", 3), strict=True)
+    known.ties = {at: Tie(row[0], row[1], bool(row[2]), note) for (at, note), row in ties}
+    known.terms = {row[0]: Terms(*row[1:]) for row in columns.rows("open.terms", 3)}
+    known.doomed = columns.texts("open.doomed")
+    known.starting = {row[0]: bool(row[1]) for row in columns.rows("open.starting", 2)}
 
 
 def _restore_forwards(forwards: Forwards, columns: _Columns) -> None:

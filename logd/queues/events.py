@@ -6,7 +6,9 @@ turn, so the number and order of a step's events must never change.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from logd.queues import steps
@@ -23,6 +25,8 @@ _BY_OFFSETS: Final = (
     steps.Moved,
     steps.Cancelled,
     steps.Rescheduled,
+    steps.Held,
+    steps.Released,
     steps.Admitted,
     steps.Woken,
 )
@@ -83,8 +87,10 @@ def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:  #
     """The event about `offsets_of(step)[index]`, which is `offset`."""
     at_ms = _time_of(step, turn_ms)
     match step:
-        case steps.Arrived():
-            return Event(at_ms, "added", offset, delay_ms=step.delays[index] if step.delays else 0)
+        case steps.Arrived() | steps.Released():
+            kind = "added" if isinstance(step, steps.Arrived) else "released"
+            delay_ms = step.delays[index] if step.delays else 0
+            return Event(at_ms, kind, offset, b"", "held" * _is_held(step, offset), delay_ms)
         case steps.Progressed():
             report = step.jobs[index]
             return Event(at_ms, "log" if report.is_log else "progress", offset, report.value)
@@ -135,6 +141,13 @@ def _of_deduplication(
     if isinstance(step, steps.Deferred):
         return event._replace(reason="deferred")
     return event._replace(reason="late") if step.is_late else event
+
+
+def _is_held(step: steps.Arrived | steps.Released, offset: int) -> bool:
+    if isinstance(step, steps.Released) or not step.members:
+        return False
+    at = bisect_left(step.members, offset, key=attrgetter("offset"))
+    return any(each.offset == offset and each.policies for each in step.members[at : at + 1])
 
 
 def _time_of(step: Step, turn_ms: int) -> int:

@@ -135,7 +135,7 @@ class Flows:
     def give_up(self, queue_id: bytes) -> list[Report]:
         """Forget a deleted queue. Returns reports in place of those that cannot come any more."""
         reports = []
-        del self.queues[queue_id]
+        self.queues.pop(queue_id, None)
         for offset, parent in self.parents.items():
             if queue_id not in parent.queues:
                 continue

@@ -17,6 +17,8 @@ from logd.queues.steps import Forwarded, Forwarding, Kind
 DISCARDED: Final = b"discarded"
 DUPLICATE: Final = b"duplicate"
 REFUSED: Final = b"refused"
+#: In place of such a reason: the child of an open flow is to run again.
+RETRIED: Final = b"retried"
 
 
 class Owed(NamedTuple):
@@ -28,6 +30,8 @@ class Owed(NamedTuple):
     number: int = 0
     #: Of a staged child: the policies of its own children. Of a report: why the child is gone.
     text: bytes = b""
+    #: Of a report in an open flow: the record that names the parent; 0: the entry's own.
+    source: int = 0
 
 
 class Move(NamedTuple):
@@ -56,20 +60,28 @@ class Forwards:
         if entry.turn < 0:
             self._unplaced.setdefault(-entry.turn, []).append(offset)
 
-    def report_gone(self, offset: int) -> None:
+    def report_gone(self, offset: int, source: int = 0) -> None:
         """A report that is still owed keeps its error."""
         before = self.owed.get(Kind.REPORT, OrderedDict()).get(offset, Owed())
-        self.add(Kind.REPORT, offset, before._replace(text=DISCARDED))
+        self.add(Kind.REPORT, offset, before._replace(text=DISCARDED, source=source))
 
     def has_report(self, offset: int) -> bool:
-        move = self.moves.get(Kind.REPORT)
-        return offset in self.owed.get(Kind.REPORT, ()) or bool(move and offset in move.entries)
+        return self.owes(Kind.REPORT, offset)
+
+    def offsets(self, kind: Kind) -> list[int]:
+        move = self.moves.get(kind)
+        return [*(move.entries if move else ()), *self.owed.get(kind, ())]
+
+    def owes(self, kind: Kind, offset: int) -> bool:
+        move = self.moves.get(kind)
+        return offset in self.owed.get(kind, ()) or bool(move and offset in move.entries)
 
     def placed(self, number: int, turn: int) -> None:
         """The turn with this number lies at the offset `turn`."""
         for offset in self._unplaced.pop(number, ()):
-            reports = self.owed[Kind.REPORT]
-            if reports[offset].turn == -number:
+            # The report of a retry may have replaced it, and be in a move.
+            reports = self.owed.get(Kind.REPORT, OrderedDict())
+            if offset in reports and reports[offset].turn == -number:
                 reports[offset] = reports[offset]._replace(turn=turn)
 
     def begin(self, step: Forwarding) -> None:

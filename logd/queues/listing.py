@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.records import WireRecord
 
-from logd.queues import chains
+from logd.queues import chains, open_flows
 from logd.queues.queue import Queue
 from logd.queues.state import State
 from logd.queues.steps import JobState
@@ -74,6 +74,7 @@ class JobDescription:
     priority: int | None = None
     ticks: int = 0
     cancelled: bool = False
+    parent_note: bytes = b""
     #: If it is set, a search of the log gathers the job's log lines here.
     lines: deque[JobEvent] | None = None
 
@@ -110,6 +111,7 @@ def describe(state: State, offset: int) -> JobDescription:
 
 def _described(state: State, which: JobState, offset: int, due_ms: int) -> JobDescription:
     job = JobDescription(offset, which, *state.tries.get(offset, NO_TRIES), due_ms)
+    job.parent_note = open_flows.parent_note(state, offset)
     job.progress = state.progress.get(offset, b"")
     job.priority, job.cancelled = state.priorities.get(offset), offset in state.cancelled
     if which in (JobState.DONE, JobState.FAILED):

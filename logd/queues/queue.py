@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 from typing import Final, TypeVar
 
 from logd.model.queue_config import Keep, QueueConfig
@@ -30,7 +30,7 @@ from logd.model.work import (
     WorkRequest,
     reports_to_log,
 )
-from logd.queues import chains, steps
+from logd.queues import chains, open_flows, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
@@ -105,7 +105,9 @@ class Queue(Changes):
     @property
     def may_decide_again(self) -> bool:
         """Whether the last `advance` may have left work that `wait_ms` does not know."""
-        return self._has_surplus or bool(self.state.waiting)
+        return (
+            self._has_surplus or bool(self.state.dependencies.starting) or bool(self.state.waiting)
+        )
 
     def replied(self, reply: Reply, now_ms: int) -> None:
         """The turns before a reply with jobs are committed. `wait_ms` may be shorter afterwards."""
@@ -221,6 +223,7 @@ class Queue(Changes):
             self.annotate(
                 (n for n in frame.notes if held.get(n.offset, unknown) <= received), wall_ms
             )
+        frame = self._heed_children(session, frame, wall_ms)
         named = dict.fromkeys(frame.settled)
         if done := tuple([offset for offset in named if held.get(offset, unknown) <= received]):
             results = frame.results
@@ -240,6 +243,20 @@ class Queue(Changes):
         if frame.failed and (failures := own(frame.failed)):
             self._fail([job.bounded() for job in failures], wall_ms, session.id, by_worker=True)
         self._answered.clear()
+
+    def _heed_children(self, session: Session, frame: WorkRequest, wall_ms: int) -> WorkRequest:
+        """Hold the parents that ask for it, and return the frame without refused answers."""
+        if not (session.knows_kin and (self.state.dependencies.families or frame.retried)):
+            return frame
+        held = self._held(session)
+        named = chain(frame.settled, (job.offset for job in frame.retried))
+        own = {offset for offset in named if offset in held and held[offset] <= frame.received}
+        frame, holds, refusals = open_flows.without_refused(self.state, frame, own)
+        if refusals:
+            self._reply(session).refused += tuple(refusals)
+        if holds:
+            self._do(steps.Held(wall_ms, tuple(holds), session.id))
+        return frame
 
     def _delivered_enough(self, offsets: Iterable[int]) -> list[JobFailure]:
         limit, tries = self.config.delivery_limit, self.state.tries
@@ -324,9 +341,11 @@ class Queue(Changes):
             self._fail(
                 [JobFailure(at, "child", why.decode()) for at, why in failing.items()], wall_ms
             )
+        if starting := self.state.dependencies.starting:
+            self._do(open_flows.release(self.state, wall_ms, BULK_MAX))
         if due := self.state.timers.count_due(wall_ms, BULK_MAX):
             self._do(steps.Due(due), wall_ms=wall_ms)
-        self.is_cut_short = BULK_MAX in (due, returned)
+        self.is_cut_short = BULK_MAX in (due, returned) or bool(starting)
         if 0 < self.state.throttled_until_ms <= wall_ms:
             self.throttle(0, wall_ms)
         judged_ms, self._arrived_ms = self._arrived_ms or wall_ms, None
@@ -474,6 +493,14 @@ class Queue(Changes):
         """None: no other session would get a job either."""
         state = self.state
         offsets = self._startable_for(session, count)
+        doomed = {} if session.knows_kin else state.dependencies.doomed
+        while doomed and (some := [each for each in offsets or () if each in doomed]):
+            # This worker would run them.
+            texts = {at: doomed[at].decode(errors="replace") for at in some}
+            self._fail(
+                [JobFailure(at, "child", f"child {texts[at]} failed") for at in some], wall_ms
+            )
+            offsets = self._startable_for(session, count)
         failed_max = state.totals.failed + (_AT_ONCE_MAX if session.pull else EXPIRED_MAX)
         while state.expiries.offsets and (
             expired := [each for each in offsets or () if 0 < state.expiries.get(each) <= wall_ms]
@@ -509,6 +536,8 @@ class Queue(Changes):
         reply = self._reply(session)
         reply.leases += [state.lease] * len(offsets)
         reply.offsets += offsets
+        if session.knows_kin and state.dependencies:
+            reply.kin |= open_flows.kin_of(state, offsets)
         if state.tries:
             reply.tries |= {each: state.tries[each] for each in offsets if each in state.tries}
 

@@ -42,6 +42,8 @@ class Session:
     is_local: bool = False
     #: Its worker does not wait for the confirmation of settlements.
     is_patient: bool = False
+    #: Its worker fails doomed parents, and takes refusals of its answers.
+    knows_kin: bool = False
     #: The sequence of its frame with `leave`, which is confirmed when the last job has returned.
     leave_sequence: int = 0
     #: The deadline that `excuse` has set last.
@@ -105,6 +107,7 @@ class Sessions:
         self.add(session)
         session.options, session.worker, self.used_ms = options, attach.bounded_worker, now_ms
         session.is_patient, session.schedules = attach.patient, attach.schedules
+        session.knows_kin = attach.knows_kin
         self._has_priorities = self._has_priorities or bool(options.priority)
         if options.consumes:
             self.consumers[session.id], self.had_consumer = session, True

@@ -20,8 +20,9 @@ from typing import Any, Final
 
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
-from logd.queues import chains, steps
+from logd.queues import chains, open_flows, steps
 from logd.queues.deduplication import Deduplication, Holding
+from logd.queues.dependencies import Dependencies, Terms
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import DUPLICATE, Forwards, Owed
@@ -102,6 +103,7 @@ class State:
         self.move: steps.Moving | None = None
         self.mover = (-1, -1)
         self.schedules, self.flows, self.forwards = Schedules(), Flows(), Forwards()
+        self.dependencies = Dependencies()
         #: Tells a store that has no log which records it can free.
         self.on_gone: Callable[[Sequence[int]], None] | None = None
         self.totals = Totals()
@@ -191,7 +193,7 @@ class State:
             self.waiting.sizes.extend(offsets, sizes)
         if step.members:
             self._join_flows(step)
-            free = [offset not in self.flows.parents for offset in offsets]
+            free = [offset not in self.flows.held for offset in offsets]
             offsets = list(compress(offsets, free))
             delays, lives = tuple(compress(delays, free)), tuple(compress(lives, free))
         if lives:
@@ -346,6 +348,10 @@ class State:
         flows = self.flows
         for member in step.members:
             offset, at = member.offset, member.offset - step.first
+            terms = Terms(*(column[at] if column else 0 for column in (step.delays, step.lives)))
+            if member.is_open:
+                open_flows.arrive(self, member, step.ids[at], terms)
+                continue
             self.work += 3 + len(member.policies)
             if offset not in self.alive:
                 # After a restore, a child may be sent again; that is no failure.
@@ -355,7 +361,6 @@ class State:
             if member.is_child:
                 flows.children[offset] = member.flow
             if member.policies:
-                terms = (column[at] if column else 0 for column in (step.delays, step.lives))
                 flows.add_parent(offset, Parent.of(member, *terms))
                 flows.held.update([offset])
 
@@ -367,6 +372,38 @@ class State:
     def _orphaned(self, step: steps.Orphaned) -> None:
         self.work += len(self.flows.parents)
         self._take_reports(self.flows.give_up(step.queue_id), step.at_ms)
+        self.dependencies.give_up(step.queue_id)
+
+    def _adopted(self, step: steps.Adopted) -> None:
+        offset = self._see(step.member.offset, 1).start
+        self.work += 4 * len(step.member.addresses)
+        if not open_flows.adopt(self, step.parent, step.member):
+            self._note_duplicates([offset], [max(offset - step.parent, 1)])
+
+    def _notified(self, step: steps.Notified) -> None:
+        for notice in step.notices:
+            self._see(notice.offset, 1)
+        open_flows.notify(self, step.notices)
+
+    def _held(self, step: steps.Held) -> None:
+        self._release(step.session, step.offsets)
+        self.waiting.end(step.offsets)
+        self.flows.held.update(sorted(step.offsets))
+        self.expiries.discard(step.offsets)
+        _discard(self.dependencies.starting, step.offsets)
+
+    def _released(self, step: steps.Released) -> None:
+        known = self.dependencies
+        _discard(known.starting, list(islice(known.starting, step.size)))
+        self._withdraw(step.offsets)
+        for offset, delay_ms in zip(step.offsets, step.delays, strict=True):
+            if life_ms := known.terms.pop(offset, Terms()).life_ms:
+                self.expiries.put(offset, step.at_ms + life_ms)
+            # Work that is begun is finished first, unless priorities order it.
+            at_once = Placement.BACK if self.waiting.ranks.get(offset) else Placement.FRONT
+            if not self.waiting.keys.get(offset):
+                self.placements[offset] = Placement.LATER if delay_ms else at_once
+            self._wait([offset], step.at_ms, [delay_ms])
 
     def _take_reports(self, reports: Sequence[steps.Report], at_ms: int) -> None:
         self.work += 5 * len(reports)
@@ -375,8 +412,17 @@ class State:
             self.expiries.put(report.parent, parent.life_ms and at_ms + parent.life_ms)
             self._wait(self.flows.release([report.parent]), at_ms, [parent.delay_ms])
 
+    def _leave_flows(self, offsets: Sequence[int]) -> None:
+        if self.flows.parents or self.flows.children:
+            for offset in self.flows.forget(offsets):
+                self.forwards.report_gone(offset)
+        if self.dependencies:
+            open_flows.forget(self, offsets)
+
     def _owe_reports(self, offsets: Sequence[int], *, is_done: bool) -> None:
         """These jobs end in this turn."""
+        if self.dependencies:
+            open_flows.end(self, offsets, self._ending(0).turn, is_done=is_done)
         for offset in filter(self.flows.children.__contains__, offsets):
             self.forwards.add(Kind.REPORT, offset, Owed(turn=self._ending(0).turn))
             if is_done:
@@ -418,7 +464,7 @@ class State:
         self._release(step.session, step.offsets)
         self.waiting.end(step.offsets)
         self.deduplication.end(step.offsets)
-        if self.flows.children:
+        if self.flows.children or self.dependencies:
             self._owe_reports(step.offsets, is_done=True)
         if step.kept:
             self.done.extend(step.offsets, self.totals.settled, self._ending(step.at_ms))
@@ -489,6 +535,7 @@ class State:
         self.failed.remove([offset for offset in step.offsets if offset in self.failed])
         _discard(self.tries, step.offsets)
         _discard(self.pending_dead_letters, step.offsets)
+        open_flows.revive(self, step.offsets)
         self.expiries.discard(step.offsets)
         self._wait([at for at in step.offsets if not self.flows.hold_again(at)], step.at_ms, ())
 
@@ -572,9 +619,7 @@ class State:
                 _discard(by_offset, offsets)
         _discard(self.placements, offsets)
         self.revisions.forget(offsets)
-        if self.flows.parents or self.flows.children:
-            for offset in self.flows.forget(offsets):
-                self.forwards.report_gone(offset)
+        self._leave_flows(offsets)
         _discard(self.removals, offsets)
         _discard(self.deduplication.id_of, offsets)
         if self.on_gone is not None:
@@ -619,6 +664,11 @@ _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {
     steps.Staged: State._staged,
     steps.Reported: State._reported,
     steps.Orphaned: State._orphaned,
+    steps.Adopted: State._adopted,
+    steps.Notified: State._notified,
+    steps.Held: State._held,
+    steps.Released: State._released,
+    steps.Detached: open_flows.detach,
     steps.Forwarding: lambda state, step: state.forwards.begin(step),
     steps.Forwarded: lambda state, step: state.forwards.end(step),
     steps.Removed: State._removed,

@@ -59,6 +59,12 @@ class Member(NamedTuple):
     policies: bytes = b""
     places: bytes = b""
     queues: tuple[bytes, ...] = ()
+    is_open: bool = False
+    #: The rest is for open flows. A hash of its id; with `flow` it identifies its list of children.
+    name: int = 0
+    addresses: tuple[bytes, ...] = ()
+    labels: tuple[bytes, ...] = ()
+    join: bytes = b""
 
 
 class Claim(NamedTuple):
@@ -325,6 +331,54 @@ class Reported(NamedTuple):
     reports: tuple[Report, ...]
 
 
+class Adopted(NamedTuple):
+    """The step by which a job takes the children that a record lists, if it can."""
+
+    parent: int
+    member: Member
+
+
+class Notice(NamedTuple):
+    """A record that tells the parent in an open flow the outcome of one child."""
+
+    offset: int
+    listing: int
+    place: int
+    outcome: Outcome
+    #: The child has never become a job.
+    is_refused: bool = False
+
+
+class Notified(NamedTuple):
+    """The step by which the parents in open flows take reports."""
+
+    notices: tuple[Notice, ...]
+
+
+class Held(NamedTuple):
+    """The step by which a worker gives jobs back, until their children let them start."""
+
+    at_ms: int
+    offsets: tuple[int, ...]
+    session: int
+
+
+class Released(NamedTuple):
+    """The step by which parents in open flows wait or are delayed, because of their children."""
+
+    at_ms: int
+    offsets: tuple[int, ...]
+    delays: tuple[int, ...]
+    #: How many of the parents that were to start it deals with.
+    size: int
+
+
+class Detached(NamedTuple):
+    """The step by which children in open flows leave their parents."""
+
+    offsets: tuple[int, ...]
+
+
 class Orphaned(NamedTuple):
     """The step by which parents give up the children in a deleted queue."""
 
@@ -432,6 +486,11 @@ Step = (
     | Staged
     | Reported
     | Orphaned
+    | Adopted
+    | Notified
+    | Held
+    | Released
+    | Detached
     | Forwarding
     | Forwarded
     | Removed
@@ -461,10 +520,15 @@ def bytes_of(step: Step) -> int:
 def _bytes_of_arrived(step: Arrived) -> int:
     if not any(step[3:]):
         return 0
-    members = [32 + 2 * len(each.policies) + 18 * len(each.queues) for each in step.members]
+    members = map(_bytes_of_member, step.members)
     claims = [16 + len(each.id) for each in step.claims]
     texts = sum(map(len, step.ids)) + sum(map(len, step.removals))
     return 10 * sum(map(len, step[3:])) + texts + sum(members) + sum(claims)
+
+
+def _bytes_of_member(member: Member) -> int:
+    texts = sum([3 + len(each) for each in (*member.addresses, *member.labels, member.join)])
+    return 32 + 2 * len(member.policies) + 18 * len(member.queues) + (16 + texts) * member.is_open
 
 
 def _bytes_of_move(step: Moving | Forwarding) -> int:
@@ -478,6 +542,9 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
         lambda step: 10 * len(step.offsets),
     ),
     Arrived: _bytes_of_arrived,
+    Adopted: lambda step: _bytes_of_member(step.member),
+    Notified: lambda step: 48 * len(step.notices),
+    **dict.fromkeys((Held, Released, Detached), lambda step: 20 * len(step.offsets)),
     Moving: _bytes_of_move,
     Forwarding: _bytes_of_move,
     Settled: lambda step: 14 * len(step.offsets) + sum(map(len, step.results)),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from logd.model.work import WorkResponse
+from logd.model.work import JobKin, JobRefusal, WorkResponse
 
 
 class Tries(NamedTuple):
@@ -34,6 +34,8 @@ class Reply:
     waiting: int = 0
     linger_ms: int = 0
     cancelled: tuple[int, ...] = ()
+    kin: dict[int, JobKin] = field(default_factory=dict)
+    refused: tuple[JobRefusal, ...] = ()
 
     @property
     def told_to_stop(self) -> tuple[int, ...]:
@@ -53,6 +55,8 @@ class Reply:
         if later.ended:
             self.skip(len(self.offsets))
         self.tries |= later.tries
+        self.kin |= later.kin
+        self.refused += later.refused
         self.limited, self.ended, self.waiting = later.limited, later.ended, later.waiting
         self.linger_ms = later.linger_ms
 
@@ -80,6 +84,9 @@ class Reply:
         if self.cancelled and (told := self.told_to_stop):
             response = response._replace(cancelled=told)
             self.cancelled = tuple(sorted(set(self.cancelled).difference(told)))
+        if self.kin or self.refused:
+            kin = tuple(self.kin.pop(offset) for offset in offsets if offset in self.kin)
+            response, self.refused = response._replace(kin=kin, refused=self.refused), ()
         self.confirmed, self.lost = 0, ()
         self.skip(count)
         return response

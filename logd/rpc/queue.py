@@ -142,6 +142,10 @@ class QueueHandlers:
     async def ended(
         self, request: queue_pb2.AwaitRequest, caller: Caller
     ) -> queue_pb2.AwaitResponse:
+        if request.moved:
+            where = caller, request.queue, request.partition
+            dropped = await self._queues.moved(*where, request.offsets[:], request.max_wait_ms)
+            return queue_pb2.AwaitResponse(dropped=dropped)
         jobs = await self._queues.ended(
             caller, request.queue, request.partition, request.offsets[:], request.max_wait_ms
         )

@@ -53,4 +53,8 @@ def joined_lane(number: int, response: WorkResponse) -> Outgoing:
 
 def fields_of(response: WorkResponse) -> dict[str, Any]:
     """Those that are not empty."""
-    return dict(compress(zip(response._fields, response, strict=True), response))
+    fields = dict(compress(zip(response._fields, response, strict=True), response))
+    if response.kin or response.refused:
+        fields["kin"] = [each._asdict() for each in response.kin]
+        fields["refused"] = [each._asdict() for each in response.refused]
+    return fields

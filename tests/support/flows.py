@@ -48,6 +48,16 @@ def flow(job, token="t", **own):
     return records
 
 
+def open_flow(job, token="t"):
+    marked = (("logd-open", b"1"),)
+    return [each._replace(headers=each.headers + marked) for each in flow(job, token)]
+
+
+def adoption(job, offset, token="t"):
+    """The records that give the job at this offset the children of `job`."""
+    return open_flow(job._replace(headers={"kind": "adoption", "adopter": offset}), token)
+
+
 def batch_of(records):
     return encode_batch([each._replace(offset=at) for at, each in enumerate(records)])
 

@@ -40,7 +40,7 @@ class WorkRequest(_message.Message):
     def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., removals: _Optional[_Iterable[_Union[JobRemoval, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
 
 class WorkAttach(_message.Message):
-    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient", "schedules")
+    __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient", "knows_kin", "schedules")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -50,6 +50,7 @@ class WorkAttach(_message.Message):
     BATCH_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     PATIENT_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_KIN_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
@@ -60,20 +61,43 @@ class WorkAttach(_message.Message):
     batch_bytes_max: int
     worker: str
     patient: bool
+    knows_kin: bool
     schedules: bytes
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ..., schedules: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ..., knows_kin: bool = ..., schedules: _Optional[bytes] = ...) -> None: ...
 
 class JobRetry(_message.Message):
-    __slots__ = ("offset", "delay_ms", "counts", "error")
+    __slots__ = ("offset", "delay_ms", "counts", "error", "awaits", "child")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_FIELD_NUMBER: _ClassVar[int]
+    CHILD_FIELD_NUMBER: _ClassVar[int]
     offset: int
     delay_ms: int
     counts: bool
     error: str
-    def __init__(self, offset: _Optional[int] = ..., delay_ms: _Optional[int] = ..., counts: bool = ..., error: _Optional[str] = ...) -> None: ...
+    awaits: bool
+    child: bytes
+    def __init__(self, offset: _Optional[int] = ..., delay_ms: _Optional[int] = ..., counts: bool = ..., error: _Optional[str] = ..., awaits: bool = ..., child: _Optional[bytes] = ...) -> None: ...
+
+class JobKin(_message.Message):
+    __slots__ = ("offset", "failed_child", "parent_note")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FAILED_CHILD_FIELD_NUMBER: _ClassVar[int]
+    PARENT_NOTE_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    failed_child: bytes
+    parent_note: bytes
+    def __init__(self, offset: _Optional[int] = ..., failed_child: _Optional[bytes] = ..., parent_note: _Optional[bytes] = ...) -> None: ...
+
+class JobRefusal(_message.Message):
+    __slots__ = ("offset", "reason")
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    offset: int
+    reason: str
+    def __init__(self, offset: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class JobFailure(_message.Message):
     __slots__ = ("offset", "reason", "error", "traceback")
@@ -116,7 +140,7 @@ class JobProgress(_message.Message):
     def __init__(self, offset: _Optional[int] = ..., value: _Optional[bytes] = ..., is_log: bool = ...) -> None: ...
 
 class WorkResponse(_message.Message):
-    __slots__ = ("heard", "confirmed", "lost", "lease", "offsets", "records", "failures", "losses", "limited", "ended", "waiting", "linger_ms", "cancelled")
+    __slots__ = ("heard", "confirmed", "lost", "lease", "offsets", "records", "failures", "losses", "limited", "ended", "waiting", "linger_ms", "cancelled", "kin", "refused")
     HEARD_FIELD_NUMBER: _ClassVar[int]
     CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +154,8 @@ class WorkResponse(_message.Message):
     WAITING_FIELD_NUMBER: _ClassVar[int]
     LINGER_MS_FIELD_NUMBER: _ClassVar[int]
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    KIN_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
     heard: int
     confirmed: int
     lost: _containers.RepeatedScalarFieldContainer[int]
@@ -143,7 +169,9 @@ class WorkResponse(_message.Message):
     waiting: int
     linger_ms: int
     cancelled: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, heard: _Optional[int] = ..., confirmed: _Optional[int] = ..., lost: _Optional[_Iterable[int]] = ..., lease: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., records: _Optional[bytes] = ..., failures: _Optional[_Iterable[int]] = ..., losses: _Optional[_Iterable[int]] = ..., limited: bool = ..., ended: bool = ..., waiting: _Optional[int] = ..., linger_ms: _Optional[int] = ..., cancelled: _Optional[_Iterable[int]] = ...) -> None: ...
+    kin: _containers.RepeatedCompositeFieldContainer[JobKin]
+    refused: _containers.RepeatedCompositeFieldContainer[JobRefusal]
+    def __init__(self, heard: _Optional[int] = ..., confirmed: _Optional[int] = ..., lost: _Optional[_Iterable[int]] = ..., lease: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., records: _Optional[bytes] = ..., failures: _Optional[_Iterable[int]] = ..., losses: _Optional[_Iterable[int]] = ..., limited: bool = ..., ended: bool = ..., waiting: _Optional[int] = ..., linger_ms: _Optional[int] = ..., cancelled: _Optional[_Iterable[int]] = ..., kin: _Optional[_Iterable[_Union[JobKin, _Mapping]]] = ..., refused: _Optional[_Iterable[_Union[JobRefusal, _Mapping]]] = ...) -> None: ...
 
 class WorkManyRequest(_message.Message):
     __slots__ = ("frames", "closed")
@@ -334,7 +362,7 @@ class JobsResponse(_message.Message):
     def __init__(self, jobs: _Optional[_Iterable[_Union[JobDescription, _Mapping]]] = ..., cursor: _Optional[_Iterable[int]] = ..., children: _Optional[_Iterable[_Union[JobChild, _Mapping]]] = ...) -> None: ...
 
 class JobChild(_message.Message):
-    __slots__ = ("queue", "partition", "id", "state", "result", "reason", "error", "on_failure", "name")
+    __slots__ = ("queue", "partition", "id", "state", "result", "reason", "error", "on_failure", "name", "label")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -344,6 +372,7 @@ class JobChild(_message.Message):
     ERROR_FIELD_NUMBER: _ClassVar[int]
     ON_FAILURE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    LABEL_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     id: bytes
@@ -353,10 +382,11 @@ class JobChild(_message.Message):
     error: str
     on_failure: str
     name: bytes
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., id: _Optional[bytes] = ..., state: _Optional[str] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., on_failure: _Optional[str] = ..., name: _Optional[bytes] = ...) -> None: ...
+    label: bytes
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., id: _Optional[bytes] = ..., state: _Optional[str] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., on_failure: _Optional[str] = ..., name: _Optional[bytes] = ..., label: _Optional[bytes] = ...) -> None: ...
 
 class JobDescription(_message.Message):
-    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled")
+    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled", "parent_note")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
@@ -374,6 +404,7 @@ class JobDescription(_message.Message):
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     TICKS_FIELD_NUMBER: _ClassVar[int]
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    PARENT_NOTE_FIELD_NUMBER: _ClassVar[int]
     offset: int
     state: str
     record: _common_pb2.Record
@@ -391,7 +422,8 @@ class JobDescription(_message.Message):
     priority: int
     ticks: int
     cancelled: bool
-    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ...) -> None: ...
+    parent_note: bytes
+    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ..., parent_note: _Optional[bytes] = ...) -> None: ...
 
 class JobEvent(_message.Message):
     __slots__ = ("at_ms", "kind", "detail")
@@ -438,22 +470,26 @@ class ChangeQueueResponse(_message.Message):
     def __init__(self, count: _Optional[int] = ...) -> None: ...
 
 class AwaitRequest(_message.Message):
-    __slots__ = ("queue", "partition", "offsets", "max_wait_ms")
+    __slots__ = ("queue", "partition", "offsets", "max_wait_ms", "moved")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
     MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    MOVED_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     offsets: _containers.RepeatedScalarFieldContainer[int]
     max_wait_ms: int
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., max_wait_ms: _Optional[int] = ...) -> None: ...
+    moved: bool
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., max_wait_ms: _Optional[int] = ..., moved: bool = ...) -> None: ...
 
 class AwaitResponse(_message.Message):
-    __slots__ = ("jobs",)
+    __slots__ = ("jobs", "dropped")
     JOBS_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
     jobs: _containers.RepeatedCompositeFieldContainer[JobDescription]
-    def __init__(self, jobs: _Optional[_Iterable[_Union[JobDescription, _Mapping]]] = ...) -> None: ...
+    dropped: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, jobs: _Optional[_Iterable[_Union[JobDescription, _Mapping]]] = ..., dropped: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
     __slots__ = ("queue", "partition", "cursor", "since_ms", "limit", "max_wait_ms", "reader")

@@ -20,22 +20,32 @@ class QueueTurn(_message.Message):
     def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ...) -> None: ...
 
 class QueueStep(_message.Message):
-    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "removed", "deduplicated", "deferred", "admitted", "replaced", "freed", "amended", "noted", "woken", "announced", "measured")
+    __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "adopted", "notified", "held", "released", "detached", "removed", "deduplicated", "deferred", "admitted", "replaced", "freed", "amended", "noted", "woken", "announced", "measured")
     class Member(_message.Message):
-        __slots__ = ("offset", "flow", "is_child", "policies", "places", "queues")
+        __slots__ = ("offset", "flow", "is_child", "policies", "places", "queues", "is_open", "name", "addresses", "labels", "join")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
         FLOW_FIELD_NUMBER: _ClassVar[int]
         IS_CHILD_FIELD_NUMBER: _ClassVar[int]
         POLICIES_FIELD_NUMBER: _ClassVar[int]
         PLACES_FIELD_NUMBER: _ClassVar[int]
         QUEUES_FIELD_NUMBER: _ClassVar[int]
+        IS_OPEN_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+        LABELS_FIELD_NUMBER: _ClassVar[int]
+        JOIN_FIELD_NUMBER: _ClassVar[int]
         offset: int
         flow: int
         is_child: bool
         policies: bytes
         places: bytes
         queues: _containers.RepeatedScalarFieldContainer[bytes]
-        def __init__(self, offset: _Optional[int] = ..., flow: _Optional[int] = ..., is_child: bool = ..., policies: _Optional[bytes] = ..., places: _Optional[bytes] = ..., queues: _Optional[_Iterable[bytes]] = ...) -> None: ...
+        is_open: bool
+        name: int
+        addresses: _containers.RepeatedScalarFieldContainer[bytes]
+        labels: _containers.RepeatedScalarFieldContainer[bytes]
+        join: bytes
+        def __init__(self, offset: _Optional[int] = ..., flow: _Optional[int] = ..., is_child: bool = ..., policies: _Optional[bytes] = ..., places: _Optional[bytes] = ..., queues: _Optional[_Iterable[bytes]] = ..., is_open: bool = ..., name: _Optional[int] = ..., addresses: _Optional[_Iterable[bytes]] = ..., labels: _Optional[_Iterable[bytes]] = ..., join: _Optional[bytes] = ...) -> None: ...
     class Claim(_message.Message):
         __slots__ = ("offset", "id", "until_ms")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -343,6 +353,56 @@ class QueueStep(_message.Message):
         at_ms: int
         queue_id: bytes
         def __init__(self, at_ms: _Optional[int] = ..., queue_id: _Optional[bytes] = ...) -> None: ...
+    class Adopted(_message.Message):
+        __slots__ = ("parent", "member")
+        PARENT_FIELD_NUMBER: _ClassVar[int]
+        MEMBER_FIELD_NUMBER: _ClassVar[int]
+        parent: int
+        member: QueueStep.Member
+        def __init__(self, parent: _Optional[int] = ..., member: _Optional[_Union[QueueStep.Member, _Mapping]] = ...) -> None: ...
+    class Notice(_message.Message):
+        __slots__ = ("offset", "listing", "place", "outcome", "is_refused")
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        LISTING_FIELD_NUMBER: _ClassVar[int]
+        PLACE_FIELD_NUMBER: _ClassVar[int]
+        OUTCOME_FIELD_NUMBER: _ClassVar[int]
+        IS_REFUSED_FIELD_NUMBER: _ClassVar[int]
+        offset: int
+        listing: int
+        place: int
+        outcome: str
+        is_refused: bool
+        def __init__(self, offset: _Optional[int] = ..., listing: _Optional[int] = ..., place: _Optional[int] = ..., outcome: _Optional[str] = ..., is_refused: bool = ...) -> None: ...
+    class Notified(_message.Message):
+        __slots__ = ("notices",)
+        NOTICES_FIELD_NUMBER: _ClassVar[int]
+        notices: _containers.RepeatedCompositeFieldContainer[QueueStep.Notice]
+        def __init__(self, notices: _Optional[_Iterable[_Union[QueueStep.Notice, _Mapping]]] = ...) -> None: ...
+    class Held(_message.Message):
+        __slots__ = ("at_ms", "offsets", "session")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        SESSION_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        session: int
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ...) -> None: ...
+    class Released(_message.Message):
+        __slots__ = ("at_ms", "offsets", "delays", "size")
+        AT_MS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        DELAYS_FIELD_NUMBER: _ClassVar[int]
+        SIZE_FIELD_NUMBER: _ClassVar[int]
+        at_ms: int
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        delays: _containers.RepeatedScalarFieldContainer[int]
+        size: int
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., delays: _Optional[_Iterable[int]] = ..., size: _Optional[int] = ...) -> None: ...
+    class Detached(_message.Message):
+        __slots__ = ("offsets",)
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, offsets: _Optional[_Iterable[int]] = ...) -> None: ...
     class Forwarding(_message.Message):
         __slots__ = ("at_ms", "offsets", "kind", "producer_id", "producer_epoch", "targets")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -449,6 +509,11 @@ class QueueStep(_message.Message):
     ORPHANED_FIELD_NUMBER: _ClassVar[int]
     FORWARDING_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FIELD_NUMBER: _ClassVar[int]
+    ADOPTED_FIELD_NUMBER: _ClassVar[int]
+    NOTIFIED_FIELD_NUMBER: _ClassVar[int]
+    HELD_FIELD_NUMBER: _ClassVar[int]
+    RELEASED_FIELD_NUMBER: _ClassVar[int]
+    DETACHED_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     DEDUPLICATED_FIELD_NUMBER: _ClassVar[int]
     DEFERRED_FIELD_NUMBER: _ClassVar[int]
@@ -486,6 +551,11 @@ class QueueStep(_message.Message):
     orphaned: QueueStep.Orphaned
     forwarding: QueueStep.Forwarding
     forwarded: QueueStep.Forwarded
+    adopted: QueueStep.Adopted
+    notified: QueueStep.Notified
+    held: QueueStep.Held
+    released: QueueStep.Released
+    detached: QueueStep.Detached
     removed: QueueStep.Removed
     deduplicated: QueueStep.Deduplicated
     deferred: QueueStep.Deferred
@@ -497,7 +567,7 @@ class QueueStep(_message.Message):
     woken: QueueStep.Woken
     announced: QueueStep.Announced
     measured: QueueStep.Measured
-    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ..., removed: _Optional[_Union[QueueStep.Removed, _Mapping]] = ..., deduplicated: _Optional[_Union[QueueStep.Deduplicated, _Mapping]] = ..., deferred: _Optional[_Union[QueueStep.Deferred, _Mapping]] = ..., admitted: _Optional[_Union[QueueStep.Admitted, _Mapping]] = ..., replaced: _Optional[_Union[QueueStep.Replaced, _Mapping]] = ..., freed: _Optional[_Union[QueueStep.Freed, _Mapping]] = ..., amended: _Optional[_Union[QueueStep.Amended, _Mapping]] = ..., noted: _Optional[_Union[QueueStep.Noted, _Mapping]] = ..., woken: _Optional[_Union[QueueStep.Woken, _Mapping]] = ..., announced: _Optional[_Union[QueueStep.Announced, _Mapping]] = ..., measured: _Optional[_Union[QueueStep.Measured, _Mapping]] = ...) -> None: ...
+    def __init__(self, arrived: _Optional[_Union[QueueStep.Arrived, _Mapping]] = ..., due: _Optional[_Union[QueueStep.Due, _Mapping]] = ..., leased: _Optional[_Union[QueueStep.Leased, _Mapping]] = ..., progressed: _Optional[_Union[QueueStep.Progressed, _Mapping]] = ..., settled: _Optional[_Union[QueueStep.Settled, _Mapping]] = ..., retried: _Optional[_Union[QueueStep.Retried, _Mapping]] = ..., returned: _Optional[_Union[QueueStep.Returned, _Mapping]] = ..., failed: _Optional[_Union[QueueStep.Failed, _Mapping]] = ..., revived: _Optional[_Union[QueueStep.Revived, _Mapping]] = ..., discarded: _Optional[_Union[QueueStep.Discarded, _Mapping]] = ..., dropped: _Optional[_Union[QueueStep.Dropped, _Mapping]] = ..., paused: _Optional[_Union[QueueStep.Paused, _Mapping]] = ..., moving: _Optional[_Union[QueueStep.Moving, _Mapping]] = ..., moved: _Optional[_Union[QueueStep.Moved, _Mapping]] = ..., throttled: _Optional[_Union[QueueStep.Throttled, _Mapping]] = ..., cancelled: _Optional[_Union[QueueStep.Cancelled, _Mapping]] = ..., rescheduled: _Optional[_Union[QueueStep.Rescheduled, _Mapping]] = ..., declared: _Optional[_Union[QueueStep.Declared, _Mapping]] = ..., chained: _Optional[_Union[QueueStep.Chained, _Mapping]] = ..., unscheduled: _Optional[_Union[QueueStep.Unscheduled, _Mapping]] = ..., ticked: _Optional[_Union[QueueStep.Ticked, _Mapping]] = ..., staged: _Optional[_Union[QueueStep.Staged, _Mapping]] = ..., reported: _Optional[_Union[QueueStep.Reported, _Mapping]] = ..., orphaned: _Optional[_Union[QueueStep.Orphaned, _Mapping]] = ..., forwarding: _Optional[_Union[QueueStep.Forwarding, _Mapping]] = ..., forwarded: _Optional[_Union[QueueStep.Forwarded, _Mapping]] = ..., adopted: _Optional[_Union[QueueStep.Adopted, _Mapping]] = ..., notified: _Optional[_Union[QueueStep.Notified, _Mapping]] = ..., held: _Optional[_Union[QueueStep.Held, _Mapping]] = ..., released: _Optional[_Union[QueueStep.Released, _Mapping]] = ..., detached: _Optional[_Union[QueueStep.Detached, _Mapping]] = ..., removed: _Optional[_Union[QueueStep.Removed, _Mapping]] = ..., deduplicated: _Optional[_Union[QueueStep.Deduplicated, _Mapping]] = ..., deferred: _Optional[_Union[QueueStep.Deferred, _Mapping]] = ..., admitted: _Optional[_Union[QueueStep.Admitted, _Mapping]] = ..., replaced: _Optional[_Union[QueueStep.Replaced, _Mapping]] = ..., freed: _Optional[_Union[QueueStep.Freed, _Mapping]] = ..., amended: _Optional[_Union[QueueStep.Amended, _Mapping]] = ..., noted: _Optional[_Union[QueueStep.Noted, _Mapping]] = ..., woken: _Optional[_Union[QueueStep.Woken, _Mapping]] = ..., announced: _Optional[_Union[QueueStep.Announced, _Mapping]] = ..., measured: _Optional[_Union[QueueStep.Measured, _Mapping]] = ...) -> None: ...
 
 class QueueCheckpointPart(_message.Message):
     __slots__ = ("last", "names", "pieces")

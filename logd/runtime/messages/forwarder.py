@@ -13,7 +13,7 @@ import asyncio
 import logging
 from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from logd_wire import WireRecord, encode_batch
@@ -164,7 +164,11 @@ class Forwarder:
 
     async def _make(self, kind: Kind, entries: Mapping[int, Owed]) -> _Made:
         """The records for the first entries."""
-        records = await read_records(self._dispatcher, list(entries))
+        sources = {offset: entry.source or offset for offset, entry in entries.items()}
+        read = await read_records(self._dispatcher, list(dict.fromkeys(sources.values())))
+        records = {
+            at: read[sources[at]] for at in takewhile(lambda at: sources[at] in read, sources)
+        }
         endings = await self._endings({offset: entries[offset].turn for offset in records})
         made: _Made = {}
         place = self._place

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import dropwhile, islice
 from typing import Final, NamedTuple
 
 from logd_wire.errors import DataLossError, LogdError
@@ -10,6 +11,7 @@ from logd_wire.limits import KIB, MIB
 
 from logd.model.work import JobFailure
 from logd.queues import steps
+from logd.queues.dependencies import OPEN_POLICIES, Dependency, Family
 from logd.queues.flows import POLICIES, Parent
 from logd.queues.steps import Outcome
 from logd.runtime.queues.delivery import JobReader
@@ -38,6 +40,7 @@ class JobChild(NamedTuple):
     error: str = ""
     on_failure: str = ""
     name: bytes = b""
+    label: bytes = b""
 
 
 class Known(NamedTuple):
@@ -65,10 +68,7 @@ def read_children(
     for place, policy, outcome, report in known:
         child = JobChild(*addresses[place])
         if report:
-            fields = Fields(next(records))
-            reason, error = texts_of(fields, "reason", "error").values()
-            result, name = fields.record.value or b"", fields.get("logd-name")
-            child = child._replace(result=result, reason=reason, error=error, name=name)
+            child = _with_report(child, Fields(next(records)))
         elif outcome is not Outcome.PENDING:
             child = child._replace(reason="discarded", error="it is gone with a deleted queue")
         if outcome is Outcome.DONE:
@@ -80,6 +80,41 @@ def read_children(
         if size > _PAGE_BYTES:
             break
     return page
+
+
+def dependencies_of(family: Family, start: int, limit: int) -> list[tuple[bytes, Dependency]]:
+    """The children of a parent in an open flow, from the serial `start` on."""
+    return list(
+        islice(dropwhile(lambda each: each[1].serial < start, family.children.items()), limit)
+    )
+
+
+def read_dependencies(
+    reader: JobReader, view: LogView, known: Sequence[tuple[bytes, Dependency]]
+) -> list[JobChild]:
+    """As `read_children`, for a parent in an open flow."""
+    records = reader.read(view, [each.report for _, each in known if each.report])
+    page, size = [], 0
+    for address, each in known:
+        queue, partition, job_id = address.split(b"/", 2)
+        child = JobChild(queue.decode(), int(partition), job_id, each.outcome, label=each.label)
+        if each.report:
+            child = _with_report(child, Fields(next(records)))
+        if each.outcome is Outcome.FAILED:
+            child = child._replace(
+                on_failure="fail" if each.is_fatal else OPEN_POLICIES[each.policy]
+            )
+        page.append(child)
+        size += len(address) + len(each.label) + len(child.result + child.name) + len(child.error)
+        if size > _PAGE_BYTES:
+            break
+    return page
+
+
+def _with_report(child: JobChild, report: Fields) -> JobChild:
+    reason, error = texts_of(report, "reason", "error").values()
+    result, name = report.record.value or b"", report.get("logd-name")
+    return child._replace(result=result, reason=reason, error=error, name=name)
 
 
 def read_endings(view: LogView, turns: Mapping[int, int]) -> dict[int, Ending | None]:

@@ -25,7 +25,7 @@ PART_BYTES: Final = 256 * KIB
 
 _STEP_NAMES: Final = snake_case_names(get_args(Step))
 #: The fields of steps that hold messages, if they are tuples.
-_NESTED: Final = frozenset({"members", "claims", "jobs", "targets", "ticks", "reports"})
+_NESTED: Final = frozenset({"notices", "members", "claims", "jobs", "targets", "ticks", "reports"})
 
 
 @cache
@@ -43,6 +43,8 @@ def _fields(value: Any) -> dict[str, Any]:
     if not _NESTED.isdisjoint(fields):
         nested = [name for name in fields if name in _NESTED and isinstance(fields[name], tuple)]
         fields |= {name: list(map(_fields, fields[name])) for name in nested}
+    if "member" in fields:
+        fields["member"] = _fields(fields["member"])
     return fields
 
 

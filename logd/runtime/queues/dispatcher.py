@@ -142,6 +142,9 @@ class Dispatcher:
     def add_listener(self, listener: QueueListener) -> None:
         self._listeners.append(listener)
 
+    def remove_listener(self, listener: QueueListener) -> None:
+        self._listeners.remove(listener)
+
     # --- turns -------------------------------------------------------------------------------
 
     def wake(self) -> None:

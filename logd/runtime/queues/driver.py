@@ -326,7 +326,7 @@ class QueueDriver(Leadership[Dispatcher]):
         machine.tick()
         if self._follow_calendar(machine.queue):
             machine.wake()
-        if machine.queue.state.flows.queues:
+        if machine.queue.state.flows.queues or machine.queue.state.dependencies.queues:
             self._notice_deleted_queues(machine)
         self._watch.changed(machine.queue)
         due_ms = self._checkpoint_due_ms(machine.queue.state.work)
@@ -348,7 +348,8 @@ class QueueDriver(Leadership[Dispatcher]):
     def _notice_deleted_queues(self, dispatcher: Dispatcher) -> None:
         """Every change of the metadata causes a tick."""
         queue, topics = dispatcher.queue, self._image().topics
-        for queue_id in [each for each in queue.state.flows.queues if each not in topics]:
+        named = {**queue.state.flows.queues, **queue.state.dependencies.queues}
+        for queue_id in [each for each in named if each not in topics]:
             queue.orphan(queue_id, dispatcher.clock.wall_ms())
             dispatcher.wake()
 

@@ -6,6 +6,7 @@ proto/logd/v1/queue.proto specifies a producer's headers. A node adds these:
                    no producer can set it.
     logd-policies  of a parent that is sent on: the first letter of each child's `logd-on-failure`
     logd-child, logd-outcome, logd-reason, logd-error    of a report, whose value is the result
+    logd-refused   of a report in an open flow: the child has never become a job
 """
 
 from __future__ import annotations
@@ -19,10 +20,11 @@ from logd_wire.limits import KIB, PARTITIONS_PER_TOPIC_MAX
 from logd.metadata import ClusterImage
 from logd.model.ids import ID_BYTES
 from logd.model.work import JobFailure
-from logd.queues.arrivals import ChildReport, Outbound, Role
+from logd.queues.arrivals import Adoption, ChildReport, Outbound, Role
+from logd.queues.dependencies import OPEN_POLICIES
 from logd.queues.flows import POLICIES
-from logd.queues.forwards import DISCARDED, DUPLICATE, REFUSED, Owed
-from logd.queues.steps import Member, Outcome
+from logd.queues.forwards import DISCARDED, DUPLICATE, REFUSED, RETRIED, Owed
+from logd.queues.steps import Member, Notice, Outcome
 from logd.runtime.queues.fields import Fields, digest, digits
 from logd.runtime.queues.options import ID_BYTES_MAX
 
@@ -33,7 +35,7 @@ FLOW_QUEUES_MAX: Final = 100
 FLOW_HEADERS: Final = frozenset(
     f"logd-{name}"
     for name in ("flow", "children", "to", "partition", "parent", "index", "on-failure")
-) | {"logd-from", "logd-policies"}
+) | {"logd-from", "logd-policies", "logd-open", "logd-adopter", "logd-join", "logd-labels"}
 _NOT_SENT_ON: Final = frozenset({"logd-kind", "logd-to", "logd-partition", "logd-policies"})
 #: No topic has this id, so a parent's leader takes the queue for deleted.
 _MISSING: Final = b"\xff" * ID_BYTES
@@ -104,12 +106,30 @@ def _member(fields: Fields, place: Place, origin: bytes, policies: bytes) -> Mem
     positions = {name: position for position, name in enumerate(dict.fromkeys(names))}
     if len(names) != len(policies) or len(positions) > FLOW_QUEUES_MAX:
         raise fields.invalid("logd-children", "the children of the flow")
+    if "logd-open" in fields:
+        member = _opened(member, fields, place, list(positions))
     if not names:
         return member
     image, sender = place.image, origin.partition(b"/")[0].decode(errors="replace")
     ids = [image.topic_ids.get(image.stored_name(name), _MISSING) for name in (*positions, sender)]
     places = bytes(map(positions.__getitem__, names))
     return member._replace(policies=policies, places=places, queues=tuple(ids))
+
+
+def _opened(member: Member, fields: Fields, place: Place, queues: Sequence[str]) -> Member:
+    lines = fields.get("logd-labels").split(b"\n")
+    given = {name: label for name, _, label in (line.partition(b"=") for line in lines)}
+    labels = tuple(given.get(name) or name for name in map(str.encode, queues))
+    if max(map(len, labels), default=0) > KIB:
+        raise fields.invalid("logd-labels", f"lines QUEUE=LABEL, with labels of up to {KIB} bytes")
+    children = map(place.stored, children_of(fields))
+    return member._replace(
+        is_open=True,
+        name=digest(fields.get("logd-id")),
+        addresses=tuple(b"%s/%d/%s" % (to.queue.encode(), to.partition, to.id) for to in children),
+        labels=labels,
+        join=fields.required("logd-join", KIB) if "logd-join" in fields else b"",
+    )
 
 
 # --- a producer's flow ---------------------------------------------------------------------------
@@ -138,6 +158,7 @@ def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
         else:
             address = place.stored(destination_of(fields))
             depth = _fill(expected.get(address), fields, root, place)
+        _check_openness(fields, root, place)
         expected[address] = None
         for child in map(place.stored, children_of(fields)):
             if child in expected:
@@ -150,7 +171,27 @@ def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
     if lacking := next((child for child, slot in expected.items() if slot), None):
         raise root.refusal(f"begins a flow that lacks the child {lacking.id[:80]!r}", _WHOLE)
     member = _member(root, place, place.origin(0), bytes(policies[0]))
-    return [member, *(Outbound(root.index, bytes(own)) for own in policies[1:])]
+    listing = member.is_open * (member.flow + member.name)
+    staged = (Outbound(root.index, bytes(own), listing) for own in policies[1:])
+    if "logd-adopter" in root:
+        return [Adoption(root.number("logd-adopter", 0, 2**62), member), *staged]
+    return [member, *staged]
+
+
+def _check_openness(fields: Fields, root: Fields, place: Place) -> None:
+    is_open = "logd-open" in fields
+    if is_open != ("logd-open" in root):
+        raise fields.refusal("differs from its root in logd-open", "set it on all records or none")
+    misplaced = "logd-join" if fields is root else "logd-adopter"
+    for name in ("logd-join", "logd-adopter"):
+        if name in fields and (name == misplaced or not is_open):
+            raise fields.refusal(
+                f"cannot have the header {name}",
+                "in a flow with logd-open, the root may have logd-adopter, and a child logd-join",
+            )
+    if is_open and fields is not root:
+        # Its target must not find a fault, because it would refuse the whole move.
+        _opened(Member(0, 0, is_child=True), fields, place, [c.queue for c in children_of(fields)])
 
 
 def _check_size(records: Sequence[Fields]) -> None:
@@ -174,7 +215,8 @@ def _fill(slot: _Slot | None, fields: Fields, root: Fields, place: Place) -> int
     if slot.depth > FLOW_DEPTH_MAX:
         problem = f"makes its flow deeper than {FLOW_DEPTH_MAX} jobs"
         raise fields.refusal(problem, "let a job of the flow add the rest")
-    slot.policies[slot.place] = ord(fields.word("logd-on-failure", POLICIES.values())[0])
+    policies = OPEN_POLICIES if "logd-open" in root else POLICIES
+    slot.policies[slot.place] = ord(fields.word("logd-on-failure", policies.values())[0])
     return slot.depth
 
 
@@ -201,8 +243,14 @@ def report_of(
     values["logd-from"] = child.get("logd-from") or place.origin(entry.number)
     values["logd-child"] = child.get("logd-id")
     values["logd-name"] = child.get("logd-name")[:KIB]
+    if "logd-open" in child:
+        values["logd-open"] = b"1"
+        if entry.text in (DUPLICATE, REFUSED):
+            values["logd-refused"] = b"1"
     if isinstance(ending, bytes):
         outcome = Outcome.DONE
+    elif entry.text == RETRIED:
+        outcome = Outcome.PENDING
     elif ending is None:
         outcome = Outcome.DISCARDED if entry.text == DISCARDED else Outcome.GONE
         values |= {"logd-reason": entry.text, "logd-error": _WHY_GONE[entry.text].encode()}
@@ -213,7 +261,7 @@ def report_of(
     return WireRecord(0, 0, None, ending if isinstance(ending, bytes) else b"", headers)
 
 
-def role_of_report(fields: Fields) -> ChildReport:
+def role_of_report(fields: Fields) -> ChildReport | Notice:
     """For a result of `report_of`."""
     outcome, error = fields.word("logd-outcome", Outcome), ""
     if outcome is not Outcome.DONE:
@@ -221,6 +269,9 @@ def role_of_report(fields: Fields) -> ChildReport:
         why = texts["error"][:_ERROR_CHARACTERS] or texts["reason"]
         error = f"child {texts['child']} has failed: {why}"
     flow, place = _flow(fields, fields.get("logd-from")), fields.number("logd-index", 0, 2**31 - 1)
+    if "logd-open" in fields:
+        listing = flow + digest(parent_of(fields).id)
+        return Notice(0, listing, place, outcome, "logd-refused" in fields)
     return ChildReport(parent_of(fields).id, flow, place, outcome, error)
 
 

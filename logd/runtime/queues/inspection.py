@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -20,7 +20,13 @@ from logd.queues.revisions import Revision
 from logd.queues.steps import JobState
 from logd.queues.workers import WorkerDescription, workers
 from logd.runtime.ports import Disk
-from logd.runtime.queues.children import JobChild, known_of, read_children
+from logd.runtime.queues.children import (
+    JobChild,
+    dependencies_of,
+    known_of,
+    read_children,
+    read_dependencies,
+)
 from logd.runtime.queues.driver import QueueDriver
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.loading import CHUNK_BYTES, read_turns
@@ -119,21 +125,27 @@ class Inspection:
 
     async def children(self, offset: int, start: int, limit: int) -> tuple[list[JobChild], int]:
         """A page of a job's children, and where the next begins; 0 after the last."""
+        reader = self._driver.reader
+        if family := self._state.dependencies.families.get(offset):
+            some = dependencies_of(family, start, limit + 1)
+            page = await self._children(lambda view: read_dependencies(reader, view, some[:limit]))
+            return page, some[len(page)][1].serial if len(page) < len(some) else 0
         parent = self._state.flows.parents.get(offset)
         known = known_of(parent, start, limit + 1) if parent else []
-        await self._dispatcher.commit()
         if not known:
+            await self._dispatcher.commit()
             return [], 0
-        reader, view = self._driver.reader, self._partition.view
+        page = await self._children(lambda view: read_children(reader, view, offset, known[:limit]))
+        return page, start + len(page) if len(page) < len(known) else 0
+
+    async def _children(self, read: Callable[[LogView], list[JobChild]]) -> list[JobChild]:
+        await self._dispatcher.commit()
         try:
-            page = await self._disk.read(
-                partial(read_children, reader, view, offset, known[:limit])
-            )
+            return await self._disk.read(partial(read, self._partition.view))
         except LogdError as error:
             raise self._partition.read_failed(error) from None
         finally:
             self._driver.stir()
-        return page, start + len(page) if len(page) < len(known) else 0
 
     async def unreported(self, limit: int) -> list[JobDescription]:
         """Hand out dead letters that the leader has made, each once."""

@@ -66,7 +66,8 @@ def _deduplication_of(fields: Fields) -> DeduplicationTerms:
     terms = DeduplicationTerms(dedup_id, ttl_ms, *(mode in modes for mode in _MODES))
     if terms.replace and terms.reschedule:
         raise fields.invalid(_MODE, "replace or reschedule, not both")
-    if "logd-parent" in fields:
+    is_open_leaf = "logd-open" in fields and "logd-children" not in fields
+    if "logd-parent" in fields and (terms.keep_last or not is_open_leaf):
         raise fields.refusal("is a child with deduplication", "deduplicate the root of its flow")
     if terms.keep_last and "logd-children" in fields:
         raise fields.refusal("has children and the mode keep-last", "leave out one of them")

@@ -22,6 +22,9 @@ ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
 #: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
 _CONTROLS: Final = (
+    "open",
+    "adopter",
+    "join",
     "phase",
     "overlap",
     "retired",

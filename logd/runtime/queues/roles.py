@@ -39,6 +39,8 @@ class Demand(NamedTuple):
     record_bytes: int = 0
     #: Whether the end of a job removes other jobs of the queue.
     removes: bool = False
+    #: A child may join a job of the queue, whose result its parent then gets.
+    joins: bool = False
 
 
 #: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues,
@@ -57,7 +59,10 @@ def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]
         queue, partition, _ = flows.destination_of(fields)
         most = demands.get(queue, Demand())
         size = size_of(fields.record)
-        demands[queue] = Demand(max(most.partition, partition), max(most.record_bytes, size))
+        joins = most.joins or "logd-join" in fields
+        demands[queue] = Demand(
+            max(most.partition, partition), max(most.record_bytes, size), joins=joins
+        )
     if (level := level_of(batch)) > FLOWS_VERSION or roles:
         admit(demands, level)
     return roles
@@ -168,7 +173,8 @@ def _check_flow(records: list[Fields]) -> None:
     if "logd-to" in root or "logd-parent" in root:
         raise _stray(root)
     for fields in records:
-        fields.word("logd-kind", ["job"] if fields is root else ["child", "job"])
+        own = "adoption" if "logd-adopter" in root else "job"
+        fields.word("logd-kind", [own] if fields is root else ["child", "job"])
         _check_untimed(fields)
 
 
@@ -184,6 +190,8 @@ def _single(fields: Fields, place: Place) -> Role | None:
         return flows.role_of_child(fields, place)
     if kind == "child" or "logd-to" in fields or "logd-parent" in fields:
         raise _stray(fields)
+    if "logd-adopter" in fields:
+        raise fields.invalid("logd-children", "the children that the job at logd-adopter takes")
     if kind == "schedule":
         return declaration_of(fields)
     _check_untimed(fields)

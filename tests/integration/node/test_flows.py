@@ -37,7 +37,8 @@ def test_s43_a_parent_runs_after_its_children_in_other_partitions_with_their_res
         assert await outcomes(queues) == [("pending", ""), ("done", b"Z")]
         assert [await queues.work(each) for each in ("a/1", "b/1")] == [["x"], ["m"]]
         assert await queues.state(P) == "waiting"
-        assert (await queues.children(P))[0] == ("b", 1, b"m", "done", b"M", "", "", "", b"task")
+        first = (await queues.children(P))[0]
+        assert first == ("b", 1, b"m", "done", b"M", "", "", "", b"task", b"")
         assert await queues.job("b/1/m") is None
 
     run(scenario, nodes=3)

@@ -157,6 +157,8 @@ class FlowTwin(Twin):
 class FlowRig(Rig):
     """The partition `q/0`. The queue `other` takes children, and never reports."""
 
+    place = PLACE
+
     def __init__(self, **config):
         super().__init__(**config)
         self.twin = FlowTwin(self.queue.config)
@@ -166,7 +168,7 @@ class FlowRig(Rig):
         first = self._append(batch)
         for offset, each in enumerate(records, first):
             self.twin.record(offset, each, self.wall_ms)
-        self.queue.arrive(first, stored_options(batch, self.queue.config, PLACE), self.wall_ms)
+        self.queue.arrive(first, stored_options(batch, self.queue.config, self.place), self.wall_ms)
         return first
 
     def fields(self, offset):
@@ -193,7 +195,13 @@ class FlowRig(Rig):
             refused = tuple(at for at in refused if at in move.entries)
             turns = {at: entry.turn for at, entry in move.entries.items() if at not in refused}
             made = [
-                _outgoing(kind, self.fields(at), move.entries[at], ending, PLACE)
+                _outgoing(
+                    kind,
+                    self.fields(move.entries[at].source or at),
+                    move.entries[at],
+                    ending,
+                    PLACE,
+                )
                 for at, ending in read_endings(self.view, turns).items()
             ]
             if records := [each.record for each in made if each.to.queue == "q"]:

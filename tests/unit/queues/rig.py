@@ -29,6 +29,7 @@ def essence(state):
         "deduplication": {k: v for k, v in vars(state.deduplication).items() if k[0] != "_"},
         "schedules": (state.schedules.by_offset, state.schedules.names, state.schedules.next_ms),
         "flows": vars(state.flows) | {"held": list(state.flows.held)},
+        "dependencies": vars(state.dependencies),
         "forwards": (state.forwards.owed, state.forwards.moves),
         "waiting": (len(waiting), list(waiting.after((-1, -1))), waiting.started),
         "timers": (len(state.timers), list(state.timers.after((-1, -1)))),

@@ -120,10 +120,10 @@ def test_a_log_with_schedules_and_flows_gives_the_known_state():
     )
     assert parent.outcomes == ["done", "failed", "gone", "pending", "pending"]
     assert state.flows.children == dict.fromkeys((14, 15, 16), parent.flow)
-    assert state.forwards.owed == {"report": {13: (0, 0, b"discarded")}}
+    assert state.forwards.owed == {"report": {13: (0, 0, b"discarded", 0)}}
     move = state.forwards.moves[steps.Kind.TICK]
     assert (move.entries, move.step.targets) == (
-        {0: (0, START_MS + 999, b"")},
+        {0: (0, START_MS + 999, b"", 0)},
         ((b"q" * 16, (0,), 2),),
     )
     assert list(loading.needed(view, 38).offsets) == [0, 3, *range(12, 17), 19, 21, 22]

@@ -1,0 +1,219 @@
+"""Open flows: parents that take children at any time, and children that can change their parent.
+
+A parent knows each child by its address, and a child has one tie to its parent. What a report does
+to a child that is pending, and to its parent:
+
+    the child is    fail            ignore    continue        remove     wait
+    done            done            done      done            done       done
+    failed          failed, dooms   failed    failed, starts  forgotten  pending
+    gone            failed, dooms   failed    failed, starts  forgotten  forgotten
+    discarded       forgotten       forgotten forgotten       forgotten  forgotten
+
+A child that is retried is pending again. A held parent starts when no child is pending. A doomed
+one starts at once, also from a delay, and its worker fails it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from logd.queues.steps import Member, Notice, Outcome
+
+#: By the byte that stands for each in `Member.policies`.
+OPEN_POLICIES: Final = {
+    ord(name[0]): name for name in ("fail", "ignore", "continue", "wait", "remove")
+}
+_FAIL, _IGNORE, _CONTINUE, _WAIT, _REMOVE = OPEN_POLICIES
+#: Of one parent. A replay depends on it, so another value needs another step.
+CHILDREN_MAX: Final = 100_000
+
+
+class Dependency(NamedTuple):
+    """What a parent knows of one child."""
+
+    #: Grows with each child of the parent, from 1.
+    serial: int
+    #: The list of children that has named it last, and its place there. Reports name both.
+    listing: int
+    place: int
+    policy: int
+    #: Pending, done or failed.
+    outcome: Outcome
+    #: The offset of the report with its result or error; 0: none.
+    report: int
+    queue_id: bytes
+    #: Its producer's name for its queue.
+    label: bytes
+
+    @property
+    def is_fatal(self) -> bool:
+        return self.outcome is Outcome.FAILED and self.policy in (_FAIL, _WAIT)
+
+
+@dataclass(slots=True)
+class Family:
+    """The children of one parent."""
+
+    #: By `QUEUE/PARTITION/ID`, in the order of their serials.
+    children: dict[bytes, Dependency] = field(default_factory=dict)
+    pending: int = 0
+    fatal: int = 0
+
+
+class Tie(NamedTuple):
+    """Where a child reports."""
+
+    #: The record whose headers name the parent: the child's own, or the one that has joined it.
+    #: `DETACHED`: it has no parent any more.
+    source: int
+    flow: int = 0
+    #: Its parent has been told that it is done, so its removal is no news.
+    is_done: bool = False
+    #: The `logd-join` of a record that has joined it, or `NO_PARENT`.
+    note: bytes = b""
+
+
+DETACHED: Final = -1
+NO_PARENT: Final = b"-"
+
+
+class Terms(NamedTuple):
+    """As in `Arrived`. They count from the end of the parent's first hold."""
+
+    delay_ms: int = 0
+    life_ms: int = 0
+
+
+class Dependencies:
+    """The jobs of one partition that are parents or children in open flows."""
+
+    def __init__(self) -> None:
+        self.families: dict[int, Family] = {}
+        self.ties: dict[int, Tie] = {}
+        self.terms: dict[int, Terms] = {}
+        #: For each parent that is to fail, the label and the id of the child that has failed.
+        self.doomed: dict[int, bytes] = {}
+        #: The parents whose hold or delay is to end, and whether their own delay then begins.
+        self.starting: dict[int, bool] = {}
+        #: Parent and address of each child, by its listing and place.
+        self.slots: dict[tuple[int, int], tuple[int, bytes]] = {}
+        #: How many pending children each queue has.
+        self.queues: Counter[bytes] = Counter()
+
+    def __bool__(self) -> bool:
+        return bool(self.families or self.ties)
+
+    def put(self, parent: int, address: bytes, child: Dependency) -> None:
+        family = self.families.setdefault(parent, Family())
+        if before := family.children.get(address):
+            self._count(family, before, -1)
+            del self.slots[before.listing, before.place]
+        family.children[address] = child
+        self.slots[child.listing, child.place] = parent, address
+        self._count(family, child, 1)
+
+    def _remove(self, family: Family, address: bytes) -> None:
+        child = family.children.pop(address)
+        del self.slots[child.listing, child.place]
+        self._count(family, child, -1)
+
+    def _count(self, family: Family, child: Dependency, change: int) -> None:
+        family.fatal += change * child.is_fatal
+        if child.outcome is Outcome.PENDING:
+            family.pending += change
+            self.queues[child.queue_id] += change
+            if not self.queues[child.queue_id]:
+                del self.queues[child.queue_id]
+
+    def adopt(self, parent: int, member: Member) -> bool:
+        """Give a job the children that a record lists, unless they would be too many.
+
+        A child that the parent has already is awaited again, unless its failure was fatal.
+        """
+        known = family.children if (family := self.families.get(parent)) else {}
+        if len(known) + sum(each not in known for each in member.addresses) > CHILDREN_MAX:
+            return False
+        serial = next(reversed(known.values())).serial if known else 0
+        for place, address in enumerate(member.addresses):
+            queue, slot = member.places[place], (member.flow + member.name, place)
+            if slot in self.slots:
+                # After a restore, a record may be sent again.
+                continue
+            terms = member.policies[place], Outcome.PENDING, 0, member.queues[queue]
+            child = Dependency(serial := serial + 1, *slot, *terms, member.labels[queue])
+            if before := known.get(address):
+                child = (before if before.is_fatal else child)._replace(
+                    serial=before.serial, listing=child.listing, place=place
+                )
+            self.put(parent, address, child)
+        return True
+
+    def take(self, notice: Notice) -> None:
+        parent, address = self.slots.get((notice.listing, notice.place), (-1, b""))
+        if parent < 0:
+            # An earlier report of the same step has removed the child.
+            return
+        family = self.families[parent]
+        child, outcome = family.children[address], notice.outcome
+        if outcome is not Outcome.DISCARDED:
+            # The report of a retry may have been replaced by that of the next end.
+            child = child._replace(outcome=Outcome.PENDING, report=0)
+            self.put(parent, address, child)
+        if child.outcome is Outcome.PENDING and outcome is not Outcome.PENDING:
+            self._end(parent, address, notice)
+
+    def _end(self, parent: int, address: bytes, notice: Notice) -> None:
+        family = self.families[parent]
+        child, outcome = family.children[address], notice.outcome
+        is_awaited = child.policy == _WAIT and not notice.is_refused
+        if outcome is Outcome.DONE:
+            self.put(parent, address, child._replace(outcome=outcome, report=notice.offset))
+        elif outcome is Outcome.FAILED and is_awaited:
+            return
+        elif outcome is Outcome.DISCARDED or child.policy == _REMOVE or is_awaited:
+            self._remove(family, address)
+        else:
+            child = child._replace(outcome=Outcome.FAILED, report=notice.offset)
+            self.put(parent, address, child)
+            if child.is_fatal:
+                self.doomed[parent] = child.label + b":" + address.split(b"/", 2)[2]
+            if child.is_fatal or child.policy == _CONTINUE:
+                self.starting[parent] = True
+        if not family.pending:
+            self.starting.setdefault(parent, outcome is not Outcome.DISCARDED)
+
+    def give_up(self, queue_id: bytes) -> None:
+        """Forget the pending children in a deleted queue."""
+        for family in self.families.values() if queue_id in self.queues else ():
+            for child in list(family.children.values()):
+                if child.queue_id == queue_id and child.outcome is Outcome.PENDING:
+                    self.take(Notice(0, child.listing, child.place, Outcome.DISCARDED))
+
+    def obstacle(self, parent: int) -> str:
+        """Why a job cannot be done: `pending` or `failed` children. Empty if it can."""
+        family = self.families.get(parent)
+        return "" if not family else "pending" if family.pending else "failed" * bool(family.fatal)
+
+    def why_not_held(self, parent: int, address: bytes) -> str:
+        """Why a job cannot wait for this child, or for any if that is empty. Empty if it can."""
+        family = self.families.get(parent) or Family()
+        child = family.children.get(address)
+        is_awaited = child and child.outcome is Outcome.PENDING if address else family.pending
+        return "failed" if family.fatal else "" if is_awaited else "ended"
+
+    def forget(self, offsets: Iterable[int]) -> list[tuple[int, Tie]]:
+        """These jobs are gone. Returns the children among them whose parents are to be told."""
+        news = []
+        for offset in offsets:
+            if family := self.families.pop(offset, None):
+                for address in list(family.children):
+                    self._remove(family, address)
+                for by_offset in (self.terms, self.doomed, self.starting):
+                    by_offset.pop(offset, None)
+            tie = self.ties.pop(offset, None)
+            if tie and tie.source != DETACHED and not tie.is_done:
+                news.append((offset, tie))
+        return news
