@@ -1,4 +1,4 @@
-"""Deduplication from Python's jobs to the queue's log, on several partitions and through crashes."""
+"""Deduplication of Python's jobs, on several partitions and through crashes."""
 
 import asyncio
 
