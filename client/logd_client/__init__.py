@@ -154,6 +154,7 @@ if TYPE_CHECKING:
         FailureGroup,
         FailureMark,
         Failures,
+        FlowJob,
         JobEvent,
         JobInfo,
         JobNotFoundError,
@@ -190,7 +191,7 @@ else:
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
         "queue_values": "Child EventKind JobEvent JobInfo JobNotFoundError JobStateError"
-        " FailureGroup FailureMark Failures QueueCounts"
+        " FailureGroup FailureMark Failures FlowJob QueueCounts"
         " QueueEvent QueueTotals Schedule WorkerInfo",
         "read_errors": "ReadError",
         "rebalance": "RebalanceListener",
@@ -256,6 +257,7 @@ __all__ = [
     "FailureMark",
     "Failures",
     "FencedError",
+    "FlowJob",
     "ForkError",
     "GroupDescription",
     "GroupInfo",

@@ -44,6 +44,13 @@ class Added(BlockingAdded, Generic[R]):
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         return self._app._connection.run(self._cancelling())
 
+    def cancel_flow(self) -> int:
+        """Cancel all jobs of its flow that have not ended, in every queue; returns how many.
+
+        After an error or an interruption, call it again for the rest.
+        """
+        return self._app._connection.run(self._cancelling_flow())
+
 
 class _Staged(BaseStaged, Added[R]):
     """A job that is sent with `tx=`."""

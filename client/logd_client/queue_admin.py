@@ -14,6 +14,7 @@ from logd_client._core.job_conditions import Where
 from logd_client._core.job_deduplication import deduplication_id_of
 from logd_client._core.job_policy import Duration
 from logd_client._engine.admin import AdminEngine
+from logd_client._engine.flow_walk import FlowWalk
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_workers import workers_of
 from logd_client._jobs.failures import Discarding, Grouping, discard_all
@@ -24,6 +25,7 @@ from logd_client.event_stream import EventStream
 from logd_client.queue_values import (
     FailureMark,
     Failures,
+    FlowJob,
     JobInfo,
     JobState,
     QueueCounts,
@@ -137,7 +139,8 @@ class QueueAdmin:
     def get_at(self, position: str, /, *, history: bool = False) -> StoredJob:
         """The job at `PARTITION-OFFSET`, even if another job has that text as its id."""
         calls = self._calls()
-        return self._stored(self._life.run(calls.get_at(position, history=history)), "get_at")
+        job = self._life.run(calls.get_at(position, history=history), "get_at")
+        return self._stored(job)
 
     def events(
         self, since: str | datetime | None = None, *, timeout: float | None = None
@@ -268,6 +271,21 @@ class StoredJob(JobInfo):
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         calls = self._admin._calls()
         return self._admin._life.run(calls.cancel(self.partition, self.offset), "cancel")
+
+    def flow(self) -> list[FlowJob]:
+        """All jobs of its flow: the root first, and each parent before its children."""
+        walk = FlowWalk(self._admin._calls(), cancels=False)
+        self._admin._life.run(walk.run(self.partition, self.offset), "flow")
+        return walk.jobs
+
+    def cancel_flow(self) -> int:
+        """Cancel all jobs of its flow that have not ended, in every queue; returns how many.
+
+        After an error or an interruption, call it again for the rest.
+        """
+        walk = FlowWalk(self._admin._calls(), cancels=True)
+        self._admin._life.run(walk.run(self.partition, self.offset), "cancel_flow")
+        return walk.cancelled
 
     def reschedule(
         self, delay: Duration | datetime | None = None, *, priority: int | None = None

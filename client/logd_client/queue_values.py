@@ -109,6 +109,21 @@ class Child:
 
 
 @dataclass(frozen=True, slots=True)
+class FlowJob:
+    """One job of a flow. It is `unsent` on the way to its queue. `name` is its task."""
+
+    queue: str
+    partition: int
+    id: str
+    name: str
+    state: JobState | Literal["unsent", "gone"]
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in ("done", "failed", "gone")
+
+
+@dataclass(frozen=True, slots=True)
 class QueueEvent:
     """One thing that has happened to a job, or with an `id` of None to a partition of the queue.
 

@@ -284,6 +284,25 @@ class QueueService:
         page, behind = await inspection.children(offset, start, limit or PAGE_JOBS)
         return page, (offset, behind) if behind else ()
 
+    async def staged(
+        self,
+        caller: Caller,
+        name: str,
+        partition: int,
+        root: int,
+        *,
+        cursor: Sequence[int],
+        limit: int,
+    ) -> tuple[list[JobDescription], Sequence[int]]:
+        """A page of the children that were sent with a flow's root, and the next page's cursor."""
+        inspection = await self._inspect(caller, Operation.READ, name, partition)
+        check_range("offset", root, 0, INT64_MAX)
+        check_range("limit", limit, 0, PAGE_JOBS_MAX)
+        _check_cursor(cursor)
+        limit, start = limit or PAGE_JOBS, max(root + 1, cursor[1] if cursor else 0)
+        page = await inspection.staged(start, limit)
+        return page, (root, start + limit) if len(page) == limit else ()
+
     async def job(
         self,
         caller: Caller,

@@ -92,6 +92,11 @@ class QueueHandlers:
         if request.state == "holder":
             jobs = await self._queues.holder_of(*where, request.id)
             return queue_pb2.JobsResponse(jobs=await self._described(jobs))
+        if request.state == "staged":
+            jobs, cursor = await self._queues.staged(
+                *where, request.offset, cursor=request.cursor[:], limit=request.limit
+            )
+            return queue_pb2.JobsResponse(jobs=await self._described(jobs), cursor=cursor)
         if request.state:
             jobs, cursor = await self._queues.jobs(
                 *where,

@@ -46,6 +46,7 @@ _PARTITIONS_AT_ONCE: Final = 16
 _POSITION: Final = re.compile(r"([0-9]{1,9})-([0-9]{1,18})")
 _PAGE_MAX: Final = 1_000
 _DISCARD_FAILED: Final = "discard_failed"
+_STAGED: Final = "staged"
 #: The changes and states that a node before cluster level 12 does not know.
 _PREPARING: Final = ("prepare", "prepare_controls")
 _NEWER: Final = ("cancel", "reschedule", "unschedule", *_PREPARING, "held", "scheduled", "children")
@@ -81,6 +82,14 @@ class QueueCalls:
     @property
     def name(self) -> str:
         return self._name
+
+    @property
+    def timeout_ms(self) -> float:
+        return self._cluster.config.request_timeout_ms
+
+    def of_queue(self, name: str) -> QueueCalls:
+        """The calls for another queue of the cluster."""
+        return QueueCalls(self._cluster, self.clock, self._rng, name)
 
     def topic_id(self) -> bytes:
         """As of the latest metadata; empty if that does not tell."""
@@ -160,6 +169,11 @@ class QueueCalls:
         pages = await self._pages(partition, state="children", offset=offset)
         return tuple(_child(each) for page in pages for each in page.children)
 
+    async def staged(self, partition: int, root: int) -> list[JobInfo]:
+        """The children that were sent with a flow's root; `waiting` until their queue has them."""
+        pages = await self._pages(partition, state=_STAGED, offset=root)
+        return [_job_info(self._name, partition, job) for page in pages for job in page.jobs]
+
     async def _pages(self, partition: int, **selection: Any) -> list[Any]:
         pages: list[Any] = []
         while not pages or pages[-1].cursor:
@@ -210,16 +224,24 @@ class QueueCalls:
     async def cancel(self, partition: int, offset: int, topic_id: bytes | None = None) -> bool:
         """False if the job had ended. `topic_id`: the topic that `offset` belongs to."""
         if topic_id is not None:
-            await self._partitions(self._cluster.config.request_timeout_ms)
-            topic = self._cluster.metadata.topic(self._name)
-            if topic is None or topic.topic_id != topic_id:
-                message = f"queue {self._name!r} was deleted, with its jobs"
-                raise UnknownTopicError(message, retriable=False)
+            await self.check_topic(topic_id)
         count, resent = await self._change(partition, "cancel", offsets=[offset])
         if count:
             return True
         found, _ = await self.jobs(partition, offset=offset)
         return any(job.cancelled or (resent and job.reason == "cancelled") for job in found)
+
+    async def cancel_many(self, partition: int, offsets: Sequence[int]) -> int:
+        """Returns how many of the jobs had not ended."""
+        count, resent = await self._change(partition, "cancel", offsets=offsets)
+        return len(offsets) if resent else count
+
+    async def check_topic(self, topic_id: bytes) -> None:
+        """Raises UnknownTopicError unless the queue is still this topic."""
+        await self._partitions(self.timeout_ms)
+        if self.topic_id() != topic_id:
+            message = f"queue {self._name!r} was deleted, with its jobs"
+            raise UnknownTopicError(message, retriable=False)
 
     async def reschedule(self, job: JobInfo, change: dict[str, int]) -> None:
         """`change` has fields of ChangeQueueRequest."""
@@ -283,7 +305,7 @@ class QueueCalls:
         partitions = await self._partitions(self._cluster.config.request_timeout_ms)
         results: list[T] = []
         for first in range(0, len(partitions), _PARTITIONS_AT_ONCE):
-            results += await _all(map(call, partitions[first : first + _PARTITIONS_AT_ONCE]))
+            results += await all_of(map(call, partitions[first : first + _PARTITIONS_AT_ONCE]))
         return results
 
     async def _partitions(self, timeout_ms: float) -> list[int]:
@@ -338,7 +360,7 @@ class QueueCalls:
         return leader.address
 
 
-async def _all(calls: Iterable[Awaitable[T]]) -> list[T]:
+async def all_of(calls: Iterable[Awaitable[T]]) -> list[T]:
     """Like `gather`, but no call outlives the error of another."""
     results: list[T] = []
     for result in await asyncio.gather(*calls, return_exceptions=True):
@@ -359,7 +381,7 @@ def _is_too_old(request: Any, error: LogdError) -> bool:
     if isinstance(error, AuthError):
         return word in (*_PREPARING, _DISCARD_FAILED) and "may not ALTER" in error.message
     is_unknown = error.message.startswith(f"{field} is {word!r}")
-    is_newer = word in _NEWER or word == _DISCARD_FAILED
+    is_newer = word in _NEWER or word in (_DISCARD_FAILED, _STAGED)
     return is_newer and is_unknown and isinstance(error, InvalidRequestError)
 
 
@@ -368,6 +390,8 @@ def _too_old(request: Any, error: LogdError) -> LogdError:
     what = "events" if is_events else "schedules, flows, cancel and reschedule"
     if getattr(request, "action", "") == _DISCARD_FAILED:
         what = "discarding by condition"
+    elif getattr(request, "state", "") == _STAGED:
+        what = "listing or cancelling a whole flow"
     elif getattr(request, "action", "") == "prepare_controls":
         what = "these options of jobs or schedules"
     return LogdError(

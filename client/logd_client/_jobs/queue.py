@@ -19,7 +19,9 @@ from logd_client._core.job_format import FIELDS, NOT_JSON, check_keys, to_json
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
 from logd_client._engine.app import AppEngine, Bulk
 from logd_client._engine.envelope import Envelope, Outgoing
+from logd_client._engine.flow_walk import FlowWalk
 from logd_client._engine.job_receipt import JobReceipt
+from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_setup import Declaration
 from logd_client._engine.worker import Worker
 from logd_client._jobs import origins
@@ -341,6 +343,20 @@ class BaseAdded:
     def _cancelling(self) -> Work[bool]:
         batch, offset = self._receipt.batch, self.offset
         return lambda it: it.calls(batch.topic).cancel(batch.partition, offset, batch.topic_id)
+
+    def _cancelling_flow(self) -> Work[int]:
+        async def cancel(engine: AppEngine) -> int:
+            calls = engine.calls(self._envelope.queue)
+            walk = FlowWalk(calls, cancels=True)
+            await walk.run(*await self._locate(calls))
+            return walk.cancelled
+
+        return cancel
+
+    async def _locate(self, calls: QueueCalls) -> tuple[int, int]:
+        """Its partition and offset. Raises LogdError."""
+        await calls.check_topic(self._receipt.batch.topic_id)
+        return self.partition, self.offset
 
     def _result_of(self, job: queue_pb2.JobDescription) -> Any:
         queue = self._envelope.queue

@@ -17,6 +17,7 @@ from logd_wire.words import printable
 from logd_client._engine.app import AppEngine
 from logd_client._engine.envelope import Envelope, Outgoing
 from logd_client._engine.flows import Flow
+from logd_client._engine.queue_admin import QueueCalls
 from logd_client._jobs.connection import Work
 from logd_client._jobs.queue import BaseAdded, QueueOwner, mixed_jobs
 from logd_client.queue_values import JobNotFoundError
@@ -82,10 +83,13 @@ class BaseStaged(BaseAdded):
     def _cancelling(self) -> Work[bool]:
         async def cancel(engine: AppEngine) -> bool:
             calls = engine.calls(self._envelope.queue)
-            job = await calls.get(self.id, history=False)
-            return await calls.cancel(job.partition, job.offset)
+            return await calls.cancel(*await self._locate(calls))
 
         return cancel
+
+    async def _locate(self, calls: QueueCalls) -> tuple[int, int]:
+        job = await calls.get(self.id, history=False)
+        return job.partition, job.offset
 
     def __repr__(self) -> str:
         return f"<Added {printable(self.id)} (through the outbox)>"

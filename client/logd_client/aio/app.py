@@ -46,6 +46,13 @@ class Added(BaseAdded, Generic[R]):
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         return await self._app._connection.arun(self._cancelling())
 
+    async def cancel_flow(self) -> int:
+        """Cancel all jobs of its flow that have not ended, in every queue; returns how many.
+
+        After an error or an interruption, call it again for the rest.
+        """
+        return await self._app._connection.arun(self._cancelling_flow())
+
 
 class _Staged(BaseStaged, Added[R]):
     """A job that is sent with `tx=`."""

@@ -13,6 +13,7 @@ from logd_client._core.job_conditions import Where
 from logd_client._core.job_deduplication import deduplication_id_of
 from logd_client._core.job_policy import Duration
 from logd_client._engine.admin import AdminEngine
+from logd_client._engine.flow_walk import FlowWalk
 from logd_client._engine.queue_admin import QueueCalls
 from logd_client._engine.queue_workers import workers_of
 from logd_client._jobs.failures import Discarding, Grouping, discard_all
@@ -23,6 +24,7 @@ from logd_client.aio.event_stream import EventStream
 from logd_client.queue_values import (
     FailureMark,
     Failures,
+    FlowJob,
     JobInfo,
     JobState,
     QueueCounts,
@@ -136,7 +138,8 @@ class QueueAdmin:
     async def get_at(self, position: str, /, *, history: bool = False) -> StoredJob:
         """The job at `PARTITION-OFFSET`, even if another job has that text as its id."""
         calls = await self._calls()
-        return self._stored(await self._life.arun(calls.get_at(position, history=history)))
+        job = await self._life.arun(calls.get_at(position, history=history))
+        return self._stored(job)
 
     def events(
         self, since: str | datetime | None = None, *, timeout: float | None = None
@@ -267,6 +270,21 @@ class StoredJob(JobInfo):
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""
         calls = await self._admin._calls()
         return await self._admin._life.arun(calls.cancel(self.partition, self.offset))
+
+    async def flow(self) -> list[FlowJob]:
+        """All jobs of its flow: the root first, and each parent before its children."""
+        walk = FlowWalk(await self._admin._calls(), cancels=False)
+        await self._admin._life.arun(walk.run(self.partition, self.offset))
+        return walk.jobs
+
+    async def cancel_flow(self) -> int:
+        """Cancel all jobs of its flow that have not ended, in every queue; returns how many.
+
+        After an error or an interruption, call it again for the rest.
+        """
+        walk = FlowWalk(await self._admin._calls(), cancels=True)
+        await self._admin._life.arun(walk.run(self.partition, self.offset))
+        return walk.cancelled
 
     async def reschedule(
         self, delay: Duration | datetime | None = None, *, priority: int | None = None

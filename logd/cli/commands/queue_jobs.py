@@ -347,9 +347,13 @@ CANCEL_HELP = """Cancel jobs that have not ended.
 A job that no worker holds fails at once, with the reason cancelled. The worker of a running job is
 told to stop it. `logd queue retry` lets a cancelled job run again.
 
+With --flow it cancels the whole flow of each job, in all its queues. It asks first when it runs at
+a terminal; elsewhere, and with -y, it does not. After an interruption, run it again for the rest.
+
 \b
 Examples:
   logd queue cancel emails welcome:1 0-17
+  logd queue cancel documents invoice:7 --flow
 """
 
 
@@ -359,8 +363,29 @@ def cancel(
     name: Name,
     ids: Annotated[list[str] | None, typer.Argument(metavar="ID")] = None,
     at: Positions = None,
+    flow: Annotated[bool, typer.Option("--flow", help="Cancel each job's whole flow.")] = False,
 ) -> None:
-    _change_each(invocation_of(ctx), name, ids, at, lambda job: job.cancel(), "cancelled")
+    invocation = invocation_of(ctx)
+    if not flow:
+        _change_each(invocation, name, ids, at, lambda job: job.cancel(), "cancelled")
+        return
+    from logd.cli.actions.flow_question import question_for
+    from logd.cli.actions.job_choice import job_to_change
+
+    if not (ids or at):
+        raise UsageProblem("name a job of the flow by its ID, or with --at PARTITION-OFFSET")
+    with admin_for(invocation, name) as admin:
+        # A wrong id or a no leaves all flows as they are.
+        queue = admin.queue(name)
+        jobs = [job_to_change(queue, each) for each in ids or ()] + [*map(queue.get_at, at or ())]
+        for job in jobs if _will_ask(invocation) else ():
+            confirm(invocation, question_for(job.flow()))
+        try:
+            count = sum(job.cancel_flow() for job in jobs)
+        except BaseException:
+            invocation.say("the flow may be cancelled in part: run it again for the rest")
+            raise
+    report_change(invocation, name, "cancelled", count)
 
 
 DISCARD_HELP = """Remove jobs that no worker holds, and free their ids.

@@ -17,7 +17,7 @@ from logd.queues import history, listing
 from logd.queues.listing import Counts, Cursor, JobDescription, JobEvent
 from logd.queues.minutes import Minutes
 from logd.queues.revisions import Revision
-from logd.queues.steps import JobState
+from logd.queues.steps import JobState, Kind
 from logd.queues.workers import WorkerDescription, workers
 from logd.runtime.ports import Disk
 from logd.runtime.queues.children import (
@@ -31,6 +31,7 @@ from logd.runtime.queues.driver import QueueDriver
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.loading import CHUNK_BYTES, read_turns
 from logd.runtime.queues.revised import revised
+from logd.runtime.queues.staged import read_staged
 from logd.runtime.signal import within
 from logd.storage import LogView
 
@@ -146,6 +147,23 @@ class Inspection:
             raise self._partition.read_failed(error) from None
         finally:
             self._driver.stir()
+
+    async def staged(self, start: int, limit: int) -> list[JobDescription]:
+        """The staged children from this offset on. They wait until their queue has them."""
+        forwards, offsets = self._state.forwards, range(start, self._state.seen_end)[:limit]
+        move = forwards.moves.get(Kind.CHILD)
+        owed, moving = forwards.owed.get(Kind.CHILD, ()), move.entries if move else ()
+        unsent = {offset for offset in offsets if offset in owed or offset in moving}
+        await self._dispatcher.commit()
+        read = partial(read_staged, self._driver.reader, self._partition.view, offsets)
+        try:
+            records = await self._disk.read(read)
+        except LogdError as error:
+            raise self._partition.read_failed(error) from None
+        finally:
+            self._driver.stir()
+        states = {True: JobState.WAITING, False: JobState.GONE}
+        return [JobDescription(it.offset, states[it.offset in unsent], record=it) for it in records]
 
     async def unreported(self, limit: int) -> list[JobDescription]:
         """Hand out dead letters that the leader has made, each once."""

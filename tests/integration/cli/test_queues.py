@@ -190,6 +190,21 @@ def test_a_terminal_is_asked_first(node, queue, terminal, line):
     assert (process.returncode, queue.counts().failed) == (130, 1)
 
 
+def test_cancelling_a_flow_asks_with_its_jobs_in_each_queue(node, app, queue, cli, terminal):
+    other = app.queue(f"{queue.name}-parts")
+    parts = [other.job("part"), other.job("part"), queue.job("part", id="leaf")]
+    (root,) = queue.add_many([queue.job("total", id="root").after(*parts)])
+    screen, device = terminal
+    os.write(screen, b"n\n")
+    with node.start("queue", "cancel", queue.name, "root", "--flow", stdin=device) as process:
+        asked = process.communicate(timeout=30)[1].decode()
+    counts = f"(2 in {queue.name}, 2 in {other.name})?"
+    assert f"Cancel 4 jobs of the flow of 'root' in {queue.name} {counts}" in asked
+    cli("cancel Q root nope --flow", 4, "no job 'nope'")
+    assert cli(f"cancel Q --at 0-{root.offset} --flow -F json")["cancelled"] == 4
+    assert (queue.counts().failed, other.counts().failed) == (2, 2)
+
+
 def test_a_slow_retry_shows_progress_and_can_be_interrupted(node, queue, terminal):
     fail(queue, a="why", b="why")
     screen, device = terminal

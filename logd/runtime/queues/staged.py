@@ -1,0 +1,30 @@
+"""Reads the children that were sent with a flow's root from the log, for a walk over the flow."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final
+
+from logd_wire import WireRecord
+from logd_wire.errors import DataLossError
+
+from logd.runtime.queues.delivery import JobReader
+from logd.runtime.queues.fields import Fields
+from logd.storage import LogView
+
+#: These tell where a child belongs. Its other headers and its data may be large.
+_HEADERS: Final = tuple(f"logd-{it}" for it in ("id", "name", "flow", "to", "partition", "parent"))
+_VALUE_BYTES_MAX: Final = 1024
+
+
+def read_staged(reader: JobReader, view: LogView, offsets: range) -> list[WireRecord]:
+    """The records up to the first that is no staged child; on a reader thread."""
+    found = []
+    # Retention removes the records of a flow once its root is gone and its children are sent.
+    with contextlib.suppress(DataLossError):
+        for record in reader.read(view, offsets):
+            if (fields := Fields(record)).get("logd-kind") != b"child":
+                break
+            headers = [(it, fields.get(it)[:_VALUE_BYTES_MAX]) for it in _HEADERS if it in fields]
+            found.append(WireRecord(record.offset, record.timestamp, None, None, tuple(headers)))
+    return found
