@@ -68,3 +68,21 @@ export function notInState(id: string, state: string, command: string): Error {
 export function lockMismatch(id: string, command: string): Error {
   return coded(-6, `Lock mismatch for job ${id}. Cmd ${command} from active`);
 }
+
+export function belongsToScheduler(id: string): Error {
+  return coded(
+    -8,
+    `Job ${id} belongs to a job scheduler and cannot be removed directly. removeJob`,
+  );
+}
+
+const NO_ITERATION = "Cannot create job scheduler iteration";
+
+export function schedulerCollision(): Error {
+  return coded(-10, `${NO_ITERATION} - job ID already exists. addJobScheduler`);
+}
+
+export function schedulerSlotsBusy(): Error {
+  const why = "current and next time slots already have jobs";
+  return coded(-11, `${NO_ITERATION} - ${why}. addJobScheduler`);
+}

@@ -1,10 +1,8 @@
 // `node --import bullmq-logd/register app.js` puts a program that was written for Redis on logd.
 
 import type { EventEmitter } from "node:events";
-import { realpathSync } from "node:fs";
-import { createRequire } from "node:module";
-import { join, sep } from "node:path";
 import type * as BullMQ from "bullmq";
+import { applicationRequire } from "./application";
 import { Code, LogdError } from "./errors";
 import { createLogdBackend, type LogdBackend } from "./index";
 
@@ -13,29 +11,6 @@ declare module "bullmq" {
     /** Makes `add` declare a schedule, as in BullMQ 5. */
     repeat?: BullMQ.RepeatOptions;
   }
-}
-
-/**
- * The `require` of the application. That of this file would not do: npm installs a folder as a
- * link, behind which lies the copy of bullmq that the package was built with.
- */
-function applicationRequire(): NodeJS.Require {
-  const isInstalled = __dirname.includes(`${sep}node_modules${sep}`);
-  const origins = [
-    () => realpathSync(require.resolve(`${process.argv[1]}`)),
-    () => join(process.cwd(), "package.json"),
-    ...(isInstalled ? [() => __filename] : []),
-  ];
-  for (const origin of origins) {
-    try {
-      const found = createRequire(origin());
-      found.resolve("bullmq");
-      return found;
-    } catch {
-      // The next place may have it.
-    }
-  }
-  throw new LogdError(Code.Config, "the application has no bullmq", "run npm install bullmq@6.9");
 }
 
 interface RedisClient extends EventEmitter {

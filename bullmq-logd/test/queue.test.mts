@@ -121,7 +121,7 @@ test("unusable options are refused at once", () => {
   }
 });
 
-test("a schedule ticks in the node until it is removed", async (t) => {
+test("a scheduler adds jobs until it is removed", async (t) => {
   const { queue, worker } = scene(t);
   const ticks: Job[] = [];
   // The test may run at midnight in Tokyo.
@@ -144,7 +144,6 @@ test("a schedule ticks in the node until it is removed", async (t) => {
     [daily?.key, new Date(daily?.next ?? 0).getUTCHours(), others],
     ["daily", 15, []],
   );
-  await assert.rejects(queue.upsertJobScheduler("fast", { every: 10 }), { name: "LogdError" });
 });
 
 test("an interval's first job runs at once, and only at the first declaration", async (t) => {

@@ -1,15 +1,9 @@
-import type {
-  JobJson,
-  JobSchedulerJobOptions,
-  JobsOptions,
-  RepeatableOptions,
-  RepeatOptions,
-} from "bullmq";
+import type { JobJson, JobSchedulerJobOptions, RepeatOptions } from "bullmq";
 import type { Unit } from "../cluster/writer";
 import { unsupported } from "../errors";
 import { addFlows, type FlowEntry, parentRefusal } from "../jobs/flows";
 import { recordOf } from "../jobs/format";
-import { declare, findSchedule, nameOfRepeat } from "../jobs/schedules";
+import { declare, nameOfRepeat } from "../jobs/schedules";
 import { ReadingBackend } from "./reading";
 
 /** BullMQ 6 has dropped the option `repeat`, and still passes it on. */
@@ -61,41 +55,5 @@ export class AddingBackend extends ReadingBackend {
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
     await this.write(() => addFlows(this.connection, entries));
     return entries.map(({ jobId }) => [null, jobId]);
-  }
-
-  async addJobScheduler(
-    jobSchedulerId: string,
-    nextMillis: number,
-    templateData: string,
-    templateOpts: JobsOptions,
-    opts: RepeatableOptions,
-    delayedJobOpts: JobsOptions,
-  ): Promise<[string, number]> {
-    if (this.opts.settings?.repeatStrategy) {
-      throw unsupported("repeatStrategy", "the node computes the ticks: use pattern or every");
-    }
-    const template = {
-      name: opts.name,
-      data: templateData,
-      opts: { ...templateOpts, telemetry: delayedJobOpts.telemetry },
-    };
-    // BullMQ passes `immediately` only as a first time that has come.
-    const repeat = { ...opts, immediately: nextMillis <= Date.now() };
-    const next = await this.write(() => declare(this.queue, jobSchedulerId, template, repeat));
-    return [next.id, Math.max(next.dueMs - Date.now(), 0)];
-  }
-
-  /** The node ticks, so a worker has no next job to add. */
-  async updateJobSchedulerNextMillis(): Promise<null> {
-    return null;
-  }
-
-  /** 0 if it is removed, and 1 if there is none. */
-  async removeJobScheduler(jobSchedulerId: string): Promise<number> {
-    const schedule = await findSchedule(this.queue, jobSchedulerId);
-    if (!schedule) return 1;
-    const request = { action: "unschedule", name: Buffer.from(jobSchedulerId) };
-    await this.topic.call(schedule.partition, "Queue.Change", request);
-    return 0;
   }
 }

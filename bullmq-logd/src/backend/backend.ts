@@ -2,7 +2,7 @@ import type { IQueueBackend } from "bullmq";
 import { missingJob, unsupported } from "../errors";
 import type { Connection } from "../jobs/connection";
 import type { BackendOptions } from "./base";
-import { WorkingBackend } from "./working";
+import { SchedulingBackend } from "./scheduling";
 
 /** Whom a backend serves. A sibling serves a job of a flow, on its FlowProducer's connection. */
 export type Role = "queue" | "worker" | "events" | "sibling";
@@ -11,7 +11,7 @@ const noDeduplication = () => unsupported("deduplication", "use jobId");
 const fixedFlows = (what: string) => unsupported(what, "a flow is fixed once it is added");
 
 /** BullMQ's backend on logd. This last class of the chain has the roles, and what logd lacks. */
-export class LogdBackend extends WorkingBackend implements IQueueBackend {
+export class LogdBackend extends SchedulingBackend implements IQueueBackend {
   constructor(
     name: string,
     opts: BackendOptions,

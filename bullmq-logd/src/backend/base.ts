@@ -13,7 +13,7 @@ export type BackendOptions = QueueBaseOptions<unknown> &
  * The name and the lifetime of a backend.
  *
  * BullMQ's interface has 85 methods, so a chain of classes adds one subject each: `reading`,
- * `adding`, `changing` and `working`.
+ * `adding`, `changing`, `working` and `scheduling`.
  */
 export class BaseBackend extends EventEmitter {
   closing: Promise<void> | undefined;

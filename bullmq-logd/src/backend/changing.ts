@@ -1,8 +1,9 @@
 import type { FinishedStatus, JobState } from "bullmq";
-import { missingJob, notInState, unsupported } from "../errors";
+import { belongsToScheduler, missingJob, notInState, unsupported } from "../errors";
 import { dependenciesOf } from "../jobs/flows";
 import { checkPriority, delayOf, type Found, jsonOf } from "../jobs/format";
 import { describe, range, scan, stateNamed, stateOf } from "../jobs/listing";
+import { isLatestOfScheduler } from "../jobs/schedulers";
 import { limitsOf, rateSetting } from "../jobs/settings";
 import type { Place, SharedQueue } from "../jobs/shared-queue";
 import { AddingBackend } from "./adding";
@@ -101,6 +102,7 @@ export class ChangingBackend extends AddingBackend {
     const { queue } = this;
     const job = await this.find(jobId);
     if (!job) return 1;
+    if (await isLatestOfScheduler(queue, job)) throw belongsToScheduler(jobId);
     const below = removeChildren ? await this.descendants({ queue, job }) : [];
     if ([job, ...below.map((each) => each.job)].some(({ state }) => state === "leased")) return 0;
     // The parent goes first, because the end of its last child would start it.
@@ -120,7 +122,11 @@ export class ChangingBackend extends AddingBackend {
     if (!state || state === "active") return [];
     const oldest = { start: 0, end: limit - 1, asc: true };
     const jobs = await range(this.topic, await describe(this.topic), state, oldest);
-    const old = jobs.filter((job) => (job.endedMs || jsonOf(job.id, job).timestamp) <= timestamp);
+    const old: Found[] = [];
+    for (const job of jobs) {
+      if ((job.endedMs || jsonOf(job.id, job).timestamp) > timestamp) continue;
+      if (job.endedMs || !(await isLatestOfScheduler(this.queue, job))) old.push(job);
+    }
     await this.removeParentsOf(old.filter((job) => job.state !== "done"));
     await this.queue.change("discard", old);
     return old.map((job) => job.id);

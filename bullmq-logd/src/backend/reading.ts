@@ -5,7 +5,7 @@ import { type Dependency, dependenciesOf } from "../jobs/flows";
 import { describedJson, type Found, failureOf } from "../jobs/format";
 import * as listing from "../jobs/listing";
 import { QueueName } from "../jobs/names";
-import { allSchedules, findSchedule, hashOf } from "../jobs/schedules";
+import { allSchedules, findSchedule, hashOf, nextOf } from "../jobs/schedules";
 import { limitsOf } from "../jobs/settings";
 import { setImmediate } from "../timing";
 import { BaseBackend } from "./base";
@@ -225,7 +225,7 @@ export class ReadingBackend extends BaseBackend {
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
     const schedule = await findSchedule(this.queue, id);
     if (!schedule) return [null, null];
-    return [Object.entries(hashOf(schedule)).flat(), schedule.dueMs ? `${schedule.dueMs}` : null];
+    return [Object.entries(hashOf(schedule)).flat(), `${nextOf(schedule) || ""}` || null];
   }
 
   async getJobSchedulerData(key: string): Promise<Record<string, string>> {
@@ -238,8 +238,12 @@ export class ReadingBackend extends BaseBackend {
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    const all = await allSchedules(this.topic);
-    all.sort((a, b) => (asc ? 1 : -1) * (a.dueMs - b.dueMs || a.id.localeCompare(b.id)));
+    const all = (await allSchedules(this.topic)).map((each) => ({ ...each, dueMs: nextOf(each) }));
+    all.sort(
+      (a, b) =>
+        (asc ? 1 : -1) *
+        (a.dueMs - b.dueMs || Buffer.compare(Buffer.from(a.id), Buffer.from(b.id))),
+    );
     const page = all.slice(...listing.boundsOf(start, end, all.length));
     this.offer("schedule", page);
     return page.flatMap(({ id, dueMs }) => [id, `${dueMs}`]);

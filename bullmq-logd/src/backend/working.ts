@@ -107,7 +107,7 @@ export class WorkingBackend extends ChangingBackend {
 
   async reconnectBlocking(): Promise<void> {}
 
-  private begin(leases: Leases, run: Run | undefined, token: string): Next {
+  private begin(leases: Leases, run: Run | undefined, token: string): Next | Promise<Next> {
     if (!run || this.closing) return [];
     const { queue } = this;
     const id = idOf(run.record, run.session.partition, run.offset);
@@ -125,10 +125,16 @@ export class WorkingBackend extends ChangingBackend {
     json.processedOn = Date.now();
     json.processedBy = this.opts.name;
     if (run.losses && !trace && !this.opts.skipStalledCheck) this.stalled.push(id);
-    if (run.losses > (this.opts.maxStalledCount ?? 1) && !json.repeatJobKey) {
-      json.deferredFailure = "job stalled more than allowable limit";
-    }
-    return [json, id, 0, 0];
+    const next: Next = [json, id, 0, 0];
+    if (run.losses <= (this.opts.maxStalledCount ?? 1)) return next;
+    return this.judgeStalled(json).then(() => next);
+  }
+
+  /** A job may stall without a limit while its scheduler exists, or is not known to be gone. */
+  private async judgeStalled(json: JobJson): Promise<void> {
+    const key = json.repeatJobKey;
+    if (key && (await this.isJobScheduler(key).catch(() => true))) return;
+    json.deferredFailure = "job stalled more than allowable limit";
   }
 
   /** The leader returns the jobs of lost workers. These are those that have come here since. */

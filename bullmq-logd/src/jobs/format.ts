@@ -154,7 +154,8 @@ export function jsonOf(
   } as JobJson;
   if (opts.repeat && headers.has("logd-schedule")) {
     json.repeatJobKey = headers.get("logd-schedule");
-    opts.prevMillis = Number(headers.get("logd-tick"));
+    // The job of a scheduler has brought its options along, and that of a tick has not.
+    if (!opts.repeatJobKey) opts.prevMillis = Number(headers.get("logd-tick"));
   }
   // BullMQ would throw outside of the job's run, and the job would stay leased.
   if (record.value && parsed(record.value) === undefined) {

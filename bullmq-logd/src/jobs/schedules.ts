@@ -1,6 +1,9 @@
+// The schedules that the node ticks, which `add` with `repeat` declares, and the listing of all.
+
 import type { JobSchedulerJobOptions, JobsOptions, RepeatOptions } from "bullmq";
 import type { Topic } from "../cluster/topic";
 import { Code, LogdError, unsupported } from "../errors";
+import { schedulerOf } from "./chains";
 import { type Found, foundOf, jsonOf, recordOf } from "./format";
 import { pages } from "./listing";
 import type { SharedQueue } from "./shared-queue";
@@ -37,7 +40,7 @@ function rhythmOf({ pattern, every, tz, offset }: RepeatOptions): Record<string,
   if (!pattern === !every) {
     throw new LogdError(Code.InvalidRequest, "a schedule needs either pattern or every");
   }
-  if (offset) throw unsupported("the option offset of a schedule", "use a pattern");
+  if (offset) throw unsupported("the option offset in repeat", "use upsertJobScheduler");
   if (!pattern) return { "logd-every": every };
   return {
     "logd-cron": ALIASES[pattern] ?? pattern.replaceAll("?", "*"),
@@ -102,21 +105,33 @@ export async function allSchedules(topic: Topic): Promise<Found[]> {
   return found;
 }
 
+/** The time of the next job, or of a scheduler's last one; 0: none. */
+export function nextOf(schedule: Found): number {
+  return schedulerOf(schedule)?.nextMs ?? schedule.dueMs;
+}
+
 /** The schedule as the hash that BullMQ keeps in Redis. */
 export function hashOf(schedule: Found): Record<string, string> {
   const { headers } = schedule.record;
   const job = jsonOf(schedule.id, schedule);
   const { repeat, jobId: _, ...opts }: JobSchedulerJobOptions = job.opts;
-  const declared = repeat ?? {
-    pattern: headers.get("logd-cron"),
-    every: headers.get("logd-every"),
-    tz: headers.get("logd-tz"),
-    limit: headers.get("logd-limit"),
-    startDate: headers.get("logd-start"),
-    endDate: headers.get("logd-end"),
+  const scheduler = schedulerOf(schedule);
+  const declared = scheduler?.timing ??
+    repeat ?? {
+      pattern: headers.get("logd-cron"),
+      every: headers.get("logd-every"),
+      tz: headers.get("logd-tz"),
+      limit: headers.get("logd-limit"),
+      startDate: headers.get("logd-start"),
+      endDate: headers.get("logd-end"),
+    };
+  const hash = {
+    ...declared,
+    name: job.name,
+    ic: scheduler?.iterations ?? schedule.ticks + 1,
+    data: job.data,
   };
-  const hash = { ...declared, name: job.name, ic: schedule.ticks + 1, data: job.data };
   const fields = Object.entries({ ...hash, opts: JSON.stringify(opts) });
-  const given = fields.filter(([, value]) => value !== undefined && value !== "{}");
+  const given = fields.filter(([, value]) => (value ?? "{}") !== "{}");
   return Object.fromEntries(given.map(([key, value]) => [key, `${value}`]));
 }
