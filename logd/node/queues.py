@@ -61,7 +61,7 @@ _RIGHTS_AT_LEVEL: Final = {
 #: The same, for the level `CONTROLS_VERSION`.
 _RIGHTS_OF_CONTROLS: Final = {
     "prepare_controls": Operation.WRITE,
-    "detach": Operation.WRITE,
+    "detach": Operation.READ,
     "release": Operation.WRITE,
 }
 _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(

@@ -31,7 +31,8 @@ def arrive(state: State, member: Member, job_id: bytes, terms: Terms) -> None:
                 known.terms[offset] = terms
         return
     job = state.ids[job_id]
-    if (not member.is_child or _join(state, job, member)) and member.addresses:
+    joins = _join(state, job, member) if member.is_child else member.join
+    if joins and member.addresses:
         adopt(state, job, member)
 
 

@@ -10,7 +10,7 @@ from logd.model.messages import Message
 from logd.testing import run
 from tests.integration.node.test_messages import Client
 from tests.security.test_every_call_needs_its_right import codes_in, kafka
-from tests.support.flows import Queues, batch_of, flow, node, record
+from tests.support.flows import Queues, batch_of, flow, node, open_flow, record
 from tests.support.kafka import producing
 from tests.support.parcels import send_record
 from tests.support.rights import ANN, errors_in, rpc, secure, services_of
@@ -59,6 +59,25 @@ def test_a_flow_needs_the_right_on_every_queue_and_no_producer_reports(send):
         for each in FORGED:
             assert await send(cluster, "b", [each]) == {"INVALID_RECORD"}
         assert await queues.state("b/0/m") == "held"
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("send", [produce, append, kafka_produce])
+def test_a_child_joins_a_job_only_for_a_producer_that_may_read_its_result(send):
+    async def scenario(cluster):
+        queues = await Queues(cluster).create("a", "b")
+        await queues.add("b", record(id="x"))
+        await queues.work("b")
+        joining = open_flow(node("a/0/p", node("b/0/x", join="note")))
+        await secure(cluster, "WRITE topic *")
+        assert await send(cluster, "a", joining) == {"AUTHORIZATION_FAILED"}
+        assert await send(cluster, "a", open_flow(node("a/0/q", node("b/0/x")))) == set()
+        await secure(cluster, "WRITE topic *", "READ topic b")
+        assert await send(cluster, "a", joining) == set()
+        await asyncio.sleep(1)
+        (refused,), (joined,) = [await queues.children(each) for each in ("a/0/q", "a/0/p")]
+        assert (refused.reason, refused.result, joined.result) == ("duplicate", b"", b"X")
 
     run(scenario)
 

@@ -182,12 +182,11 @@ def _check_openness(fields: Fields, root: Fields, place: Place) -> None:
     is_open = "logd-open" in fields
     if is_open != ("logd-open" in root):
         raise fields.refusal("differs from its root in logd-open", "set it on all records or none")
-    misplaced = "logd-join" if fields is root else "logd-adopter"
     for name in ("logd-join", "logd-adopter"):
-        if name in fields and (name == misplaced or not is_open):
+        if name in fields and not (is_open and (fields is root or name == "logd-join")):
             raise fields.refusal(
                 f"cannot have the header {name}",
-                "in a flow with logd-open, the root may have logd-adopter, and a child logd-join",
+                "in a flow with logd-open, a job may have logd-join, and the root logd-adopter",
             )
     if is_open and fields is not root:
         # Its target must not find a fault, because it would refuse the whole move.

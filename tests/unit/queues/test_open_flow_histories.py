@@ -135,7 +135,7 @@ class History:
     def add(self):
         name = str(self.rng.randint(0, 40))
         if children := self.children(name, set(), 0):
-            root = node(f"q/0/{name}", *children, delay=self.rng.choice((0, 50)))
+            root = node(f"q/0/{name}", *children, join=1, delay=self.rng.choice((0, 50)))
             self.rig.produce(open_flow(root, next(self.tokens)))
             if not self.is_racing:
                 self.twin.add(root)

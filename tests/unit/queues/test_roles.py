@@ -15,7 +15,7 @@ from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import Address
 from logd.runtime.queues.roles import produced_roles, stored_options
 from logd.runtime.queues.schedules import LATE_MS, next_tick, timing_of
-from tests.support.flows import batch_of, flow, node, record, schedule
+from tests.support.flows import adoption, batch_of, flow, node, open_flow, record, schedule
 from tests.unit.queues.flow_twin import PLACE
 
 ROOT, X, Y = flow(node("q/0/p", node("q/0/x"), node("other/1/y")))
@@ -89,6 +89,14 @@ REFUSED = {
     ),
     "10001 jobs, more than 10000": lambda: [ROOT, *[X] * 10_000],
     "fewer children": lambda: flow(node("q/0/p", *(node(f"q/0/{n:0250}") for n in range(256)))),
+    "differs from its root in logd-open": lambda: flow(node("q/0/p", node("q/0/x"), open=1)),
+    "cannot have the header logd-join": lambda: flow(node("q/0/p", node("q/0/x", join="j"))),
+    "cannot have the header logd-adopter": lambda: open_flow(
+        node("q/0/p", node("q/0/x", adopter=0))
+    ),
+    "logd-adopter takes decimal": lambda: adoption(node("q/0/p", node("q/0/x")), "x"),
+    "lacks the header logd-children": lambda: [record(id="p", open=1, adopter=0)],
+    "logd-join takes 1 to 1024": lambda: open_flow(node("q/0/p", node("q/0/x", join="j" * 1025))),
     "only nodes write": lambda: [record(kind="report")],
     "a child that a node has sent on": lambda: [record(**{"from": "q/0/0"})],
     "logd-kind takes": lambda: [record(kind="other")],
