@@ -147,6 +147,8 @@ GRPC = {
     "Queue/Change prepare": needs("WRITE topic t", queue="t", action="prepare"),
     "Queue/Change announce": needs("WRITE topic t", queue="t", action="announce", event=b"{}"),
     "Queue/Change measure": needs("READ topic t", queue="t", action="measure", minutes=1),
+    "Queue/Change release": needs("WRITE topic t", queue="t", action="release", name=b"d"),
+    "Queue/Jobs holder": needs("READ topic t", queue="t", state="holder", id=b"d"),
     "Queue/Change cancel": needs("DELETE topic t", queue="t", action="cancel", offsets=[0]),
     "Queue/Change reschedule": needs("WRITE topic t", queue="t", action="reschedule", priority=0),
     "Queue/Change report": needs(

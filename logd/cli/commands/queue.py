@@ -15,7 +15,13 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 
-from logd.cli.commands import queue_failures, queue_jobs, queue_schedules, queue_watch
+from logd.cli.commands import (
+    queue_deduplication,
+    queue_failures,
+    queue_jobs,
+    queue_schedules,
+    queue_watch,
+)
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.input.arguments import parse_pairs
@@ -282,6 +288,7 @@ def delete(
 
 
 app.registered_commands += queue_jobs.app.registered_commands
+app.registered_commands += queue_deduplication.app.registered_commands
 app.registered_commands += queue_failures.app.registered_commands
 app.registered_commands += queue_schedules.app.registered_commands
 app.registered_commands += queue_watch.app.registered_commands

@@ -19,7 +19,7 @@ from logd.cli.terminal.status_line import StatusLine
 from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
-    from logd_client import Admin, QueueAdmin, StoredJob
+    from logd_client import Admin, Deduplication, QueueAdmin, StoredJob
 
 app = typer.Typer()
 
@@ -33,6 +33,13 @@ class State(StrEnum):
     HELD = "held"
     FAILED = "failed"
     DONE = "done"
+
+
+class DedupMode(StrEnum):
+    EXTEND = "extend"
+    REPLACE = "replace"
+    RESCHEDULE = "reschedule"
+    KEEP_LAST = "keep-last"
 
 
 Name = Annotated[str, typer.Argument(metavar="QUEUE", autocompletion=queue_names)]
@@ -50,6 +57,18 @@ Positions = Annotated[
     typer.Option(
         "--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is; repeatable."
     ),
+]
+DedupId = Annotated[
+    str | None,
+    typer.Option("--dedup", metavar="ID", help="Add it only if no job holds this id."),
+]
+DedupTtl = Annotated[
+    str | None,
+    typer.Option("--dedup-ttl", metavar="TIME", help="Hold that id so long, not until its end."),
+]
+DedupModes = Annotated[
+    list[DedupMode] | None,
+    typer.Option("--dedup-mode", help="What it does to the holder of that id; repeatable."),
 ]
 _IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
 
@@ -91,6 +110,7 @@ added and the exit code is 0.
 Examples:
   logd queue add emails welcome '{"user_id": 1}'
   logd queue add emails welcome '{"user_id": 1}' --delay 1h --id welcome:1 --priority 1
+  logd queue add emails digest '{"user_id": 1}' --dedup digest:1 --dedup-ttl 10m
 """
 
 
@@ -117,6 +137,9 @@ def add(
     key: Annotated[
         str | None, typer.Option("--key", "-k", metavar="KEY", help="For queue.per_key.")
     ] = None,
+    dedup: DedupId = None,
+    dedup_ttl: DedupTtl = None,
+    dedup_mode: DedupModes = None,
 ) -> None:
     from logd_wire.words import printable
 
@@ -128,12 +151,20 @@ def add(
         raise UsageProblem(f"the task's name is missing: logd queue add {name} TASK DATA")
     arguments, exact = arguments_of(data)
     delay_s, ttl_s = seconds_of("--delay", delay), seconds_of("--ttl", ttl)
+    deduplication = _deduplication(dedup, dedup_ttl, dedup_mode or [])
     with admin_for(invocation, name) as admin, open_app(invocation) as client:
         # An App creates a missing queue, and here the name is more likely mistyped.
         require_queue(admin, name)
         queue = client.queue(name)
         job = queue.job(
-            task, arguments, id=job_id, delay=delay_s, priority=priority, ttl=ttl_s, key=key
+            task,
+            arguments,
+            id=job_id,
+            delay=delay_s,
+            priority=priority,
+            ttl=ttl_s,
+            key=key,
+            deduplication=deduplication,
         )
         (added,) = queue.add_many([job._replace(value=exact.encode())])
         found, is_duplicate = added.id, added.deduplicated
@@ -142,6 +173,25 @@ def add(
     if invocation.format is None:
         print(printable(found))
     queue_view.emit_result(invocation, [found], queue=name, id=found, deduplicated=is_duplicate)
+
+
+def _deduplication(
+    dedup_id: str | None, ttl: str | None, modes: list[DedupMode]
+) -> Deduplication | None:
+    from logd_client import Deduplication
+
+    if dedup_id is None:
+        if ttl or modes:
+            raise UsageProblem("--dedup-ttl and --dedup-mode need --dedup ID")
+        return None
+    return Deduplication(
+        dedup_id,
+        ttl=seconds_of("--dedup-ttl", ttl),
+        extend=DedupMode.EXTEND in modes,
+        replace=DedupMode.REPLACE in modes,
+        reschedule=DedupMode.RESCHEDULE in modes,
+        keep_last=DedupMode.KEEP_LAST in modes,
+    )
 
 
 def arguments_of(data: str) -> tuple[dict[str, Any], str]:
