@@ -164,6 +164,9 @@ SEEK_HELP = """Move a group that has no members; shows what would change, and ch
 +N and -N count from what is committed. Offsets outside of the log become its first or its end,
 those of --to-file are refused. Topics: those where the group has committed something, or --topic.
 
+The end moves on while records arrive. To apply exactly what a preview shows, save it and give that
+file to --to-file.
+
 \b
 Examples:
   logd group seek mailers --to start                  shows what would change
@@ -226,7 +229,8 @@ def seek(
     elif not changes:
         invocation.say(f"nothing to move: {printable(group_id)} has committed nothing there")
     elif dry_run:
-        invocation.say("nothing was changed: -y does it")
+        anew = "" if to_file else " from the offsets of that moment; --to-file takes this table"
+        invocation.say(f"nothing was changed: -y does it{anew}")
 
 
 DELETE_HELP = """Forget groups that have no members, with their committed offsets.

@@ -55,6 +55,9 @@ def parse_offsets(lines: Iterable[str], path: str) -> dict[TopicPartition, int]:
         if not cells or cells[0].startswith(("#", "sep=")):
             continue
         titles = [cell.lower() for cell in cells]
+        if "offset" not in titles:
+            # The preview of a seek has its offsets under AFTER.
+            titles = ["offset" if title == "after" else title for title in titles]
         if all(titles.count(name) == 1 for name in _COLUMNS):
             columns = titles
             continue

@@ -44,6 +44,7 @@ async def group_page(visit: Visit) -> Response:
 
 async def delete(visit: Visit) -> Response:
     name = (await visit.admin.describe_group(visit.path["name"])).group_id
+    await visit.require("DELETE", "group", name)
     shown = command_on(("group", "delete"), name)
     if ask := visit.confirm(
         f"Delete group {name}?",

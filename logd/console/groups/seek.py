@@ -65,12 +65,18 @@ class Plan:
 async def preview(visit: Visit) -> Response:
     """`/groups/NAME/seek?to=PLACE`, which changes nothing."""
     plan = await _plan(visit)
-    return visit.page("groups/seek.html", plan=plan, paged=visit.paged(plan.moves))
+    refusal = None
+    try:
+        await _require_rights(visit, plan)
+    except Problem as problem:
+        refusal = problem
+    return visit.page("groups/seek.html", plan=plan, refusal=refusal, paged=visit.paged(plan.moves))
 
 
 async def seek(visit: Visit) -> Response:
     """Apply the moves that a preview has `promised`, or else those of `to` at this moment."""
     plan = await _plan(visit)
+    await _require_rights(visit, plan)
     title = f"Move group {plan.group}?"
     if ask := visit.confirm(
         title, plan.effect, command=plan.command, button="Move group", promised=plan.promised
@@ -80,6 +86,13 @@ async def seek(visit: Visit) -> Response:
     await visit.admin.alter_group_offsets(plan.group, offsets, dry_run=False)
     to = visit.url("groups", plan.group)
     return visit.done(f"Moved group {plan.group}. {plan.effect}", to=to, command=plan.command)
+
+
+async def _require_rights(visit: Visit, plan: Plan) -> None:
+    """A seek commits offsets, which needs the right to read as that group."""
+    await visit.require("READ", "group", plan.group)
+    for topic in plan.topics:
+        await visit.require("READ", "topic", topic)
 
 
 async def _plan(visit: Visit) -> Plan:

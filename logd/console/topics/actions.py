@@ -76,6 +76,7 @@ async def produce(visit: Visit) -> Response:
 async def _delete_everywhere(visit: Visit, topic: TopicInfo, tombstone: RawRecord) -> Response:
     """Send a tombstone to each partition that has its key, whichever partitioner placed that."""
     key = tombstone.key or b""
+    await visit.require("WRITE", "topic", topic.name)
     found, doubt = await partitions_with(visit, topic, key)
     if doubt or not found:
         found.add(partition_for_key(key, len(topic.partitions)))
@@ -90,6 +91,7 @@ async def delete_key(visit: Visit) -> Response:
     if record.key is None or is_queue(topic.config):
         why = "A queue's records are jobs." if record.key is not None else "The record has no key."
         raise Problem(400, "There is no key to delete", hint=why)
+    await visit.require("WRITE", "topic", topic.name)
     tombstone = record._replace(value=None, headers=(), timestamp_ms=-1)
     shown = _produce_command(tombstone, record.partition)
     effect = "Compaction then removes every value of this key there, also those behind this record."
@@ -189,6 +191,7 @@ async def _send(
 
 async def trim(visit: Visit) -> Response:
     topic = await visit.admin.describe_topic(visit.path["name"])
+    await visit.require("DELETE", "topic", topic.name)
     before = spelled(visit.required("before"))
     selection = selection_of(before)
     if selection.until is not None:
@@ -266,6 +269,7 @@ async def change_setting(visit: Visit) -> Response:
 
 async def add_partitions(visit: Visit) -> Response:
     topic = await visit.admin.describe_topic(visit.path["name"])
+    await visit.require("ALTER", "topic", topic.name)
     visit.required("partitions")
     least = len(topic.partitions) + 1
     total = visit.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
@@ -286,6 +290,7 @@ async def add_partitions(visit: Visit) -> Response:
 
 async def delete(visit: Visit) -> Response:
     topic = await visit.admin.describe_topic(visit.path["name"])
+    await visit.require("DELETE", "topic", topic.name)
     count = summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
     if ask := _confirm(

@@ -75,6 +75,18 @@ async def test_a_tail_shows_each_new_record_once_and_as_text(page, site):
     assert await page.locator(".planted").count() == 0
 
 
+async def test_more_tails_than_a_browser_has_connections_all_follow(page, site):
+    await create(site, "watched", [b"before"])
+    tabs = [await page.context.new_page() for _ in range(7)]
+    for tab in tabs:
+        await tab.goto(f"{site.url}/topics/watched?tail=1")
+    await produce(site, "watched", [b"news"])
+    for tab in tabs:
+        await expect(tab.locator("#records .record-value")).to_have_text(["news", "before"])
+    for tab in tabs:
+        await tab.close()
+
+
 async def test_a_group_moves_only_after_its_preview(page, site):
     await create(site, "payments", [b"paid"] * 30)
     where = TopicPartition("payments", 0)
@@ -156,7 +168,6 @@ async def test_a_visitor_logs_in_and_is_refused_without_the_right(page, secured_
         assert await page.evaluate("document.cookie") == ""
 
         await button(page, "Delete").click()
-        await button(page, "Delete topic").click()
         await expect(page.locator("main")).to_contain_text("DELETE")
         assert "status of 403" in page.complaints.pop()
         assert len(await admin.list_topics()) == 2

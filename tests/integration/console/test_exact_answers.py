@@ -213,6 +213,29 @@ async def test_a_list_measures_only_the_topics_of_its_page(console):
     assert (topic.name, topic.partitions, topic.config) == ("t", (), {"retention.ms": "-1"})
 
 
+async def test_nobody_is_asked_about_a_change_that_would_be_refused(console):
+    await behind(console)
+    async with Producer(console.address) as producer:
+        await producer.send("t", b"v", key=b"k", partition=0)
+    await set_user(console.node)
+    rights = [Acl("User:ann", "READ", "TOPIC", "t"), Acl("User:ann", "DESCRIBE", "GROUP", "g")]
+    await console.admin.create_acls(rights)
+    await set_mode(console.node, "enforced")
+    await console.login("ann", "right")
+    fields = {
+        "before": "end",
+        "partitions": "3",
+        "setting": "retention.ms",
+        "value": "1",
+        "to": "0",
+    }
+    changes = ["delete", "trim", "partitions", "settings", "records/0/10/delete"]
+    for path in [*(f"/topics/t/{each}" for each in changes), "/groups/g/delete", "/groups/g/seek"]:
+        assert (await console.post(path, **fields)).status_code == 403, path
+    preview = await console.get("/groups/g/seek", to="0")
+    assert "may not READ" in text_of(preview) and "promised" not in preview.text
+
+
 async def test_a_script_without_a_login_gets_no_empty_result(console):
     await fill(console, [b"x"])
     await set_user(console.node)
