@@ -2,6 +2,7 @@ import { performance } from "node:perf_hooks";
 
 // Taken once, so that fake timers in an application's tests stop no heartbeat and no retry.
 export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = globalThis;
+export const { nextTick } = process;
 
 /** Monotonic milliseconds. */
 export const now: () => number = performance.now.bind(performance);

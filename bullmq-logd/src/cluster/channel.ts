@@ -1,28 +1,14 @@
-import { isIP } from "node:net";
-import { join } from "node:path";
-import { checkServerIdentity } from "node:tls";
-import * as grpc from "@grpc/grpc-js";
-import * as loader from "@grpc/proto-loader";
+import type { ClientHttp2Stream, IncomingHttpHeaders } from "node:http2";
+import { unescape as unquote } from "node:querystring";
 import { Code, LogdError } from "../errors";
-import { certificatesOf, checkRoute, hostOf, type Settings } from "../options";
+import type { Settings } from "../options";
+import { Deferred } from "../timing";
+import { decode, encode, type Method, methodOf, Splitter, typeOf } from "./codec";
+import { Link } from "./link";
 import type { Calls, Streams, WireError } from "./messages";
 
-let definitions: loader.PackageDefinition | undefined;
-
-function definitionOf(name: string) {
-  // The build copies the repository's files there.
-  definitions ??= loader.loadSync(
-    ["log", "admin", "queue"].map((file) => `logd/v1/${file}.proto`),
-    { includeDirs: [join(__dirname, "..", "proto")], longs: Number, defaults: true },
-  );
-  return definitions[`logd.v1.${name}`];
-}
-
-function methodOf(name: string) {
-  const [service, method] = name.split(".") as [string, string];
-  const methods = definitionOf(service) as loader.ServiceDefinition;
-  return methods[method] as loader.MethodDefinition<object, object>;
-}
+/** The values of `grpc-status` that this file tells apart. */
+const Status = { Ok: "0", Cancelled: "1", Unimplemented: "12" } as const;
 
 export function errorOf({ code, message, hint, retriable }: WireError): LogdError {
   return new LogdError(code, message, hint, retriable);
@@ -39,10 +25,13 @@ export interface Stream extends Call<LogdError> {
   write(request: object): void;
 }
 
-/** The connection to one node. */
+/** Ends a call. Without an error, the node has reported success. Only the first use counts. */
+type End = (error?: LogdError) => void;
+
+/** The gRPC calls to one node. */
 export class Channel {
-  private client?: grpc.Client;
-  private readonly calls = new Set<Call<unknown>>();
+  private link?: Link;
+  private readonly calls = new Set<End>();
 
   constructor(
     readonly address: string,
@@ -50,119 +39,113 @@ export class Channel {
   ) {}
 
   call<M extends keyof Calls>(name: M, request: object): Call<Calls[M]> {
-    const { path, requestSerialize, responseDeserialize } = methodOf(name);
-    const client = this.connect();
-    let cancel!: Call<unknown>["cancel"];
-    const result = new Promise<Calls[M]>((resolve, reject) => {
-      const call = client.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request,
-        this.metadata(),
-        (error, response) =>
-          error ? reject(this.translate(error, name, client)) : resolve(response as Calls[M]),
-      );
-      cancel = (error) => {
-        reject(error);
-        call.cancel();
-      };
+    const method = methodOf(name);
+    const data = encode(method.request, request);
+    const result = new Deferred<Calls[M]>();
+    let response: Calls[M] | undefined;
+    const receive = (message: Calls[M]) => {
+      response = message;
+    };
+    const { stream, end } = this.begin(name, method, receive, (error) => {
+      if (response && !error) result.resolve(response);
+      else result.reject(error ?? this.broken(`${name} has ended without a response`));
     });
-    return this.track({ result, cancel });
+    stream.end(data);
+    return { result: result.promise, cancel: end };
   }
 
   stream<M extends keyof Streams>(name: M, receive: (response: Streams[M]) => void): Stream {
-    const { path, requestSerialize, responseDeserialize } = methodOf(name);
-    const client = this.connect();
-    const call = client.makeBidiStreamRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      this.metadata(),
+    const method = methodOf(name);
+    const result = new Deferred<LogdError>();
+    const { stream, end } = this.begin(name, method, receive, (error) =>
+      result.resolve(error ?? this.broken(`${name} has ended`)),
     );
-    let cancel!: Stream["cancel"];
-    const result = new Promise<LogdError>((resolve) => {
-      cancel = (error) => {
-        resolve(error);
-        call.removeAllListeners("data").removeAllListeners("end").cancel();
-      };
-    });
-    call.on("data", receive);
-    call.on("error", (error: grpc.ServiceError) => cancel(this.translate(error, name, client)));
-    call.on("end", () => cancel(this.broken(`${name} has ended`, client)));
-    return this.track({ result, cancel, write: (request: object) => void call.write(request) });
+    const write = (request: object) => {
+      if (stream.writable) stream.write(encode(method.request, request));
+    };
+    return { result: result.promise, cancel: end, write };
   }
 
   /** A retriable error. The next call connects anew, and reads renewed certificates. */
-  broken(why: string, client = this.client): LogdError {
-    if (client === this.client) {
-      this.client?.close();
-      this.client = undefined;
-    }
+  broken(why: string, link = this.link): LogdError {
+    link?.retire();
     const hint = "check LOGD_BOOTSTRAP, and that both sides or neither use TLS";
-    return new LogdError(Code.Network, `no answer from ${this.address}: ${why}`, hint, true);
+    // BullMQ hides errors that contain this code, and waits 15 s after each.
+    const what = `no answer from ${this.address}: ${why.replaceAll("ECONNREFUSED", "refused by")}`;
+    return new LogdError(Code.Network, what, hint, true);
   }
 
   close(error: LogdError): void {
-    for (const call of this.calls) call.cancel(error);
-    this.client?.close();
+    for (const end of this.calls) end(error);
+    this.link?.retire();
   }
 
-  private track<C extends Call<unknown>>(call: C): C {
-    const forget = () => this.calls.delete(call);
-    this.calls.add(call);
-    call.result.then(forget, forget);
-    return call;
-  }
-
-  private metadata(): grpc.Metadata {
-    const metadata = new grpc.Metadata();
-    metadata.set("logd-client-id", "bullmq-logd");
-    if (this.settings.login) metadata.set("authorization", this.settings.login);
-    return metadata;
-  }
-
-  private connect(): grpc.Client {
-    if (this.client) return this.client;
-    checkRoute(this.settings, this.address);
-    const { tls } = this.settings;
-    const host = hostOf(this.address);
-    let credentials = grpc.credentials.createInsecure();
-    if (tls) {
-      const [ca, key, cert] = certificatesOf(tls);
-      credentials = grpc.credentials.createSsl(ca, key, cert, {
-        checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-      });
+  private begin<T>(
+    name: string,
+    method: Method,
+    receive: (response: T) => void,
+    ended: End,
+  ): { stream: ClientHttp2Stream; end: End } {
+    if (!this.link?.takesCalls) {
+      this.link?.retire();
+      this.link = new Link(this.address, this.settings);
     }
-    this.client = new grpc.Client(`dns:${this.address}`, credentials, {
-      "grpc.max_receive_message_length": -1,
-      "grpc-node.max_session_memory": 1024,
-      "grpc.use_local_subchannel_pool": 1,
-      "grpc.enable_channelz": 0,
-      "grpc.enable_retries": 0,
-      "grpc.enable_http_proxy": 0,
-      "grpc.service_config_disable_resolution": 1,
-      // TLS forbids an IP address as the server's name. The certificate is checked for `host`.
-      ...(tls && isIP(host) ? { "grpc.ssl_target_name_override": "logd.invalid" } : {}),
+    const { link, calls } = this;
+    const stream = link.open(method.path);
+    const end: End = (error) => {
+      if (!calls.delete(end)) return;
+      link.release(stream);
+      ended(error);
+    };
+    calls.add(end);
+    const fail = (why: string) => calls.has(end) && end(this.broken(why, link));
+    const splitter = new Splitter();
+    let status: IncomingHttpHeaders | undefined;
+    stream.on("data", (piece: Buffer) => {
+      for (const message of splitter.push(piece)) {
+        let response: T;
+        try {
+          response = decode(method.response, message);
+        } catch (error) {
+          return fail(`a response to ${name} cannot be read: ${(error as Error).message}`);
+        }
+        if (calls.has(end)) receive(response);
+      }
     });
-    return this.client;
+    stream.on("response", (headers) => {
+      if (headers["grpc-status"]) status = headers;
+      else if (headers[":status"] !== 200) fail(`HTTP status ${headers[":status"]}`);
+    });
+    stream.on("trailers", (headers) => {
+      status = headers;
+    });
+    // This follows the last message, which the trailers may overtake.
+    stream.on("end", () => status && calls.has(end) && end(this.errorIn(status, name, link)));
+    stream.on("error", (error) => fail(reasonOf(error)));
+    stream.on("close", () => fail(`${name} was cut off`));
+    return { stream, end };
   }
 
-  private translate(error: grpc.ServiceError, name: string, client: grpc.Client): LogdError {
-    const [trailer] = error.metadata?.get("logd-error-bin") ?? [];
-    if (trailer instanceof Buffer) {
-      const type = definitionOf("Error") as loader.MessageTypeDefinition<object, WireError>;
-      return errorOf(type.deserialize(trailer));
+  private errorIn(status: IncomingHttpHeaders, name: string, link: Link): LogdError | undefined {
+    const trailer = status["logd-error-bin"];
+    if (trailer) return errorOf(decode(typeOf("Error"), Buffer.from(`${trailer}`, "base64")));
+    switch (status["grpc-status"]) {
+      case Status.Ok:
+        return undefined;
+      case Status.Unimplemented: {
+        const hint = "name a node's gRPC port, and upgrade every node";
+        return new LogdError(Code.Unsupported, `${this.address} does not serve ${name}`, hint);
+      }
+      case Status.Cancelled:
+        return new LogdError(Code.Network, `${name} at ${this.address} was cancelled`, "", true);
+      default:
+        return this.broken(unquote(`${status["grpc-message"] ?? status["grpc-status"]}`), link);
     }
-    // BullMQ hides errors that contain this code, and waits 15 s after each.
-    const details = `${error.details}`.replaceAll("ECONNREFUSED", "refused by");
-    if (error.code === grpc.status.UNIMPLEMENTED) {
-      const hint = "name a node's gRPC port, and upgrade every node";
-      return new LogdError(Code.Unsupported, `${this.address} does not serve ${name}`, hint);
-    }
-    if (error.code === grpc.status.CANCELLED) {
-      return new LogdError(Code.Network, `${name} at ${this.address} was cancelled`, "", true);
-    }
-    return this.broken(details, client);
   }
+}
+
+/** A stream that never began has the socket's error as its cause, one for each address tried. */
+function reasonOf(error: Error): string {
+  const inner = error instanceof AggregateError ? error.errors.at(-1) : error.cause;
+  return inner instanceof Error ? reasonOf(inner) : error.message;
 }

@@ -105,7 +105,8 @@ class Cursor {
 
 /** `bytesMax` is the sum of `recordBytes`. */
 export function encodeBatch(records: WireRecord[], bytesMax: number, producer: Producer): Buffer {
-  const out = new Cursor(Buffer.alloc(BATCH_HEADER_BYTES + bytesMax));
+  // `alloc` would not take a small buffer from Node's pool.
+  const out = new Cursor(Buffer.allocUnsafe(BATCH_HEADER_BYTES + bytesMax).fill(0));
   const first = records[0]?.timestamp ?? 0;
   let latest = first;
   records.forEach((record, index) => {

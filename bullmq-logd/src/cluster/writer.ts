@@ -1,5 +1,5 @@
 import { Code, closed, hasCode, LogdError } from "../errors";
-import { clearTimeout, Deferred, now, setImmediate, setTimeout } from "../timing";
+import { Deferred, nextTick, now, setTimeout } from "../timing";
 import { type Call, type Channel, errorOf, type Stream } from "./channel";
 import { BATCH_HEADER_BYTES, encodeBatch, type Producer, type WireRecord } from "./records";
 import type { Leader, Topic } from "./topic";
@@ -51,13 +51,13 @@ export class Writer {
     this.appends.push(append);
     if (!this.isBusy) {
       this.isBusy = true;
-      setImmediate(() => this.drain());
+      // The adds of this callback share the batch, which leaves without another turn of the loop.
+      nextTick(() => this.drain());
     }
     return append.done.promise;
   }
 
   private async drain(): Promise<void> {
-    clearTimeout(this.idleTimer);
     while (this.appends.length) {
       const batch = this.nextBatch();
       const owners = new Set(batch.map(([append]) => append));
@@ -80,7 +80,12 @@ export class Writer {
       this.appends.splice(0, owners.size);
     }
     this.isBusy = false;
-    this.idleTimer = setTimeout(() => this.link?.stream.cancel(closed()), IDLE_MS).unref();
+    this.idleTimer ??= setTimeout(() => this.closeIfIdle(), IDLE_MS).unref();
+    this.idleTimer.refresh();
+  }
+
+  private closeIfIdle(): void {
+    if (!this.isBusy) this.link?.stream.cancel(closed());
   }
 
   private nextBatch(): [Append, Unit][] {

@@ -1,11 +1,14 @@
-"""The node's side of an HTTP/2 connection from logd's own client, as a machine without I/O."""
+"""The node's side of an HTTP/2 connection from logd's own clients, as a machine without I/O."""
 
 from __future__ import annotations
 
 import base64
+import logging
+from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
 
+from hpack import Decoder, HPACKError
 from logd_client._transport import frames
 from logd_client._transport.errors import ERROR_TRAILER, Code, Status
 from logd_client._transport.frames import Piece, ProtocolError, frame, header_block
@@ -13,6 +16,9 @@ from logd_client._transport.multiplexer import PREFIX, Limits, Multiplexer, Stre
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
 
 from logd.rpc.http2.windows import Growth, WindowSizer
+
+# At its debug level, `hpack` logs every header that it decodes, and so a client's password.
+logging.getLogger("hpack").setLevel(logging.INFO)
 
 LIMITS: Final = Limits(
     window_bytes=256 * KIB,
@@ -76,6 +82,8 @@ class Http2Server(Multiplexer[ServedCall]):
         self._open_max = streams_max
         self._preface = frames.PREFACE
         self._is_draining = False
+        #: Made at the first compressed header block, which the Python client never sends.
+        self._decoder: Decoder | None = None
 
     @property
     def has_calls(self) -> bool:
@@ -163,15 +171,29 @@ class Http2Server(Multiplexer[ServedCall]):
         details = f"Received message larger than max ({size} vs. {self._limits.message_bytes})"
         return Status(Code.RESOURCE_EXHAUSTED, details)
 
+    def _fields(self, block: bytes) -> dict[bytes, bytes]:
+        # Plain literals are read much faster without `hpack`, and leave its table as it is.
+        with suppress(ProtocolError):
+            return frames.header_fields(block)
+        if len(block) > METADATA_BYTES_MAX:
+            raise ProtocolError(f"compressed headers have {len(block)} bytes")
+        self._decoder = self._decoder or Decoder(METADATA_BYTES_MAX)
+        try:
+            return dict(self._decoder.decode(block, raw=True))
+        except (HPACKError, ValueError) as error:
+            raise ProtocolError(f"headers cannot be read ({type(error).__name__})") from None
+
     def _on_headers(self, stream: int, block: bytes, *, is_last: bool) -> None:
         if not stream & 1 or stream < self._next_id:
             raise ProtocolError(f"stream {stream} cannot begin")
         self._next_id = stream + 2
+        # Also for a call that is refused: its block may change the table.
+        fields = self._fields(block)
         if self._is_draining or len(self._open) >= self._open_max:
             self._reset(stream, frames.REFUSED_STREAM)
             return
         fits = len(block) <= METADATA_BYTES_MAX
-        call = ServedCall(frames.header_fields(block) if fits else {}, is_whole=is_last)
+        call = ServedCall(fields if fits else {}, is_whole=is_last)
         call.id, call.send_window = stream, self._initial_window
         self._open[stream] = call
         if fits:

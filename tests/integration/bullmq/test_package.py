@@ -6,36 +6,22 @@ No program calls `process.exit`, so each also shows that closing lets its proces
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
 import shutil
-import subprocess
-from contextlib import contextmanager
 
 import pytest
 from logd_client import Admin, App, Job, JobFailedError, exponential
 
+from tests.support.bullmq import PACKAGE, PATIENCE_S, PROGRAMS, output_of, run, running
 from tests.support.certificates import Authority
 from tests.support.nodes import ROOT, RealNode
 from tests.support.quorum import RealCluster, wait_for
 from tests.support.secured_by_commands import PASSWORD, secured_node
 from tools import npm
 
-PACKAGE = ROOT / "bullmq-logd"
-PROGRAMS = PACKAGE / "test/programs"
 PAGE = (ROOT / "docs/bullmq.md").read_text()
 REGISTER = "--import=bullmq-logd/register"
-PATIENCE_S = 100
-
-
-@pytest.fixture(scope="module", autouse=True)
-def built():
-    """`make test` has built it; pytest alone may meet a changed source."""
-    sources = [*(PACKAGE / "src").rglob("*.ts"), *(ROOT / "proto").rglob("*.proto")]
-    product = PACKAGE / "dist/proto/logd/v1/queue.proto"
-    if not product.exists() or product.stat().st_mtime < max(s.stat().st_mtime for s in sources):
-        assert npm.run("run", "prepare") == 0
 
 
 @pytest.fixture(scope="module")
@@ -57,29 +43,6 @@ def application(tmp_path_factory):
             (modules / each.name).symlink_to(each)
     (modules / "bullmq-logd").symlink_to(PACKAGE)
     return folder
-
-
-@contextmanager
-def running(*words, cwd=PACKAGE, **variables):
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    command, environment = [npm.NODE, *words], os.environ | variables
-    with subprocess.Popen(command, cwd=cwd, env=environment, text=True, **pipes) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def output_of(process):
-    """End its input, and wait for it to end without a warning."""
-    out, errors = process.communicate(timeout=PATIENCE_S)
-    assert (process.returncode, errors) == (0, ""), out
-    return out
-
-
-def run(*words, **options):
-    with running(*words, **options) as process:
-        return output_of(process)
 
 
 def test_the_package_passes_its_own_tests(node):

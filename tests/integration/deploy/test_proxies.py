@@ -11,6 +11,7 @@ import pika
 import pytest
 from logd_client import Admin, App, Consumer, Producer
 
+from tests.support import bullmq
 from tests.support.nodes import ROOT, RealNode, free_port
 from tests.support.quorum import wait_for
 
@@ -71,6 +72,13 @@ def test_long_streams_and_jobs_pass(ports, capfd):
         app.run()
         assert app.queue("q").counts().waiting == 0
     assert "too large" not in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("program", ["nginx", "haproxy"])
+def test_bullmq_passes(ports):
+    bullmq.build()
+    address = f"127.0.0.1:{ports[17171]}"
+    assert bullmq.run(bullmq.PROGRAMS / "traffic.mts", "20", LOGD_BOOTSTRAP=address) == "whole\n"
 
 
 @pytest.mark.parametrize("program", ["haproxy"])

@@ -165,12 +165,30 @@ def test_the_status_follows_a_message_that_waits_for_the_window():
     assert server.sent == [call] and not server.has_calls
 
 
+def test_compressed_headers_use_the_table_entries_of_a_refused_call():
+    encode, fields = hpack.Encoder().encode, {b":path": b"/y", b"authorization": b"Basic YQ=="}
+    server, _ = opened(streams_max=1)
+    server.receive(begin(3, encode(fields)) + frame(RST, 0, 1, bytes(4)))
+    assert sent(server) == [(RST, 0, 3, (7).to_bytes(4))]
+    server.receive(begin(5, indexes := encode(fields)))
+    assert (len(indexes), server.changed[-1].headers) == (2, fields)
+
+
+def test_a_debug_log_shows_no_compressed_header(caplog):
+    block = hpack.Encoder().encode({"authorization": "secret"})
+    server, _ = opened()
+    with caplog.at_level("DEBUG"):
+        server.receive(begin(3, block))
+    assert server.changed[-1].headers and "secret" not in caplog.text
+
+
 ENDS_THE_CONNECTION = {
     "1 cannot begin": begin(1),
     "4 cannot begin": begin(4),
-    "not a literal": begin(3, b"\x82"),
-    "Huffman": begin(3, b"\x10\x81a\x01a"),
-    "cut off": begin(3, PATH[:-1]),
+    "InvalidTableIndex": begin(3, b"\xbe"),
+    "HPACKDecodingError": begin(3, PATH[:-1]),
+    "OversizedHeaderList": begin(3, b"\x82" * 200),
+    "compressed headers have 8193": begin(3, b"\x20" * 8_193),
     "never opened": frame(DATA, 0, 3),
     "does not read": frame(PING, 0, 0, bytes(8)) * 51,
 }
