@@ -2,8 +2,9 @@ import type { JobJson, JobSchedulerJobOptions, RepeatOptions } from "bullmq";
 import type { Unit } from "../cluster/writer";
 import { unsupported } from "../errors";
 import { addFlows, type FlowEntry, parentRefusal } from "../jobs/flows";
-import { recordOf } from "../jobs/format";
+import { type Found, foundOf, recordOf } from "../jobs/format";
 import { declare, nameOfRepeat } from "../jobs/schedules";
+import { deduplicationIdOf } from "../jobs/terms";
 import { ReadingBackend } from "./reading";
 
 /** BullMQ 6 has dropped the option `repeat`, and still passes it on. */
@@ -32,7 +33,7 @@ export class AddingBackend extends ReadingBackend {
       entries.forEach(({ job, jobId }, index) => {
         if (job.parentKey) throw parentRefusal();
         if (repeatOf(job)) throw unsupported("the option repeat in addBulk", "use add");
-        const partition = queue.partitionOf(jobId);
+        const partition = queue.partitionOfJob(job.opts, jobId);
         const share = shares.get(partition) ?? { units: [], indexes: [] };
         shares.set(partition, share);
         share.units.push(queue.unitOf([recordOf(job, jobId)]));
@@ -42,7 +43,7 @@ export class AddingBackend extends ReadingBackend {
       const appends = [...shares].map(async ([partition, { units, indexes }]) => {
         const offsets = await queue.append(partition, units);
         indexes.forEach((index, at) => {
-          ids[index] ||= `${partition}-${offsets[at]}`;
+          ids[index] = units[at]?.holderId ?? (ids[index] || `${partition}-${offsets[at]}`);
           onJobAdded?.(index, ids[index]);
         });
       });
@@ -53,7 +54,33 @@ export class AddingBackend extends ReadingBackend {
 
   /** Throws, because `FlowProducer.addBulk` ignores the errors in the result. */
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
-    await this.write(() => addFlows(this.connection, entries));
-    return entries.map(({ jobId }) => [null, jobId]);
+    const ids = await this.write(() => addFlows(this.connection, entries));
+    return ids.map((id) => [null, id]);
+  }
+
+  private async holderOf(deduplicationId: string): Promise<Found | undefined> {
+    await this.topic.ready();
+    const id = deduplicationIdOf(deduplicationId);
+    const partition = this.queue.partitionOf(id);
+    const request = { state: "holder", id: Buffer.from(id) };
+    const [job] = (await this.topic.call(partition, "Queue.Jobs", request)).jobs;
+    return job && foundOf(job, partition);
+  }
+
+  async getDeduplicationJobId(deduplicationId: string): Promise<string | null> {
+    return (await this.holderOf(deduplicationId))?.id ?? null;
+  }
+
+  /** Only while this job holds the id. */
+  async removeDeduplicationKey(deduplicationId: string, jobId: string): Promise<number> {
+    const holder = await this.holderOf(deduplicationId);
+    return holder?.id === jobId ? this.deleteDeduplicationKey(deduplicationId, [holder.offset]) : 0;
+  }
+
+  async deleteDeduplicationKey(deduplicationId: string, offsets: number[] = []): Promise<number> {
+    await this.topic.ready();
+    const id = deduplicationIdOf(deduplicationId);
+    const request = { action: "release", name: Buffer.from(id), offsets };
+    return (await this.topic.call(this.queue.partitionOf(id), "Queue.Change", request)).count;
   }
 }

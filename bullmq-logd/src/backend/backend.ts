@@ -7,7 +7,6 @@ import { SchedulingBackend } from "./scheduling";
 /** Whom a backend serves. A sibling serves a job of a flow, on its FlowProducer's connection. */
 export type Role = "queue" | "worker" | "events" | "sibling";
 
-const noDeduplication = () => unsupported("deduplication", "use jobId");
 const fixedFlows = (what: string) => unsupported(what, "a flow is fixed once it is added");
 
 /** BullMQ's backend on logd. This last class of the chain has the roles, and what logd lacks. */
@@ -73,17 +72,5 @@ export class LogdBackend extends SchedulingBackend implements IQueueBackend {
 
   async publishEvent(): Promise<string> {
     throw unsupported("custom events", "produce them to a topic");
-  }
-
-  async getDeduplicationJobId(): Promise<string | null> {
-    throw noDeduplication();
-  }
-
-  async removeDeduplicationKey(): Promise<number> {
-    throw noDeduplication();
-  }
-
-  async deleteDeduplicationKey(): Promise<number> {
-    throw noDeduplication();
   }
 }

@@ -1,16 +1,10 @@
 import { hostname } from "node:os";
-import type {
-  JobJson,
-  JobProgress,
-  KeepJobs,
-  MinimalJob,
-  MoveToDelayedOpts,
-  RetryJobOpts,
-} from "bullmq";
+import type { JobJson, JobProgress, MinimalJob, MoveToDelayedOpts, RetryJobOpts } from "bullmq";
 import { Code, LogdError, lockMismatch, missingJob, missingLock, notInState } from "../errors";
 import { delayOf, idOf, jsonOf, tracebackOf } from "../jobs/format";
-import { ensure, keepOf, Retention, rateSetting } from "../jobs/settings";
+import { allowStalls, ensure, rateSetting } from "../jobs/settings";
 import type { Active } from "../jobs/shared-queue";
+import { KEEP_ALL, KEEP_DONE, KEEP_FAILED, REMOVE_SELF, type Removal, ruleOf } from "../jobs/terms";
 import { Leases } from "../work/leases";
 import type { Message, Run } from "../work/session";
 import { ChangingBackend } from "./changing";
@@ -28,7 +22,6 @@ const ANY_TOKEN = "0";
 
 /** The job, its id, and two delays that the leader makes needless. */
 type Next = [JobJson, string, 0, 0] | [];
-type Removal = boolean | number | KeepJobs | undefined;
 type Failure = { failedReason?: string; stacktrace?: string };
 
 /** At most `bytes` of UTF-8, without half a character at the end. */
@@ -43,10 +36,7 @@ function cut(text: string, bytes: number): string {
 export class WorkingBackend extends ChangingBackend {
   readonly minimumBlockTimeout = 0.001;
   protected leases?: Leases;
-  private readonly retention = {
-    done: new Retention("queue.keep_done"),
-    failed: new Retention("queue.keep_failed"),
-  };
+  private hasWarnedOfRemoval = false;
   private stalled: string[] = [];
 
   /** Makes this the backend of a worker. */
@@ -65,6 +55,7 @@ export class WorkingBackend extends ChangingBackend {
   protected async startWork(leases: Leases): Promise<void> {
     const { limiter } = this.opts;
     if (limiter) await ensure(this.topic, "queue.rate", rateSetting(limiter.max, limiter.duration));
+    await allowStalls(this.topic, this.opts.maxStalledCount ?? 1);
     await leases.start();
   }
 
@@ -198,11 +189,26 @@ export class WorkingBackend extends ChangingBackend {
     if (traces.size > TRACES_MAX) traces.delete(traces.keys().next().value as string);
   }
 
-  /** Applies `removeOnComplete` or `removeOnFail`, and returns whether this job is to be removed. */
-  private async keep(state: "done" | "failed", ofJob: Removal, ofWorker: Removal) {
-    const keep = keepOf(ofJob ?? ofWorker);
-    if (keep?.amount) await this.retention[state].apply(this.topic, keep);
-    return keep?.amount === 0;
+  /**
+   * Gives the answer its rule of removal, unless the job's record has that rule.
+   *
+   * Returns whether the job has to be removed by a call of its own, which works below cluster level
+   * 15 and otherwise tells the program which right it lacks.
+   */
+  private async askForRemoval(jobId: string, message: Message, option: Removal): Promise<boolean> {
+    const isDone = message.kind === "settled";
+    const { headers } = this.queue.active.get(jobId)?.run.record ?? {};
+    const rule = ruleOf(option);
+    if (!headers || rule === (headers.get(isDone ? KEEP_DONE : KEEP_FAILED) ?? KEEP_ALL))
+      return false;
+    const refusal = rule === KEEP_ALL ? undefined : await this.queue.permits.removalRefusal();
+    message.removal = refusal ? KEEP_ALL : rule;
+    if (refusal && rule !== REMOVE_SELF && !this.hasWarnedOfRemoval) {
+      this.hasWarnedOfRemoval = true;
+      const name = isDone ? "removeOnComplete" : "removeOnFail";
+      process.emitWarning(`${name} removes no jobs of ${this.topic.name}: ${refusal.message}`);
+    }
+    return !!refusal && rule === REMOVE_SELF;
   }
 
   async moveToCompleted(
@@ -220,8 +226,9 @@ export class WorkingBackend extends ChangingBackend {
       throw Object.assign(error, { name: "UnrecoverableError" });
     }
     const finishedOn = Date.now();
-    const isRemoved = await this.keep("done", removeOnComplete, this.opts.removeOnComplete);
     const message: Message = { kind: "settled", result };
+    const option = removeOnComplete ?? this.opts.removeOnComplete;
+    const isRemoved = await this.askForRemoval(`${job.id}`, message, option);
     const next = await this.answer(`${job.id}`, token, "moveToFinished", message, {
       fetchNext,
       isRemoved,
@@ -243,7 +250,8 @@ export class WorkingBackend extends ChangingBackend {
       error: cut(`${failedReason ?? ""}`, REPORT_BYTES_MAX),
       traceback: tracebackOf(job.stacktrace ?? []).slice(-TRACEBACK_CHARACTERS_MAX),
     };
-    const isRemoved = await this.keep("failed", removeOnFail, this.opts.removeOnFail);
+    const option = removeOnFail ?? this.opts.removeOnFail;
+    const isRemoved = await this.askForRemoval(`${job.id}`, message, option);
     const next = await this.answer(`${job.id}`, token, "moveToFinished", message, {
       fetchNext,
       isRemoved,

@@ -25,6 +25,9 @@ export interface Metadata {
 export interface ProduceResult {
   error: WireError | null;
   baseOffset: number;
+  /** Both are by offset, in protobuf.js's spelling of a key of 64 bits. */
+  deduplicated: Record<string, number>;
+  deduplicatedIds: Record<string, Buffer>;
 }
 
 export interface WorkResponse {
@@ -102,6 +105,9 @@ export interface QueueEvent {
   name: Buffer;
   data: Buffer;
   reason: string;
+  deduplicationId: Buffer;
+  holder: number;
+  holderId: Buffer;
   delayMs: number;
   cursor: number[];
 }

@@ -1,6 +1,8 @@
+import { util } from "protobufjs";
 import { Code, closed, hasCode, LogdError } from "../errors";
 import { Deferred, nextTick, now, setTimeout } from "../timing";
 import { type Call, type Channel, errorOf, type Stream } from "./channel";
+import type { ProduceResult } from "./messages";
 import { BATCH_HEADER_BYTES, encodeBatch, type Producer, type WireRecord } from "./records";
 import type { Leader, Topic } from "./topic";
 
@@ -16,6 +18,8 @@ export interface Unit {
   bytes: number;
   /** The leader may refuse it for its content, so it must not share a batch. */
   isAlone?: boolean;
+  /** Set by the writer if the leader has dropped it: the id of the job that stands for it. */
+  holderId?: string;
 }
 
 interface Append {
@@ -36,7 +40,7 @@ export class Writer {
   private appends: Append[] = [];
   private isBusy = false;
   private producer?: Producer;
-  private link?: { channel: Channel; stream: Stream; answer?: Deferred<number> };
+  private link?: { channel: Channel; stream: Stream; answer?: Deferred<ProduceResult> };
   private idleTimer?: NodeJS.Timeout;
 
   constructor(
@@ -62,11 +66,7 @@ export class Writer {
       const batch = this.nextBatch();
       const owners = new Set(batch.map(([append]) => append));
       try {
-        let offset = await this.send(batch);
-        for (const [append, unit] of batch) {
-          append.offsets.push(offset);
-          offset += unit.records.length;
-        }
+        this.note(batch, await this.send(batch));
         for (const append of owners) {
           if (append.offsets.length < append.units.length) owners.delete(append);
           else append.done.resolve(append.offsets);
@@ -88,6 +88,23 @@ export class Writer {
     if (!this.isBusy) this.link?.stream.cancel(closed());
   }
 
+  private note(batch: [Append, Unit][], result: ProduceResult): void {
+    const hasDuplicates = Object.keys(result.deduplicated).length > 0;
+    let offset = result.baseOffset;
+    for (const [append, unit] of batch) {
+      if (hasDuplicates) unit.holderId = this.holderOf(unit, offset, result);
+      append.offsets.push(offset);
+      offset += unit.records.length;
+    }
+  }
+
+  /** A job without a deduplication id is dropped only for one that has the same job id. */
+  private holderOf({ records }: Unit, offset: number, result: ProduceResult): string | undefined {
+    const holder = valueAt(result.deduplicated, offset);
+    if (holder === undefined || !records[0]?.headers.has("logd-dedup")) return undefined;
+    return valueAt(result.deduplicatedIds, holder)?.toString() ?? `${this.partition}-${holder}`;
+  }
+
   private nextBatch(): [Append, Unit][] {
     const batch: [Append, Unit][] = [];
     let room = this.topic.batchBytesMax - BATCH_HEADER_BYTES;
@@ -104,7 +121,7 @@ export class Writer {
     return batch;
   }
 
-  private async send(batch: [Append, Unit][]): Promise<number> {
+  private async send(batch: [Append, Unit][]): Promise<ProduceResult> {
     const { cluster } = this.topic;
     const deadlineMs = batch[0]?.[0].deadlineMs ?? now() + cluster.settings.timeoutMs;
     const records = batch.flatMap(([, unit]) => unit.records);
@@ -117,9 +134,9 @@ export class Writer {
     const data = encodeBatch(records, bytes, producer);
     try {
       const begin = (leader: Leader) => this.write(leader, data);
-      const offset = await this.topic.atLeader(this.partition, begin, { deadlineMs });
+      const result = await this.topic.atLeader(this.partition, begin, { deadlineMs });
       producer.sequence = (producer.sequence + records.length) % 2 ** 31;
-      return offset;
+      return result;
     } catch (error) {
       if (hasCode(error, Code.OutOfOrderSequence) && producer.sequence) {
         // The leader does not know the batch before this one, so it has not stored this one.
@@ -132,7 +149,7 @@ export class Writer {
     }
   }
 
-  private write({ channel, epoch, topicId }: Leader, data: Buffer): Call<number> {
+  private write({ channel, epoch, topicId }: Leader, data: Buffer): Call<ProduceResult> {
     const link = this.link?.channel === channel ? this.link : this.open(channel);
     const { stream } = link;
     link.answer = new Deferred();
@@ -151,9 +168,9 @@ export class Writer {
   private open(channel: Channel) {
     this.link?.stream.cancel(closed());
     const stream = channel.stream("Log.Produce", ({ results }) => {
-      for (const { error, baseOffset } of results) {
-        if (error) link.answer?.reject(errorOf(error));
-        else link.answer?.resolve(baseOffset);
+      for (const result of results) {
+        if (result.error) link.answer?.reject(errorOf(result.error));
+        else link.answer?.resolve(result);
       }
     });
     const link: NonNullable<Writer["link"]> = { channel, stream };
@@ -164,4 +181,9 @@ export class Writer {
     this.link = link;
     return link;
   }
+}
+
+/** protobuf.js spells a key of 64 bits as eight characters. */
+function valueAt<T>(byOffset: Record<string, T>, offset: number): T | undefined {
+  return byOffset[util.longToHash(offset)] ?? byOffset[offset];
 }

@@ -27,6 +27,7 @@ function isEnd({ kind }: QueueEvent): boolean {
 /** BullMQ's events for one of logd's. */
 function translate(event: QueueEvent, partition: number, attemptsMade?: number): Fields[] {
   const jobId = event.id.toString() || `${partition}-${event.offset}`;
+  if (event.deduplicationId.length) return translateDeduplication(event, partition, jobId);
   const waits = (prev?: string): Fields =>
     event.delayMs
       ? { event: "delayed", jobId, delay: event.atMs + event.delayMs }
@@ -68,6 +69,20 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
     default:
       return translateForQueue(event, partition);
   }
+}
+
+/** `jobId` is that of the job that is dropped or replaced. */
+function translateDeduplication(event: QueueEvent, partition: number, jobId: string): Fields[] {
+  // BullMQ says nothing of a job that comes too late to replace another.
+  if (event.reason === "late") return [];
+  const deduplicated = {
+    event: "deduplicated",
+    jobId: event.holderId.toString() || `${partition}-${event.holder}`,
+    deduplicationId: event.deduplicationId.toString(),
+    deduplicatedJobId: jobId,
+  };
+  const removed = { event: "removed", jobId, prev: "delayed" };
+  return event.reason === "replaced" ? [removed, deduplicated] : [deduplicated];
 }
 
 function translateForQueue({ kind, data, reason }: QueueEvent, partition: number): Fields[] {

@@ -8,8 +8,8 @@ import { backoffMs, now, sleep } from "../timing";
 import type { Connection } from "./connection";
 import { type Found, failureOf, parsed, recordOf } from "./format";
 import { QueueName } from "./names";
-import { keepOf } from "./settings";
 import type { SharedQueue } from "./shared-queue";
+import { REMOVE_SELF, ruleOf } from "./terms";
 
 /** What a parent knows of its children beyond `logd-children`, where there is anything. */
 const NOTES = "bullmq-children";
@@ -47,7 +47,7 @@ function isDropped(opts: JobsOptions): boolean {
   const hasPolicy =
     opts.failParentOnFailure || opts.continueParentOnFailure || opts.ignoreDependencyOnFailure;
   return (
-    !!opts.removeDependencyOnFailure || (!hasPolicy && keepOf(opts.removeOnFail)?.amount === 0)
+    !!opts.removeDependencyOnFailure || (!hasPolicy && ruleOf(opts.removeOnFail) === REMOVE_SELF)
   );
 }
 
@@ -89,7 +89,7 @@ async function rootsOf(connection: Connection, entries: FlowEntry[]): Promise<Me
     const name = new QueueName(queueName, prefix);
     const queue = connection.queue(name.topic);
     await queue.topic.ready();
-    const partition = queue.partitionOf(jobId);
+    const partition = queue.partitionOfJob(jobData.opts, jobId);
     const address = `${name.topic}/${partition}/${jobId}`;
     const record = recordOf(jobData, jobId);
     const member: Member = {
@@ -125,8 +125,8 @@ function recordsOf(flow: Member[]): WireRecord[] {
   });
 }
 
-/** Adds each flow as one batch, after all have been checked. */
-export async function addFlows(connection: Connection, entries: FlowEntry[]): Promise<void> {
+/** Adds each flow as one batch, after all have been checked. Returns the id of each entry's job. */
+export async function addFlows(connection: Connection, entries: FlowEntry[]): Promise<string[]> {
   const roots = await rootsOf(connection, entries);
   const flows = roots.map(({ queue, partition, flow }) => {
     return { queue, partition, unit: queue.unitOf(recordsOf(flow), flow.length > 1) };
@@ -142,6 +142,11 @@ export async function addFlows(connection: Connection, entries: FlowEntry[]): Pr
     }),
   );
   await Promise.all([...lasts.values()].map(untilMoved));
+  // An entry without a parent is the next root. A deduplicated one has the id of the earlier job.
+  let root = 0;
+  return entries.map(({ jobData, jobId }) => {
+    return (jobData.parentKey ? undefined : flows[root++]?.unit.holderId) ?? jobId;
+  });
 }
 
 /** Programs look at the children once `add` has returned. The flow is safe without this wait. */

@@ -5,6 +5,7 @@ import type { JobDescription } from "../cluster/messages";
 import type { WireRecord } from "../cluster/records";
 import { Code, LogdError, unsupported } from "../errors";
 import { QueueName } from "./names";
+import { DEDUPLICATION, setTerms } from "./terms";
 
 export const OPTIONS = "bullmq-opts";
 const ID_BYTES_MAX = 255;
@@ -59,7 +60,6 @@ export function recordOf(
 ): WireRecord {
   const { opts } = job;
   if (opts.lifo) throw unsupported("the option lifo", "use priorities");
-  if (opts.deduplication) throw unsupported("the option deduplication", "use jobId");
   const timestamp = opts.timestamp ? Date.now() : job.timestamp;
   const headers = new Map<string, string>().set("logd-name", `${job.name}`);
   if (id) {
@@ -79,6 +79,7 @@ export function recordOf(
   }
   const backoff = backoffHeader(opts.backoff);
   if (backoff) headers.set("logd-backoff", backoff);
+  setTerms(headers, opts);
   headers.set(OPTIONS, JSON.stringify(opts));
   return { timestamp, value: job.data, headers };
 }
@@ -150,6 +151,7 @@ export function jsonOf(
     timestamp: opts.timestamp ?? record.timestamp,
     delay: 0,
     priority: opts.priority ?? 0,
+    deduplicationId: headers.get(DEDUPLICATION),
     ...parentOf(opts),
   } as JobJson;
   if (opts.repeat && headers.has("logd-schedule")) {

@@ -1,9 +1,8 @@
 // The options of BullMQ that are settings of the whole queue in logd.
 
-import type { KeepJobs } from "bullmq";
 import type { Topic } from "../cluster/topic";
-import { Code, hasCode } from "../errors";
 
+const DEFAULT_LOSSES_MAX = 5;
 const UNITS_MS: Record<string, number> = {
   ms: 1,
   s: 1_000,
@@ -43,34 +42,14 @@ export async function ensure(topic: Topic, name: string, value: string): Promise
     await topic.alter({ [name]: value });
 }
 
-/** One value of `removeOnComplete` or `removeOnFail`. A count wins over an age. */
-export function keepOf(option: boolean | number | KeepJobs | undefined) {
-  if (typeof option === "boolean" || option === undefined || option === null) {
-    return option ? { amount: 0, unit: "" } : undefined;
-  }
-  const { count = -1, age = -1 }: { count?: number; age?: number } =
-    typeof option === "number" ? { count: option } : option;
-  if (count >= 0) return { amount: Math.floor(count), unit: "" };
-  return age >= 0 ? { amount: Math.ceil(age * 1000), unit: age ? "ms" : "" } : undefined;
-}
-
-/** The setting `queue.keep_done` or `queue.keep_failed`, as one worker has brought it into force. */
-export class Retention {
-  private applied?: { amount: number; unit: string; topicId: string; done: Promise<void> };
-
-  constructor(private readonly name: string) {}
-
-  /** Among different wishes the largest holds, so that the setting does not change with each job. */
-  apply(topic: Topic, { amount, unit }: { amount: number; unit: string }): Promise<void> {
-    const before = this.applied?.topicId === topic.id ? this.applied : undefined;
-    if (before && (before.unit !== unit || before.amount >= amount)) return before.done;
-    const done = Promise.resolve(before?.done)
-      .then(() => ensure(topic, this.name, `${amount}${unit}`))
-      .catch((error: Error) => {
-        if (!hasCode(error, Code.NotAuthorized, Code.Closed)) this.applied = undefined;
-        process.emitWarning(`${this.name} of ${topic.name} stays as it is: ${error.message}`);
-      });
-    this.applied = { amount, unit, topicId: topic.id, done };
-    return done;
-  }
+/** Keeps the leader from failing a stalled job before a worker has judged it by `maxStalledCount`. */
+export async function allowStalls(topic: Topic, maxStalledCount: number): Promise<void> {
+  const needed = Math.floor(maxStalledCount) + 2;
+  if (!(needed > DEFAULT_LOSSES_MAX)) return;
+  const current = Number((await topic.settings()).get("queue.losses.max") ?? DEFAULT_LOSSES_MAX);
+  if (current < 0 || current >= needed) return;
+  await topic.alter({ "queue.losses.max": `${needed < 2 ** 31 ? needed : -1}` }).catch((error) => {
+    const limit = `queue.losses.max of ${topic.name} stays ${current}`;
+    process.emitWarning(`maxStalledCount does not hold, because ${limit}: ${error.message}`);
+  });
 }

@@ -1,12 +1,13 @@
-import type { JobProgress } from "bullmq";
+import type { JobProgress, JobsOptions } from "bullmq";
 import type { Cluster } from "../cluster/cluster";
 import { BATCH_HEADER_BYTES, partitionFor, recordBytes, type WireRecord } from "../cluster/records";
 import { Topic } from "../cluster/topic";
 import { type Unit, Writer } from "../cluster/writer";
-import { Code, LogdError } from "../errors";
+import { Code, LogdError, unsupported } from "../errors";
 import { Deferred, setImmediate } from "../timing";
 import type { Leases } from "../work/leases";
 import type { Run } from "../work/session";
+import { Permits } from "./terms";
 
 const HEADER_BYTES_MAX = 64 * 1024;
 const CHANGED_JOBS_MAX = 5_000;
@@ -35,6 +36,7 @@ export interface Active extends Trace {
 /** One queue, as all backends of a process that name it see it. */
 export class SharedQueue {
   readonly topic: Topic;
+  readonly permits: Permits;
   /** By id. */
   readonly active = new Map<string, Active>();
   /** Of jobs that wait for another run, by `placeKey`, oldest first. */
@@ -49,6 +51,7 @@ export class SharedQueue {
 
   constructor(cluster: Cluster, name: string) {
     this.topic = new Topic(cluster, name);
+    this.permits = new Permits(this.topic);
   }
 
   placeKey(run: Run): string {
@@ -58,6 +61,16 @@ export class SharedQueue {
   /** An id always has the same partition, where it is known to be taken. Needs `topic.ready`. */
   partitionOf(id: string | undefined): number {
     return id ? partitionFor(id, this.topic.partitions) : this.turn++ % this.topic.partitions;
+  }
+
+  /** A deduplication id chooses the partition as a job's id does, so only one of them can. */
+  partitionOfJob({ deduplication, jobId }: JobsOptions, id: string | undefined): number {
+    if (!deduplication) return this.partitionOf(id);
+    if (jobId && this.topic.partitions > 1) {
+      const what = "the options deduplication and jobId together in a queue of several partitions";
+      throw unsupported(what, "leave one out, or use a queue of one partition");
+    }
+    return this.partitionOf(`${deduplication.id}`);
   }
 
   /** Throws if the records cannot be stored in one batch. */
@@ -78,7 +91,8 @@ export class SharedQueue {
 
   append(partition: number, units: Unit[]): Promise<number[]> {
     this.writers[partition] ??= new Writer(this.topic, partition);
-    return this.writers[partition].append(units);
+    const writer = this.writers[partition];
+    return this.permits.admit(units, () => writer.append(units));
   }
 
   /**

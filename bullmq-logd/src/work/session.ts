@@ -33,7 +33,7 @@ export interface Run {
 }
 
 /** What a worker says about a job. All but `progress` end the run. */
-export type Message = { note?: Buffer; placement?: string } & (
+export type Message = { note?: Buffer; placement?: string; removal?: string } & (
   | { kind: "settled"; result: Buffer; startedMs?: number }
   | { kind: "retried"; delayMs: number; counts: boolean; error: string }
   | { kind: "failed"; reason: string; error: string; traceback: string }
@@ -364,12 +364,14 @@ function fieldsOf(entries: Entry[]): object {
   const results: Buffer[] = [];
   const startedMs: number[] = [];
   const notes: object[] = [];
+  const removals: object[] = [];
   const lists = { retried: [] as object[], failed: [] as object[], progress: [] as object[] };
   for (const entry of entries) {
     const { offset, message } = entry;
     entry.wasSent = true;
     const { note: text, placement } = message;
     if (text || placement) notes.push({ offset, text, placement });
+    if (message.removal) removals.push({ offset, rule: Buffer.from(message.removal) });
     if (message.kind === "settled") {
       settled.push(offset);
       results.push(message.result);
@@ -379,5 +381,5 @@ function fieldsOf(entries: Entry[]): object {
     }
   }
   const hasResults = results.some((result) => result.length);
-  return { settled, results: hasResults ? results : [], startedMs, notes, ...lists };
+  return { settled, results: hasResults ? results : [], startedMs, notes, removals, ...lists };
 }
