@@ -20,6 +20,8 @@ ROUTES: Final = [
     post("/queues/{name}/resume", actions.resume),
     post("/queues/{name}/add", actions.add),
     post("/queues/{name}/schedules/{schedule}/run", actions.run_schedule),
+    post("/queues/{name}/schedules/{schedule}/remove", actions.remove_schedule),
+    post("/queues/{name}/jobs/{id}/run", actions.run_now),
     post("/queues/{name}/jobs/{id}/retry", actions.retry),
     post("/queues/{name}/jobs/{id}/cancel", actions.cancel),
     post("/queues/{name}/jobs/{id}/discard", actions.discard),

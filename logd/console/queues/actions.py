@@ -5,18 +5,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from logd_client.aio import StoredJob
 from logd_client.queue_values import JobStateError
 from logd_wire.words import counted
 
-from logd.console.queues.links import TONES, NamedQueue
+from logd.console.queues.links import TONES, NamedQueue, job_page
+from logd.console.typed import plain
 from logd.console.web import Problem, Response, Visit
-from logd.reports.queues import job_arguments
+from logd.reports.queues import fingerprint, job_arguments
 from logd.reports.times import parse_option_duration_ms
 
 IDS_MAX: Final = 100
 #: A job whose queue does not answer is given up after so long.
 _ADDING_MS: Final = 10_000
-_DID: Final = {"retry": "Retried", "cancel": "Cancelled", "discard": "Discarded"}
+_DID: Final = {
+    "retry": "Retried",
+    "cancel": "Cancelled",
+    "discard": "Discarded",
+    "reschedule": "Ended the delay of",
+}
 _LOST: Final = "The data and the outcome are lost, and the id is free again."
 
 
@@ -51,18 +58,19 @@ async def add(visit: Visit) -> Response:
             task, arguments, id=job_id, key=key, delay=delay, ttl=ttl, priority=priority
         )
         (added,) = await target.add_many([job._replace(value=exact.encode(errors="replace"))])
-    given = {name: visit.text(name) for name in ("id", "key", "delay", "ttl", "priority")}
+    given = {name: visit.text(name) for name in ("id", "key")}
+    given |= {name: plain(visit.text(name)) for name in ("delay", "ttl", "priority")}
     options = [word for name, text in given.items() if text for word in (f"--{name}", text)]
     message = f"Added the job {added.id}."
     if added.deduplicated:
         message = f"Nothing was added: {queue.name} has a job {added.id} already."
-    to = queue.url("jobs", added.id, partition=added.partition or None)
+    to = job_page(visit, queue.name, added.id, added.partition, f"{added.partition}-{added.offset}")
     return visit.done(message, to=to, command=queue.line("add", task, exact, options=options))
 
 
 def _seconds(visit: Visit, name: str) -> float | None:
     try:
-        return parse_option_duration_ms(text) / 1000 if (text := visit.text(name)) else None
+        return parse_option_duration_ms(text) / 1000 if (text := plain(visit.text(name))) else None
     except ValueError as error:
         raise Problem(400, f"`{name}`: {error}") from None
 
@@ -72,10 +80,31 @@ async def run_schedule(visit: Visit) -> Response:
     await queue.counts()
     async with visit.clients.app(delivery_timeout_ms=_ADDING_MS) as app:
         added = await app.queue(queue.name).run_schedule(name)
-    to = queue.url("jobs", added.id, partition=added.partition or None)
+    to = job_page(visit, queue.name, added.id, added.partition, f"{added.partition}-{added.offset}")
     return visit.done(
         f"Added a job of the schedule {name}.", to=to, command=queue.line("run", name)
     )
+
+
+async def remove_schedule(visit: Visit) -> Response:
+    queue, name = NamedQueue(visit), visit.path["schedule"]
+    await queue.counts()
+    await queue.require("WRITE")
+    found = next((each for each in await queue.admin.schedules() if each.name == name), None)
+    if found is None:
+        raise Problem(404, f"{queue.name} has no schedule {name!r}.")
+    line = queue.line("unschedule", name)
+    text = "The jobs that it has added stay, except the delayed one of a BullMQ scheduler."
+    if found.module:
+        text += f" The next worker that starts with {found.module} declares it again."
+    if ask := visit.confirm(f"Remove the schedule {name}?", text, command=line, button="Remove"):
+        return ask
+    await queue.admin.unschedule(name)
+    return visit.done(f"Removed the schedule {name}.", to=queue.url(), command=line)
+
+
+async def run_now(visit: Visit) -> Response:
+    return await change_jobs(visit, "reschedule", [visit.path["id"]])
 
 
 async def retry(visit: Visit) -> Response:
@@ -95,17 +124,26 @@ async def change_jobs(visit: Visit, verb: str, ids: Sequence[str]) -> Response:
     if len(ids) > IDS_MAX:
         raise Problem(400, f"There are more than {IDS_MAX} ids.", hint="Select jobs with `where`.")
     queue = NamedQueue(visit)
-    jobs = [await queue.job(each) for each in dict.fromkeys(ids)]
-    line = queue.job_line(verb, *jobs)
+    found = [await queue.job(each) for each in dict.fromkeys(ids)]
+    jobs = list({job.position: job for job in found}.values())
+    line, seen = queue.job_line(verb, *jobs), "_".join(map(fingerprint, jobs))
     what = f"the job {jobs[0].id}" if len(jobs) == 1 else counted(len(jobs), "job")
-    if verb == "discard" and (
-        ask := visit.confirm(f"Discard {what}?", _LOST, command=line, button="Discard")
-    ):
-        return ask
+    # `seen` is from the question, or from the page whose button this is.
+    if visit.text("seen", seen) != seen:
+        raise Problem(
+            409,
+            f"{'The job has' if len(jobs) == 1 else 'Some of the jobs have'} changed meanwhile.",
+            hint="Nothing was done. Reload the page.",
+        )
+    if verb == "discard":
+        await queue.require("DELETE")
+        question, text = f"Discard {what}?", _loss_of(jobs)
+        if ask := visit.confirm(question, text, command=line, button="Discard", seen=seen):
+            return ask
     for number, job in enumerate(jobs):
         before = f" {_DID[verb]} {counted(number, 'job')} before it." if number else ""
         try:
-            changed = job.state != "gone" and await getattr(job, verb)() is not False
+            changed = job.state != "gone" and await _change(job, verb) is not False
         except JobStateError as error:
             raise Problem(409, f"{error.message}.{before}", hint=error.hint) from None
         if not changed:
@@ -116,3 +154,15 @@ async def change_jobs(visit: Visit, verb: str, ids: Sequence[str]) -> Response:
     else:
         to = queue.job_url(jobs[0])
     return visit.done(f"{_DID[verb]} {what}.", to=to, command=line)
+
+
+async def _change(job: StoredJob, verb: str) -> object:
+    return await (job.reschedule(0) if verb == "reschedule" else getattr(job, verb)())
+
+
+def _loss_of(jobs: Sequence[StoredJob]) -> str:
+    """What a discard does, also to other jobs."""
+    text = f"It is {jobs[0].state}. {_LOST}" if len(jobs) == 1 else _LOST
+    if any(job.parent and job.state != "done" for job in jobs):
+        text += " A parent that still waits for a discarded job takes it for failed."
+    return text

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import time
 from typing import Final, Literal, cast, get_args
 
-from logd_client.queue_values import Failures, QueueCounts
+from logd_client.queue_values import FailureMark, Failures
 from logd_wire.words import counted
 
 from logd.console.queues.actions import change_jobs
 from logd.console.queues.links import NamedQueue, conditions
 from logd.console.queues.operations import Operation, Operations, Work
 from logd.console.web import Clients, Problem, Response, Visit
+from logd.reports.job_search import job_conditions
+from logd.reports.messages import task_of
 
 #: A queue's page groups so many of the newest failures, or fewer if they are large.
 NEWEST: Final = 1_000
@@ -43,13 +47,15 @@ class _Newest:
         self.found.clear()
 
 
-async def newest_groups(visit: Visit, queue: NamedQueue, counts: QueueCounts) -> Failures:
+async def newest_groups(visit: Visit, queue: NamedQueue, mark: FailureMark) -> Failures:
     """The groups of the newest failures. The caller has just read a job with the same rights."""
     by, cache = grouped_by(visit), visit.clients.shared(_Newest).found
-    key = (queue.name, by, counts.failed, counts.totals.failed, time.monotonic() // _CACHED_S)
+    key = (queue.name, by, mark, time.monotonic() // _CACHED_S)
     if key in cache:
         return cache[key]
-    found = cache[key] = await queue.admin.failures(by=by, limit=NEWEST, max_bytes=NEWEST_BYTES)
+    found = cache[key] = await queue.admin.failures(
+        by=by, limit=NEWEST, max_bytes=NEWEST_BYTES, until=mark.text, task_of=task_of
+    )
     if len(cache) > _CACHED_MAX:
         del cache[next(iter(cache))]
     return found
@@ -58,7 +64,7 @@ async def newest_groups(visit: Visit, queue: NamedQueue, counts: QueueCounts) ->
 async def all_groups(visit: Visit) -> Response:
     """Count every failed job. A new load of the page counts again, once it has shown a result."""
     queue, by = NamedQueue(visit), grouped_by(visit)
-    counts = await queue.counts()
+    await queue.counts()
     # An earlier result is only for one who may still read jobs.
     await queue.admin.page("failed", limit=1)
     line = queue.line("failures", options=("--by", by))
@@ -71,10 +77,13 @@ async def all_groups(visit: Visit) -> Response:
             if time.monotonic() - operation.seen_s > UNSEEN_S:
                 operation.task.cancel()
 
-        operation.failures = await queue.admin.failures(by=by, on_progress=advance)
+        operation.failures = await queue.admin.failures(
+            by=by, on_progress=advance, until=operation.until, task_of=task_of
+        )
 
     if found is None or found.state == "stopped" or _is_stale(visit, found):
-        found = operations.start(Operation(queue.name, "count", line, counts.failed), count)
+        mark = await queue.admin.failure_mark()
+        found = operations.start(Operation(queue.name, "count", line, mark.count, mark.text), count)
         await found.wait(_COUNT_PATIENCE_S)
     found.seen_s, found.shown = time.monotonic(), found.task.done()
     if found.error:
@@ -90,11 +99,15 @@ def _is_stale(visit: Visit, count: Operation) -> bool:
 
 
 async def retry(visit: Visit) -> Response:
-    """Retry the jobs of `id`, those that meet `where`, or all that have failed."""
+    """Retry the jobs of `id`, those that meet `where`, or all that have failed.
+
+    `until` is the mark of the page that showed them. Later failures then stay.
+    """
     if ids := visit.texts("id"):
         return await change_jobs(visit, "retry", ids)
     queue, where = NamedQueue(visit), conditions(visit)
-    total = (await queue.counts()).failed
+    total, wanted = (await queue.counts()).failed, job_conditions(where)
+    until = visit.text("until") or None
 
     async def work(operation: Operation) -> None:
         def advance(retried: int, selected: int) -> None:
@@ -102,38 +115,58 @@ async def retry(visit: Visit) -> Response:
             operation.total, operation.selecting = selected, not retried
 
         operation.selecting, operation.total = True, 0
-        await queue.admin.retry_failed(where=where, on_progress=advance)
+        await queue.admin.retry_failed(where=wanted, on_progress=advance, until=until)
 
     line = queue.where_line("retry", where)
-    return await _run(visit, queue, Operation(queue.name, "retry", line, total), work)
+    return await _run(visit, queue, Operation(queue.name, "retry", line, total, until), work)
 
 
 async def discard(visit: Visit) -> Response:
-    """As `retry`, after a question."""
+    """As `retry`, after a question. The answer has the mark of the jobs that it counted."""
     if ids := visit.texts("id"):
         return await change_jobs(visit, "discard", ids)
     queue, where = NamedQueue(visit), conditions(visit)
     total, line = (await queue.counts()).failed, queue.where_line("discard", where)
-    question = f"Discard all {counted(total, 'failed job')} of {queue.name}?"
-    text = "Their data and errors are lost."
-    if where:
-        newest, _ = await queue.admin.page("failed", where=where, limit=1)
-        text += "".join(f" The newest has the error: {job.error or job.reason}" for job in newest)
-        question = f"Discard these failed jobs of {queue.name}?"
-        text = f"Every one of the {total:,} that meets {' and '.join(where)} goes. {text}"
-    if ask := visit.confirm(question, text, command=line, button="Discard"):
-        return ask
+    wanted = job_conditions(where)
+    await queue.require("DELETE")
+    if visit.form.get("confirm") != "yes":
+        await queue.require("READ")
+        mark = await queue.admin.failure_mark()
+        question, text = await _question(queue, where, mark)
+        if ask := visit.confirm(question, text, command=line, button="Discard", until=mark.text):
+            return ask
+    until = visit.text("until") or None
 
     async def work(operation: Operation) -> None:
         def advance(discarded: int, read: int) -> None:
             operation.changed, operation.done = discarded, read
 
-        if where:
-            await queue.admin.discard_failed(where=where, on_progress=advance)
+        if where or until:
+            await queue.admin.discard_failed(where=wanted, on_progress=advance, until=until)
         else:
             operation.changed = await queue.admin.purge("failed")
 
-    return await _run(visit, queue, Operation(queue.name, "discard", line, total), work)
+    return await _run(visit, queue, Operation(queue.name, "discard", line, total, until), work)
+
+
+async def _question(queue: NamedQueue, where: list[str], mark: FailureMark) -> tuple[str, str]:
+    """The title and the text. A count that takes long is cut short, and says so."""
+    text = "Their data and errors are lost. Jobs that fail from now on stay."
+    if not where:
+        return f"Discard all {counted(mark.count, 'failed job')} of {queue.name}?", text
+    counts, found = [0], None
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(PATIENCE_S):
+            found = await queue.admin.failures(
+                where=job_conditions(where), until=mark.text, on_progress=counts.append
+            )
+    text = f"Every one of the {mark.count:,} that meets {' and '.join(where)} goes. {text}"
+    if found is None:
+        counting = f"At least {counts[-1]:,} do; there was no time to count all."
+        return f"Discard these failed jobs of {queue.name}?", f"{text} {counting}"
+    if newest := max(found.groups, key=lambda group: group.newest_ms, default=None):
+        text += f" The newest has the error: {newest.text}"
+    return f"Discard {counted(found.counted, 'failed job')} of {queue.name}?", text
 
 
 async def _run(visit: Visit, queue: NamedQueue, operation: Operation, work: Work) -> Response:

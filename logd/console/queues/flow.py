@@ -35,9 +35,12 @@ class Node:
     is_current: bool = False
     #: It was looked for, and is gone or forbidden.
     is_missing: bool = False
+    #: Known once it is read.
+    position: str = ""
 
     def fill(self, job: JobInfo, shown: tuple[Child, ...]) -> None:
         self.state, self.name, self.error = job.state, job.name, job.error
+        self.position = job.position
         self.count = len(job.children)
         self.done = sum(child.state == "done" for child in job.children)
         self.children = [
@@ -91,13 +94,13 @@ async def _expand(admin: Admin, unread: list[Node], member: JobInfo) -> None:
 
 
 async def _read(admin: Admin, node: Node, member: JobInfo) -> JobInfo | None:
-    """None also if the id belongs to a job of another flow by now."""
+    """None also if the id belongs to a job of another flow by now, or was taken for a position."""
     try:
         reading = admin.queue(node.queue).get(node.id, partition=node.partition)
         job = await asyncio.wait_for(reading, _READ_S)
     except (LogdError, TimeoutError):
         job = None
-    if job is None or job.header("logd-flow") != member.header("logd-flow"):
+    if job is None or (job.id, job.header("logd-flow")) != (node.id, member.header("logd-flow")):
         node.is_missing = True
         return None
     return job

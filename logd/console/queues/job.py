@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from logd_client.aio import StoredJob
 from logd_client.queue_values import JobInfo
 from logd_wire.errors import SerializationError
 
 from logd.console.queues.flow import tree_around
-from logd.console.queues.links import TONES, NamedQueue
+from logd.console.queues.links import TONES, NamedQueue, job_page
 from logd.console.web import Response, Visit
+from logd.reports.messages import as_bytes, message_of
 
 #: A history is searched in the log behind its job. In a larger partition a page waits only briefly
 #: for that, and not at all if many records follow the job.
@@ -36,7 +38,21 @@ async def job(visit: Visit) -> Response:
         tree=await tree_around(visit.admin, found, tuple(children.items)),
         fraction=_fraction(found),
         tones=TONES,
+        job_page=partial(job_page, visit),
+        **_headers(found),
     )
+
+
+def _headers(found: JobInfo) -> dict[str, Any]:
+    """The job's `headers`, and of an AMQP message also its `properties`."""
+    stored = found.record.headers if found.record else ()
+    if (message := message_of(stored)) is None:
+        return {"message": None, "headers": stored}
+    properties, headers = (
+        [(name, as_bytes(value)) for name, value in table.items()]
+        for table in (message.properties, message.headers)
+    )
+    return {"message": message, "properties": properties, "headers": [*headers, *message.others]}
 
 
 async def _with_history(visit: Visit, queue: NamedQueue, found: JobInfo) -> StoredJob | None:
@@ -47,7 +63,7 @@ async def _with_history(visit: Visit, queue: NamedQueue, found: JobInfo) -> Stor
         return None
     # A page does not follow the cluster if that would repeat a long search.
     visit.live = is_small or not is_asked
-    reading = queue.admin.get(visit.path["id"], history=True, partition=found.partition)
+    reading = queue.admin.get_at(found.position, history=True)
     is_patient = is_small or is_asked or visit.wants_events
     try:
         return await asyncio.wait_for(reading, None if is_patient else _HISTORY_S)

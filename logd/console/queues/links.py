@@ -10,8 +10,13 @@ from logd_client.queue_values import JobInfo, JobNotFoundError, QueueCounts
 from logd_wire.errors import ConfigError, InvalidRequestError, UnknownTopicError
 
 from logd.console.web import Problem, Visit, command
+from logd.reports.job_search import as_condition
+from logd.reports.messages import task_of
+from logd.reports.queues import fingerprint, is_position
 
 _ID_BYTES_MAX: Final = 255
+#: The value of `at` for a job whose id is known, but not its position.
+_GIVEN_ID: Final = "id"
 #: Each condition is tried on every failed job, on the loop that all visitors share.
 _CONDITIONS_MAX: Final = 16
 _CONDITION_CHARACTERS_MAX: Final = 1_000
@@ -34,8 +39,10 @@ def line(verb: str, *arguments: str, options: Sequence[str] = (), group: str = "
 
 
 def conditions(visit: Visit) -> list[str]:
-    """The values of `where`. Raises Problem."""
+    """The values of `where`, and the text of `search` as a condition. Raises Problem."""
     where = visit.texts("where")
+    if typed := visit.text("search").strip():
+        where = [*where, as_condition(typed)]
     if len(where) > _CONDITIONS_MAX or any(len(each) > _CONDITION_CHARACTERS_MAX for each in where):
         raise Problem(
             400,
@@ -46,8 +53,17 @@ def conditions(visit: Visit) -> list[str]:
     return where
 
 
+def job_page(visit: Visit, queue: str, job_id: str, partition: int, position: str = "") -> str:
+    """The URL of a job. An id that is spelled like a position gets `at`, which says what it is."""
+    at = (position or _GIVEN_ID) if is_position(job_id) else None
+    return visit.url("queues", queue, "jobs", job_id, partition=partition or None, at=at)
+
+
 class NamedQueue:
     """The queue in the path of a visit."""
+
+    #: For templates.
+    task_of, fingerprint = staticmethod(task_of), staticmethod(fingerprint)
 
     def __init__(self, visit: Visit) -> None:
         self._visit = visit
@@ -63,22 +79,33 @@ class NamedQueue:
             hint = "A topic has this name." if is_topic else "`logd queue list` names the queues."
             raise Problem(404, f"There is no queue {self.name!r}.", hint=hint) from None
 
+    async def require(self, operation: str) -> None:
+        """Raises Problem unless the visitor has this right on the queue."""
+        await self._visit.require(operation, "topic", self.name)
+
     async def job(self, job_id: str) -> StoredJob:
-        """A job of `?partition=`. `?at=` is where the page saw it: an id may be given anew."""
+        """The job at `?at=`, where a page saw it. Without that, the job of `?partition=`."""
         await self.counts()
+        at = self._visit.text("at")
+        if at and at != _GIVEN_ID:
+            found = await self.admin.get_at(at)
+            if job_id not in (found.id, at) and found.record is not None:
+                raise Problem(409, f"The job at {at} is another one.", hint="Reload the page.")
+            return found
+        found = await self._job_named(job_id)
+        if at and found.header("logd-id") != job_id.encode(errors="surrogateescape"):
+            raise JobNotFoundError(f"queue {self.name} has no job with the id {job_id!r}")
+        return found
+
+    async def _job_named(self, job_id: str) -> StoredJob:
         partition = self._visit.integer("partition", None, high=2**31 - 1)
         try:
-            found = await self.admin.get(job_id, partition=partition)
+            return await self.admin.get(job_id, partition=partition)
         except ConfigError as error:
             if partition is not None or len(job_id.encode(errors="replace")) > _ID_BYTES_MAX:
                 raise JobNotFoundError(error.message) from None
             # Several partitions have this id, and links leave out partition 0.
-            found = await self.admin.get(job_id, partition=0)
-        if self._visit.text("at", found.position) != found.position:
-            raise Problem(
-                409, f"Another job has the id {job_id!r} by now.", hint="Reload the page."
-            )
-        return found
+            return await self.admin.get(job_id, partition=0)
 
     def url(self, *segments: object, **query: object) -> str:
         return self._visit.url("queues", self.name, *segments, **query)
@@ -86,17 +113,17 @@ class NamedQueue:
     def job_url(self, job: JobInfo, action: str | None = None, **query: object) -> str:
         """The page of a job, or one of its actions."""
         if action is None:
-            return self.url("jobs", job.id, partition=job.partition or None)
+            return job_page(self._visit, self.name, job.id, job.partition, job.position)
         place = {"partition": job.partition, "at": job.position}
         return self.url("jobs", job.id, action, **place, **query)
 
     def line(self, verb: str, *arguments: str, options: Sequence[str] = ()) -> str:
         return line(verb, self.name, *arguments, options=options)
 
-    def job_line(self, verb: str, *jobs: JobInfo) -> str:
-        """A position works where an id is ambiguous, or cannot be typed."""
-        ids = [j.id if j.id.isprintable() and not j.partition else j.position for j in jobs]
-        return self.line(verb, *ids)
+    def job_line(self, verb: str, *jobs: JobInfo, options: Sequence[str] = ()) -> str:
+        """Names jobs by position: an id may be in several partitions, or be given anew."""
+        places = [word for job in jobs for word in ("--at", job.position)]
+        return self.line(verb, options=[*places, *options])
 
     def where_line(self, verb: str, where: Sequence[str], *options: str) -> str:
         """The command for the jobs that meet `where`."""

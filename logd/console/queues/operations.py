@@ -24,9 +24,11 @@ class Operation:
 
     task: asyncio.Task[None]
 
-    def __init__(self, queue: str, kind: str, line: str, total: int) -> None:
+    def __init__(self, queue: str, kind: str, line: str, total: int, until: str | None) -> None:
         self.id = secrets.token_hex(8)
         self.queue, self.kind, self.line = queue, kind, line
+        #: The mark behind which failures are no part of it.
+        self.until = until
         #: `done` of `total` steps; `changed` jobs.
         self.done, self.total, self.changed = 0, total, 0
         #: Of a retry: it still looks for its jobs.
@@ -65,7 +67,7 @@ class Operations:
         """Or return the same one, if it runs already. Raises Problem if too many run."""
         running = [each for each in self._all if each.state == "running"]
         for each in running:
-            if each.line == operation.line:
+            if (each.line, each.until) == (operation.line, operation.until):
                 return each
         if len(running) >= RUNNING_MAX:
             raise Problem(

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, Final, cast
+from typing import Any, Final
 
-from logd_client.queue_values import JobState, QueueCounts
+from logd_client.queue_values import QueueCounts
 from logd_wire.errors import AuthError, LogdError
 
 from logd.console.charts import chart, sparkline
 from logd.console.queues.failures import grouped_by, newest_groups
 from logd.console.queues.links import TONES, NamedQueue, conditions
 from logd.console.queues.operations import Operations
+from logd.console.queues.search import find, find_in_each
 from logd.console.sampling import activity
 from logd.console.web import Problem, Response, Visit
 from logd.reports.activity import Activity, is_queue
 
 _QUEUES_A_PAGE: Final = 40
-_JOBS_A_PAGE: Final = 25
 #: How long the list waits for a leader before it shows that queue without numbers.
 _COUNTS_S: Final = 3.0
 
@@ -58,7 +58,7 @@ async def queue(visit: Visit) -> Response:
         raise Problem(400, f"`state` is {state[:40]!r}.", hint=f"Use {', '.join(TONES)}.")
     context: dict[str, Any] = {"state": state, "where": list(filter(None, conditions(visit)))}
     try:
-        context |= await _contents(visit, named, counts, cast("JobState", state), context["where"])
+        context |= await _contents(visit, named, counts, state, context["where"])
     except AuthError as refusal:
         # Counts need only DESCRIBE, but whoever asks for jobs by state is refused.
         if visit.text("state"):
@@ -81,17 +81,28 @@ async def queue(visit: Visit) -> Response:
 
 
 async def _contents(
-    visit: Visit, named: NamedQueue, counts: QueueCounts, state: JobState, where: list[str]
+    visit: Visit, named: NamedQueue, counts: QueueCounts, state: str, where: list[str]
 ) -> dict[str, Any]:
     """What needs the right READ."""
-    jobs, cursor = await named.admin.page(
-        state, where=where, limit=_JOBS_A_PAGE, cursor=visit.text("cursor") or None
-    )
-    shows_groups = counts.failed and not where and not visit.text("cursor")
+    cursor, matches = visit.text("cursor") or None, {}
+    mark = await named.admin.failure_mark() if counts.failed or state == "failed" else None
+    if visit.text("search").strip() and cursor is None:
+        states = [each for each in TONES if getattr(counts, each)]
+        matches = await find_in_each(named.admin, states, where)
+        if not visit.text("state"):
+            state = next((each for each in states if matches[each].jobs), state)
+    found = matches.get(state) or await find(named.admin, state, where, cursor)
+    # A page does not follow the cluster if that would repeat a long search.
+    visit.live = not (matches or (where and found.is_cut_short))
+    shows_groups = not where and cursor is None
     return {
-        "jobs": jobs,
-        "cursor": cursor,
-        "failures": await newest_groups(visit, named, counts) if shows_groups else None,
+        "state": state,
+        "found": found,
+        "matches": matches,
+        "mark": mark,
+        "failures": await newest_groups(visit, named, mark)
+        if mark and mark.count and shows_groups
+        else None,
         "workers": await named.admin.workers() if counts.sessions or counts.leased else [],
         "schedules": visit.paged(await named.admin.schedules() if counts.schedules else [], 20),
     }

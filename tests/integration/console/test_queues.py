@@ -79,12 +79,12 @@ async def test_a_long_retry_shows_its_progress_and_can_be_stopped(console, app, 
     kind, begun = type(console.admin.queue("q")), asyncio.Event()
     retry_failed = kind.retry_failed
 
-    async def slowly(self, *, where, on_progress):
+    async def slowly(self, *, on_progress, **options):
         def advance(retried, selected):
             on_progress(retried, selected)
             return retried and begun.set()
 
-        await retry_failed(self, where=where, rate="1/h", on_progress=advance)
+        await retry_failed(self, rate="1/h", on_progress=advance, **options)
 
     monkeypatch.setattr(kind, "retry_failed", slowly)
     monkeypatch.setattr(failures, "PATIENCE_S", 0)
