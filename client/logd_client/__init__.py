@@ -122,6 +122,7 @@ if TYPE_CHECKING:
         BindingInfo,
         ExchangeDescription,
         ExchangeInfo,
+        MemoryQueueInfo,
         MessageRoute,
     )
     from logd_client.group_values import (
@@ -183,7 +184,8 @@ else:
         "consumer": "Consumer",
         "connection_values": "ClientListing ConnectionInfo NodeLoad",
         "event_stream": "EventStream",
-        "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MessageRoute",
+        "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MemoryQueueInfo"
+        " MessageRoute",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
         "jobs": "Backoff Breaker Deduplication Fail InvalidJobError Job JobFailedError Message"
         " ProcessError Retry TimeLimitError exponential fixed",
@@ -282,6 +284,7 @@ __all__ = [
     "ListenerInfo",
     "LogdError",
     "MemberInfo",
+    "MemoryQueueInfo",
     "Message",
     "MessageRoute",
     "NetworkError",

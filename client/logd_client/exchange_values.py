@@ -53,3 +53,18 @@ class MessageRoute:
     bindings: tuple[tuple[str, BindingInfo], ...]
     #: Whether any queue gets it. After a publish, that includes those that the caller may not see.
     routed: bool
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryQueueInfo:
+    """An AMQP queue that is exclusive or not durable, and so is in the memory of one node.
+
+    `waiting` and `consumers` are None if that node has not answered.
+    """
+
+    name: str
+    node_id: int
+    exclusive: bool
+    auto_delete: bool
+    waiting: int | None
+    consumers: int | None

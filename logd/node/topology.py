@@ -12,6 +12,7 @@ full names.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from types import MappingProxyType
@@ -63,6 +64,8 @@ R = TypeVar("R", bound=Reply)
 #: AMQP clients do not repeat a declaration, so a change waits this long for a controller.
 CONTROLLER_TIMEOUT_MS: Final = 15_000
 _RETRY_MS: Final = 250
+#: How long a list of queues waits for their nodes.
+_LISTING_MS: Final = 2_000
 #: How often a queue is declared that others keep deleting.
 _DECLARATIONS_MAX: Final = 3
 _NONE: Final[Mapping[str, Any]] = MappingProxyType({})
@@ -205,6 +208,29 @@ class TopologyService:
     async def counts(self, queue: QueueRef) -> tuple[int, int]:
         """Waiting messages and consumers of a queue that an authorized operation has returned."""
         return await self._broker.messages.counts(queue)
+
+    def memory_queues(self, caller: Caller, contains: str) -> list[QueueRef]:
+        """The queues in memory that the caller may see and that have this text, by name."""
+        self._access.check_login(caller)
+        topology, wanted = self.current, contains.casefold()
+        names = [
+            name
+            for name, queue in topology.queues.items()
+            if not queue.durable and wanted in name.casefold() and self._may_see(caller, name)
+        ]
+        return [topology.queues[name] for name in sorted(names)]
+
+    async def quick_counts(self, queues: Sequence[QueueRef]) -> list[tuple[int, int] | None]:
+        """The `counts` of each queue; None if it is gone, or its node does not answer soon."""
+
+        async def of(queue: QueueRef) -> tuple[int, int] | None:
+            try:
+                async with asyncio.timeout(_LISTING_MS / 1000):
+                    return await self.counts(queue)
+            except (LogdError, TimeoutError):
+                return None
+
+        return await asyncio.gather(*map(of, queues))
 
     async def declare_queue(
         self,

@@ -19,6 +19,7 @@ from logd.rpc.edge import Edge
 
 PAGE_BYTES: Final = 256 * KIB
 ROUTE_ENTRIES_MAX: Final = 1_000
+PAGE_QUEUES_MAX: Final = 500
 
 
 class ExchangeHandlers:
@@ -37,6 +38,25 @@ class ExchangeHandlers:
                 for each in self._topology.exchanges(caller)
             ]
         )
+
+    async def list_memory_queues(
+        self, request: admin_pb2.ListMemoryQueuesRequest, caller: Caller
+    ) -> admin_pb2.ListMemoryQueuesResponse:
+        every = self._topology.memory_queues(caller, request.contains)
+        check_range("skip", request.skip, 0, INT32_MAX)
+        check_range("limit", request.limit, 0, PAGE_QUEUES_MAX)
+        page = every[request.skip : request.skip + request.limit]
+        response = admin_pb2.ListMemoryQueuesResponse(total=len(every))
+        for queue, counts in zip(page, await self._topology.quick_counts(page), strict=True):
+            summary = response.queues.add(
+                name=queue.name,
+                node_id=queue.node_id,
+                exclusive=bool(queue.owner),
+                auto_delete=queue.config.auto_delete,
+            )
+            if counts is not None:
+                summary.waiting, summary.consumers = counts
+        return response
 
     async def describe_exchange(
         self, request: admin_pb2.DescribeExchangeRequest, caller: Caller

@@ -123,6 +123,9 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "RaiseLevel": UnaryMethod(admin_pb2.RaiseLevelRequest, quorum.raise_level),
         "DescribeConfig": UnaryMethod(admin_pb2.DescribeConfigRequest, admin.describe_config),
         "ListExchanges": UnaryMethod(admin_pb2.ListExchangesRequest, exchanges.list_exchanges),
+        "ListMemoryQueues": UnaryMethod(
+            admin_pb2.ListMemoryQueuesRequest, exchanges.list_memory_queues
+        ),
         "DescribeExchange": UnaryMethod(
             admin_pb2.DescribeExchangeRequest, exchanges.describe_exchange
         ),

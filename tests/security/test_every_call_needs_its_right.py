@@ -95,6 +95,7 @@ GRPC = {
     "Admin/ReplaceNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=1),
     "Admin/RaiseLevel": needs("ALTER cluster", level=9),
     "Admin/ListExchanges": needs(LOGIN),
+    "Admin/ListMemoryQueues": needs(LOGIN),
     "Admin/DescribeExchange": needs("DESCRIBE topic amq.topic", name="amq.topic"),
     "Admin/RouteMessage": needs("DESCRIBE topic amq.topic", exchange="amq.topic"),
     "Admin/PublishMessage": needs("WRITE topic amq.topic", exchange="amq.topic"),

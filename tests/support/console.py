@@ -66,6 +66,20 @@ def assert_inert(page):
             assert re.match(r"/(?!/)|#|\?", attributes.get(name, "#")), attributes
 
 
+async def press(visitor, page, part):
+    """Send the first form of `page` that posts to an address with `part`, as a browser does."""
+    forms = []
+    for tag, attributes in _Parsed(_html(page)).tags:
+        if tag == "form":
+            forms.append((attributes, {}))
+        elif tag == "input" and attributes.get("type") == "hidden":
+            forms[-1][1][attributes["name"]] = attributes["value"]
+    form, fields = next(
+        each for each in forms if each[0]["method"] == "post" and part in each[0]["action"]
+    )
+    return await visitor.http.post(form["action"], data=fields)
+
+
 class Visitor:
     """One browser without scripts."""
 

@@ -53,6 +53,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "ReplaceNode": admin_pb2.ReplaceNodeRequest,
     ADMIN + "RaiseLevel": admin_pb2.RaiseLevelRequest,
     ADMIN + "ListExchanges": admin_pb2.ListExchangesRequest,
+    ADMIN + "ListMemoryQueues": admin_pb2.ListMemoryQueuesRequest,
     ADMIN + "DescribeExchange": admin_pb2.DescribeExchangeRequest,
     ADMIN + "RouteMessage": admin_pb2.MessageRequest,
     ADMIN + "PublishMessage": admin_pb2.MessageRequest,

@@ -10,9 +10,16 @@ from logd_proto.v1 import admin_pb2
 from logd_wire.errors import ConfigError, RecordTooLargeError
 from logd_wire.limits import MIB
 
+from logd_client._config import integer
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport import methods
-from logd_client.exchange_values import BindingInfo, ExchangeDescription, ExchangeInfo, MessageRoute
+from logd_client.exchange_values import (
+    BindingInfo,
+    ExchangeDescription,
+    ExchangeInfo,
+    MemoryQueueInfo,
+    MessageRoute,
+)
 
 
 class ExchangeAdmin:
@@ -24,6 +31,17 @@ class ExchangeAdmin:
     async def list_exchanges(self) -> list[ExchangeInfo]:
         answer = await self._calls.read(methods.LIST_EXCHANGES, admin_pb2.ListExchangesRequest())
         return [_exchange(each) for each in answer.exchanges]
+
+    async def memory_queues(
+        self, contains: str, skip: int, limit: int
+    ) -> tuple[list[MemoryQueueInfo], int]:
+        request = admin_pb2.ListMemoryQueuesRequest(
+            contains=str(contains).encode(errors="replace").decode(),
+            skip=integer("skip", skip, 0, 2**31 - 1),
+            limit=integer("limit", limit, 0, 500),
+        )
+        answer = await self._calls.read(methods.LIST_MEMORY_QUEUES, request)
+        return list(map(_memory_queue, answer.queues)), answer.total
 
     async def describe(self, name: str) -> ExchangeDescription:
         _check_name(name)
@@ -90,6 +108,11 @@ def _exchange(found: admin_pb2.ExchangeSummary) -> ExchangeInfo:
     return ExchangeInfo(
         found.name, kind, *flags, found.alternate or None, found.binding_count, delayed_type or None
     )
+
+
+def _memory_queue(found: admin_pb2.MemoryQueueSummary) -> MemoryQueueInfo:
+    counts = (found.waiting, found.consumers) if found.HasField("waiting") else (None, None)
+    return MemoryQueueInfo(found.name, found.node_id, found.exclusive, found.auto_delete, *counts)
 
 
 def _binding(found: admin_pb2.ExchangeBinding) -> BindingInfo:

@@ -44,7 +44,12 @@ from logd_client.values import (
 if TYPE_CHECKING:
     from logd_client.aio.queue_admin import QueueAdmin
     from logd_client.connection_values import ClientListing
-    from logd_client.exchange_values import ExchangeDescription, ExchangeInfo, MessageRoute
+    from logd_client.exchange_values import (
+        ExchangeDescription,
+        ExchangeInfo,
+        MemoryQueueInfo,
+        MessageRoute,
+    )
     from logd_client.transaction_info import TransactionInfo
 
 
@@ -274,6 +279,13 @@ class Admin:
     async def list_exchanges(self) -> list[ExchangeInfo]:
         """The exchanges of AMQP clients, by name."""
         return await self._life.arun(exchanges_of(self._life.use()).list_exchanges())
+
+    async def list_memory_queues(
+        self, contains: str = "", *, skip: int = 0, limit: int = 500
+    ) -> tuple[list[MemoryQueueInfo], int]:
+        """Up to 500 of the AMQP queues in memory, by name, and how many there are in all."""
+        call = exchanges_of(self._life.use()).memory_queues(contains, skip, limit)
+        return await self._life.arun(call)
 
     async def describe_exchange(self, name: str) -> ExchangeDescription:
         """An exchange with its bindings. Raises UnknownTopicError."""

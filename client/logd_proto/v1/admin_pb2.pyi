@@ -604,6 +604,40 @@ class ListExchangesResponse(_message.Message):
     exchanges: _containers.RepeatedCompositeFieldContainer[ExchangeSummary]
     def __init__(self, exchanges: _Optional[_Iterable[_Union[ExchangeSummary, _Mapping]]] = ...) -> None: ...
 
+class ListMemoryQueuesRequest(_message.Message):
+    __slots__ = ("contains", "skip", "limit")
+    CONTAINS_FIELD_NUMBER: _ClassVar[int]
+    SKIP_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    contains: str
+    skip: int
+    limit: int
+    def __init__(self, contains: _Optional[str] = ..., skip: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class ListMemoryQueuesResponse(_message.Message):
+    __slots__ = ("queues", "total")
+    QUEUES_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    queues: _containers.RepeatedCompositeFieldContainer[MemoryQueueSummary]
+    total: int
+    def __init__(self, queues: _Optional[_Iterable[_Union[MemoryQueueSummary, _Mapping]]] = ..., total: _Optional[int] = ...) -> None: ...
+
+class MemoryQueueSummary(_message.Message):
+    __slots__ = ("name", "node_id", "exclusive", "auto_delete", "waiting", "consumers")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
+    AUTO_DELETE_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
+    CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    node_id: int
+    exclusive: bool
+    auto_delete: bool
+    waiting: int
+    consumers: int
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[int] = ..., exclusive: bool = ..., auto_delete: bool = ..., waiting: _Optional[int] = ..., consumers: _Optional[int] = ...) -> None: ...
+
 class DescribeExchangeRequest(_message.Message):
     __slots__ = ("name", "skip")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -69,10 +69,17 @@ class Purge:
 
     def count(self, on_progress: Callable[[int], object]) -> bool:
         """Read the jobs. False if they are too many to remember. Raises AuthError without READ."""
+        # As the node's own purge does, this one leaves the next job of each BullMQ scheduler.
+        spared = {
+            (each.name.encode(), b"%d" % round(each.next.timestamp() * 1000))
+            for each in self._queue.schedules()
+            if each.next
+        }
         for number, job in enumerate(self._jobs()):
             if number >= REMEMBERED_MAX:
                 return False
-            self._counted[fingerprint(job)] = job.state
+            if job.ended_ms or (job.header("logd-schedule"), job.header("logd-tick")) not in spared:
+                self._counted[fingerprint(job)] = job.state
             if number % 1_000 == 0:
                 on_progress(number)
         return True

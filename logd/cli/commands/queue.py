@@ -25,7 +25,7 @@ from logd.cli.commands import (
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.input.arguments import parse_pairs
-from logd.cli.options import Command, DryRun, VhostFilter, confirm, group, invocation_of
+from logd.cli.options import Command, DryRun, Invocation, VhostFilter, confirm, group, invocation_of
 from logd.cli.terminal.completion import (
     possible_queues,
     queue_names,
@@ -132,18 +132,26 @@ def _check_exists(admin: Admin, name: str, refusal: LogdError, *, may_exist: boo
 LIST_HELP = """List queues with the number of jobs in each state.
 
 A queue whose leader does not answer has no numbers, and makes the exit code 1. The queue
-orders of the virtual host shop is amq.vhost/shop/orders.
+orders of the virtual host shop is amq.vhost/shop/orders. AMQP queues that are exclusive or not
+durable have a list of their own, because the other commands do not reach them.
 
 \b
 Examples:
   logd queue list
   logd queue list -F name
+  logd queue list --in-memory
 """
 
 
 @app.command("ls", cls=Command, help="The same as list.", hidden=True)
 @app.command("list", cls=Command, help=LIST_HELP)
-def list_queues(ctx: typer.Context, vhost: VhostFilter = None) -> None:
+def list_queues(
+    ctx: typer.Context,
+    vhost: VhostFilter = None,
+    in_memory: Annotated[
+        bool, typer.Option("--in-memory", help="List the AMQP queues in memory instead.")
+    ] = False,
+) -> None:
     from logd_client import QueueCounts
 
     from logd.cli.connection.connect import open_admin
@@ -151,6 +159,9 @@ def list_queues(ctx: typer.Context, vhost: VhostFilter = None) -> None:
     from logd.model.vhosts import is_in
 
     invocation = invocation_of(ctx)
+    if in_memory:
+        _list_in_memory(invocation, vhost)
+        return
     found: dict[str, QueueCounts | None] = {}
     with open_admin(invocation, request_timeout_ms=_LIST_TIMEOUT_MS) as admin:
         topics = {each.shown_name: each.name for each in queue_topics(admin)}
@@ -164,6 +175,24 @@ def list_queues(ctx: typer.Context, vhost: VhostFilter = None) -> None:
                 found[name] = None
     queue_view.emit_list(invocation, found, topics)
     if None in found.values():
+        raise typer.Exit(ExitCode.FAILED)
+
+
+def _list_in_memory(invocation: Invocation, vhost: str | None) -> None:
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views import queue_view
+    from logd.model.vhosts import is_in
+
+    with open_admin(invocation) as admin:
+        page, total = admin.list_memory_queues()
+        every = list(page)
+        while page and len(every) < total:
+            page, total = admin.list_memory_queues(skip=len(every))
+            every += page
+    # A queue that is declared between two pages moves another one into both.
+    found = list({each.name: each for each in every if is_in(vhost, each.name)}.values())
+    queue_view.emit_memory_queues(invocation, found)
+    if any(each.waiting is None for each in found):
         raise typer.Exit(ExitCode.FAILED)
 
 

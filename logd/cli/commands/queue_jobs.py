@@ -419,8 +419,8 @@ def cancel(
     if not flow:
         _change_each(invocation, name, ids, at, lambda job: job.cancel(), "cancelled")
         return
-    from logd.cli.actions.flow_question import question_for
     from logd.cli.actions.job_choice import job_to_change
+    from logd.reports.flow_question import question_for
 
     if not (ids or at):
         raise UsageProblem("name a job of the flow by its ID, or with --at PARTITION-OFFSET")

@@ -29,7 +29,15 @@ from logd.reports.queues import (
 from logd.reports.times import format_time
 
 if TYPE_CHECKING:
-    from logd_client import Child, Failures, JobInfo, QueueCounts, Schedule, TopicInfo
+    from logd_client import (
+        Child,
+        Failures,
+        JobInfo,
+        MemoryQueueInfo,
+        QueueCounts,
+        Schedule,
+        TopicInfo,
+    )
 
     from logd.cli.views.topic_view import Table
 
@@ -69,6 +77,14 @@ def emit_list(
     has_topics = invocation.format is Format.WIDE and any("topic" in each for each in documents)
     table = _table("queues", ("name", *COUNTED, *["topic"] * has_topics, *COUNTED_LAST), documents)
     emit(invocation, document=documents, tables=[table], names=list(queues))
+
+
+def emit_memory_queues(invocation: Invocation, queues: Sequence[MemoryQueueInfo]) -> None:
+    """One line a queue in memory."""
+    documents = [asdict(each) for each in queues]
+    columns = ("name", "waiting", "consumers", "node_id", "exclusive", "auto_delete")
+    names = [printable(each.name) for each in queues]
+    emit(invocation, document=documents, tables=[_table("queues", columns, documents)], names=names)
 
 
 def emit_description(invocation: Invocation, info: TopicInfo, counts: QueueCounts) -> None:

@@ -24,5 +24,6 @@ ROUTES: Final = [
     post("/queues/{name}/jobs/{id}/run", actions.run_now),
     post("/queues/{name}/jobs/{id}/retry", actions.retry),
     post("/queues/{name}/jobs/{id}/cancel", actions.cancel),
+    post("/queues/{name}/jobs/{id}/flow/cancel", actions.cancel_flow),
     post("/queues/{name}/jobs/{id}/discard", actions.discard),
 ]

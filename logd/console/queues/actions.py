@@ -12,6 +12,7 @@ from logd_wire.words import counted
 from logd.console.queues.links import TONES, NamedQueue, job_page
 from logd.console.typed import plain
 from logd.console.web import Problem, Response, Visit
+from logd.reports.flow_question import question_for
 from logd.reports.queues import fingerprint, job_arguments
 from logd.reports.times import parse_option_duration_ms
 
@@ -113,6 +114,22 @@ async def retry(visit: Visit) -> Response:
 
 async def cancel(visit: Visit) -> Response:
     return await change_jobs(visit, "cancel", [visit.path["id"]])
+
+
+async def cancel_flow(visit: Visit) -> Response:
+    queue = NamedQueue(visit)
+    job = await queue.job(visit.path["id"])
+    members, line = await job.flow(), queue.job_line("cancel", job, options=["--flow"])
+    for name in dict.fromkeys(each.queue for each in members if not each.has_ended):
+        await visit.require("DELETE", "topic", name)
+    text = (
+        "Jobs that no worker holds fail as cancelled, and running ones are told to stop. That "
+        "includes children that these jobs add until you answer."
+    )
+    if ask := visit.confirm(question_for(members), text, command=line, button="Cancel flow"):
+        return ask
+    message = f"Cancelled {counted(await job.cancel_flow(), 'job')} of the flow."
+    return visit.done(message, to=queue.job_url(job), command=line)
 
 
 async def discard(visit: Visit) -> Response:

@@ -76,7 +76,8 @@ class NamedQueue:
             return await self.admin.counts()
         except (UnknownTopicError, InvalidRequestError, ConfigError) as error:
             is_topic = error.message.endswith("is not a queue")
-            hint = "A topic has this name." if is_topic else "`logd queue list` names the queues."
+            hint = "`logd queue list` names the queues. Those in memory have no page."
+            hint = "A topic has this name." if is_topic else hint
             raise Problem(404, f"There is no queue {self.name!r}.", hint=hint) from None
 
     async def require(self, operation: str) -> None:

@@ -6,8 +6,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
+from logd_client.exchange_values import MemoryQueueInfo
 from logd_client.queue_values import QueueCounts
-from logd_wire.errors import AuthError, LogdError
+from logd_wire.errors import AuthError, ErrorCode, LogdError
 
 from logd.console.charts import chart, sparkline
 from logd.console.queues.failures import grouped_by, newest_groups
@@ -15,7 +16,7 @@ from logd.console.queues.links import TONES, NamedQueue, conditions
 from logd.console.queues.operations import Operations
 from logd.console.queues.search import find, find_in_each
 from logd.console.sampling import activity
-from logd.console.web import Problem, Response, Visit
+from logd.console.web import Paged, Problem, Response, Visit
 from logd.reports.activity import Activity, is_queue
 
 _QUEUES_A_PAGE: Final = 40
@@ -33,12 +34,27 @@ async def queue_names(visit: Visit) -> tuple[list[str], Activity]:
 
 
 async def queues(visit: Visit) -> Response:
-    every, seen = await queue_names(visit)
+    (every, seen), memory = await asyncio.gather(queue_names(visit), _in_memory(visit))
     wanted = visit.text("q").casefold()
     paged = visit.paged([name for name in every if wanted in name.casefold()], _QUEUES_A_PAGE)
     counts = await _counts(visit, paged.items)
     context: dict[str, Any] = {"paged": paged, "total": len(every), "counts": counts, "seen": seen}
-    return visit.page("queues/list.html", sparkline=sparkline, **context)
+    return visit.page("queues/list.html", sparkline=sparkline, memory=memory, **context)
+
+
+async def _in_memory(visit: Visit) -> Paged[MemoryQueueInfo] | LogdError:
+    """The page `?memory=` of the queues in memory, or why the cluster does not list them."""
+    number = visit.integer("memory", 1, low=1, high=2**20)
+    skip = (number - 1) * _QUEUES_A_PAGE
+    try:
+        found, total = await visit.admin.list_memory_queues(
+            visit.text("q"), skip=skip, limit=_QUEUES_A_PAGE
+        )
+    except LogdError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        return error
+    return Paged(found, number, max(1, -(-total // _QUEUES_A_PAGE)), total)
 
 
 async def _counts(visit: Visit, names: Sequence[str]) -> dict[str, QueueCounts | None]:

@@ -1,4 +1,4 @@
-"""The question before `logd queue cancel --flow`."""
+"""The question before a whole flow is cancelled."""
 
 from __future__ import annotations
 
