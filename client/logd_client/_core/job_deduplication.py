@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from hashlib import blake2b
-from typing import Any, Final
+from typing import Final
 
 from logd_wire import Headers
 from logd_wire.errors import ConfigError
@@ -29,7 +29,7 @@ class Deduplication:
     latest job that is sent while the holder runs is added when the holder ends.
     """
 
-    __slots__ = ("_by", "_headers", "_id", "keep_last")
+    __slots__ = ("_by", "_headers", "_id")
 
     def __init__(
         self,
@@ -44,7 +44,6 @@ class Deduplication:
     ) -> None:
         self._id = None if id is None else deduplication_id_of(id)
         self._by = _names(by)
-        self.keep_last = keep_last
         for is_wrong, problem in (
             (self._by and self._id, "has both id and by"),
             (extend and ttl is None, "has extend without a ttl"),
@@ -59,11 +58,11 @@ class Deduplication:
         if ttl is not None:
             self._headers += ((_TTL, b"%d" % positive_ms("the ttl of a deduplication", ttl)),)
 
-    def id_for(self, task: str, value: bytes, named: Mapping[str, Any] | None = None) -> bytes:
-        """The id of a job whose data are `value` in JSON. `named` replaces these for `by`."""
+    def id_for(self, task: str, value: bytes) -> bytes:
+        """The id of a job whose data are `value` in JSON."""
         if self._id is not None:
             return self._id
-        data = json.loads(value) if named is None else named
+        data = json.loads(value)
         for name in self._by:
             if not isinstance(data, Mapping) or name not in data:
                 raise ConfigError(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 import re
 from collections.abc import Iterator
@@ -21,7 +22,8 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
-from logd_client._core.job_format import NAME
+from logd_client._core.job_deduplication import deduplication_of
+from logd_client._core.job_format import NAME, to_json
 from logd_client._engine.admin import AdminEngine
 from logd_client.app import App
 from logd_client.django import _declared, _outbox, _result_ids, _results
@@ -81,9 +83,15 @@ class Backend(BaseTaskBackend):
         if due is not None:
             headers = (*job.envelope.headers, (_results.RUN_AFTER, due.isoformat().encode()))
             job = job._replace(envelope=job.envelope._replace(headers=headers))
+        option = self._shared.of_task(task.module_path).get("deduplication")
+        if deduplication := deduplication_of(option):
+            envelope = job.envelope._replace(deduplication=deduplication)
+            named = to_json(_named_arguments(result))
+            job = job._replace(envelope=envelope.deduplicated(task.module_path, named))
         _results.update(result, enqueued_at=timezone.now())
         if (database := self._shared.database) is None:
-            queue._add(job)
+            # That of the earlier task, if this one is deduplicated.
+            _results.update(result, id=queue._add(job).id)
         else:
             with _outbox.open_transaction(database) as tx:
                 queue._add(job._replace(envelope=job.envelope._replace(tx=tx)))
@@ -201,6 +209,18 @@ def _missing(result_id: str) -> Exception:
 
 def _foreign(result_id: str) -> Exception:
     return TaskResultDoesNotExist(f"{result_id!r} is no job of a task of this project")
+
+
+def _named_arguments(result: TaskResult[Any]) -> dict[str, Any]:
+    """So that `f(1)` and `f(user=1)` are the same task for a deduplication."""
+    signature = inspect.signature(result.task.func)
+    parameters = list(signature.parameters.values())[result.task.takes_context :]
+    try:
+        bound = signature.replace(parameters=parameters).bind(*result.args, **result.kwargs)
+    except TypeError:
+        # The run fails for it, as it does without deduplication.
+        return {"args": result.args, "kwargs": result.kwargs}
+    return dict(bound.arguments)
 
 
 def _has_arguments(job: JobInfo) -> bool:

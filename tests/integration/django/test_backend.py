@@ -22,6 +22,7 @@ TASKS["immediate"] = {"BACKEND": "django.tasks.backends.immediate.ImmediateBacke
 TASKS["default"]["QUEUES"].append("idle")
 TASKS["default"]["OPTIONS"]["imports"] = ["shop.chores"]
 TASKS["default"]["OPTIONS"]["tasks"] |= {
+    "shop.chores.once": {"deduplication": True},
     "shop.chores.flaky": {"attempts": 2},
     "shop.chores.tick": {"every": 1, "limit": 1},
     "shop.chores.slow": {"time_limit": 0.05},
@@ -61,7 +62,7 @@ def test_the_page_and_the_checks_of_an_application_pass_beside_a_worker(node, tm
             check=False,
         )
         assert checks.returncode == 0, checks.stderr
-        assert "Ran 17 tests" in checks.stderr
+        assert "Ran 18 tests" in checks.stderr
         worker.terminate()
         assert worker.wait(60) == 0
     finally:

@@ -45,6 +45,13 @@ def changed(**options):
 class Backend(SimpleTestCase):
     """One worker runs, for the queues `default` and `emails`."""
 
+    def test_a_deduplicated_task_has_the_result_of_the_earlier_one(self):
+        once = chores.once
+        first, second, other = once.enqueue(1), once.enqueue(user=1), once.enqueue(2)
+        assert first.id == second.id != other.id
+        assert once.get_result(second.id).args == [1]
+        assert tasks.default_task_backend.app.queue("idle").purge() == 2
+
     def test_arguments_and_results_are_json(self):
         sent = chores.echo.enqueue(1, (2, b"3"), job={"self": None})
         assert (sent.status, sent.attempts, sent.started_at) == ("READY", 0, None)

@@ -23,6 +23,11 @@ def echo(*args, **kwargs):
     return args, kwargs
 
 
+@task(queue_name="idle", takes_context=True)
+def once(context, user):
+    pass
+
+
 @task(backend="immediate")
 def elsewhere():
     return {1: b"one"}
