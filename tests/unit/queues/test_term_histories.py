@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from logd_wire import encode_batch
@@ -12,13 +13,16 @@ from logd_wire.errors import InvalidRecordError, OverloadedError
 from logd.model.queue_config import Keep, QueueConfig
 from logd.model.removal import REMOVED_MAX
 from logd.model.work import JobRemoval
+from logd.queues.state import State
 from logd.runtime.queues.job_terms import check_claims, read_terms
 from logd.runtime.queues.options import options_of
+from tests.sim.queues.model_log import View
 from tests.sim.queues.workload import record_of
 from tests.support.samples import in_proof
-from tests.unit.queues.rig import Rig
+from tests.unit.queues.rig import Rig, essence, loaded, replayed
 from tests.unit.queues.terms_twin import TermsTwin
 from tests.unit.queues.test_histories import History
+from tests.unit.queues.test_stored import START_MS
 from tests.unit.queues.twin import Sent
 
 RULES = ("0", "0", "-1", "1", "3", "-1,200", "-1,200,1", "2,900,2")
@@ -183,3 +187,21 @@ def test_a_full_partition_refuses_only_new_deduplication_ids():
 def test_malformed_terms_are_refused(job, problem):
     with pytest.raises(InvalidRecordError, match=f"record 1 .*{problem}"):
         read(0, [{}, job], QueueConfig())
+
+
+def test_a_stored_log_with_these_steps_gives_the_known_state():
+    """`golden_terms.hex` has each step and column of this subject. Never rewrite it."""
+    view = View()
+    for line in Path(__file__).with_name("golden_terms.hex").read_text().split():
+        view = view.appended(bytes.fromhex(line), START_MS)
+    state = loaded(view.cleaned(view.written_end_offset))
+    assert state.checkpoint and essence(state) == essence(replayed(State(), view, 0))
+    known = state.deduplication
+    assert {name: each[:2] for name, each in known.claims.items()} == {
+        b"run": (6, 0),
+        b"two": (2, 0),
+        b"ttl": (8, START_MS + 9_000),
+    }
+    (successor,) = known.successors[b"two"].jobs
+    assert (successor.first, successor.ids, successor.ranks) == (7, (b"next",), (2,))
+    assert (state.removals, list(state.alive)) == ({8: b"3,100,2/"}, [0, 2, 4, 6, 8])
