@@ -153,6 +153,30 @@ test("an upsert takes over a ticking schedule at its next tick", async (t) => {
   assert.deepEqual(ticks.slice(0, gapless.length), gapless);
 });
 
+test("a job whose next time cannot be computed stalls, and runs later", async (t) => {
+  const { queue, worker, errors } = scene(t);
+  await queue.upsertJobScheduler("s", { pattern: "0 0 1 1 *", immediately: true });
+  const next = Date.UTC(YEAR, 1, 2);
+  const repeatStrategy = () => (errors.length ? next : assert.fail("no calendar"));
+  const options = { settings: { repeatStrategy }, lockDuration: 200, stalledInterval: 20 };
+  const running = worker(async () => {}, options);
+  await new Promise((resolve) => running.once("completed", resolve));
+  assert.match(`${errors.splice(0)}`, /no calendar/);
+  assert.deepEqual(await pending(queue), [`repeat:s:${next}`]);
+});
+
+test("an upsert brings back the time of a job that was promoted", async (t) => {
+  const { queue, worker } = scene(t);
+  const repeat = { pattern: "0 0 1 1 *", startDate: Date.UTC(YEAR, 5) };
+  const first = await queue.upsertJobScheduler("s", repeat);
+  await first.promote();
+  const running = await worker(null).getNextJob("token");
+  assert.equal((await queue.upsertJobScheduler("s", repeat)).id, `${first.id}.2`);
+  await running?.moveToCompleted(null, "token", false);
+  await queue.upsertJobScheduler("s", repeat);
+  assert.deepEqual(await pending(queue), [first.id]);
+});
+
 test("an unusable interval is refused by its name", async (t) => {
   const { queue } = scene(t);
   await assert.rejects(queue.upsertJobScheduler("s", { every: -5 }), /option every of job sch/);

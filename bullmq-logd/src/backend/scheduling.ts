@@ -80,8 +80,7 @@ export class SchedulingBackend extends WorkingBackend {
         continue;
       if (!this.heldAtMs.has(job)) this.heldAtMs.set(job, now());
       const silentMs = now() - (this.heldAtMs.get(job) ?? 0);
-      // The lease of a job that runs lasts as long, whatever `lockDuration` is.
-      if (silentMs < Math.max(this.opts.lockDuration ?? 0, LOCK_MS)) continue;
+      if (silentMs < (this.opts.lockDuration ?? LOCK_MS)) continue;
       dropped.push(id);
       this.moveJobFromActiveToWait(id).catch((error) => this.report(error));
     }

@@ -6,6 +6,7 @@ import { type Found, jsonOf, OPTIONS, parsed, recordOf } from "./format";
 import type { SharedQueue } from "./shared-queue";
 
 const TIMING = "bullmq-scheduler";
+const JOB_ID = "bullmq-job";
 
 /** What BullMQ keeps of a job scheduler. */
 export interface Scheduler {
@@ -15,8 +16,9 @@ export interface Scheduler {
   /** The template's options, and the `repeat` of the latest job. */
   opts: JobSchedulerJobOptions;
   iterations: number;
-  /** The time of the latest job. */
+  /** The time and the id of the latest job. */
   nextMs: number;
+  jobId: string;
 }
 
 /** A scheduler to store, and the condition under which it counts. */
@@ -33,10 +35,6 @@ export interface Link {
 /** `outdated`: another client came first. `duplicate`: the job's id is taken. */
 export type Outcome = "added" | "outdated" | "duplicate";
 
-export function jobIdAt(key: string, ms: number): string {
-  return `repeat:${key}:${ms}`;
-}
-
 /** Undefined for a schedule that the node ticks. */
 export function schedulerOf(schedule: Found | undefined): Scheduler | undefined {
   const headers = schedule?.record.headers;
@@ -49,6 +47,7 @@ export function schedulerOf(schedule: Found | undefined): Scheduler | undefined 
     opts,
     iterations: schedule.ticks,
     nextMs: Number(headers.get("logd-tick")),
+    jobId: `${headers.get(JOB_ID)}`,
   };
 }
 
@@ -71,6 +70,7 @@ function linkRecord({ scheduler, replaces, withdraws }: Link, nowMs: number): Wi
     "logd-replaces-tick": replaces?.dueMs,
     "logd-withdraws": withdraws,
     [OPTIONS]: JSON.stringify(opts),
+    [JOB_ID]: scheduler.jobId,
     [TIMING]: JSON.stringify({ ...timing, name: undefined }),
     // The others are for logd's own listings.
     "logd-cron": timing.pattern,
@@ -90,11 +90,11 @@ function linkRecord({ scheduler, replaces, withdraws }: Link, nowMs: number): Wi
 /** Stores the scheduler with its job, if its schedule is still the one that was read. */
 export async function store(queue: SharedQueue, link: Link, nowMs: number): Promise<Outcome> {
   const { scheduler, jobOpts } = link;
-  const { key, nextMs } = scheduler;
+  const { key, nextMs, jobId } = scheduler;
   const records = [linkRecord(link, nowMs)];
   if (jobOpts) {
-    const opts = { ...jobOpts, jobId: jobIdAt(key, nextMs), delay: Math.max(nextMs - nowMs, 0) };
-    const job = storedRecord(scheduler, opts, opts.jobId, nowMs);
+    const opts = { ...jobOpts, jobId, delay: Math.max(nextMs - nowMs, 0) };
+    const job = storedRecord(scheduler, opts, jobId, nowMs);
     job.headers.set("logd-schedule", key);
     records.push(job);
   }

@@ -4,9 +4,9 @@
 import type { JobSchedulerJobOptions, RepeatableOptions, RepeatStrategy } from "bullmq";
 import { Code, LogdError, schedulerCollision, schedulerSlotsBusy } from "../errors";
 import { backoffMs, now, sleep } from "../timing";
-import { jobIdAt, type Scheduler, schedulerOf, store } from "./chains";
+import { type Scheduler, schedulerOf, store } from "./chains";
 import { type Found, foundOf } from "./format";
-import { find } from "./listing";
+import { find, stateOf } from "./listing";
 import { findSchedule, hashOf } from "./schedules";
 import type { SharedQueue } from "./shared-queue";
 
@@ -17,7 +17,9 @@ const CLOCKS_APART_MS = 60_000;
 const AGAIN = Symbol("again");
 
 /** What `upsertJobScheduler` asks for. `nextMs` is the time that BullMQ has found for a pattern. */
-export type Upsert = Omit<Scheduler, "iterations"> & { jobOpts: JobSchedulerJobOptions };
+export type Upsert = Omit<Scheduler, "iterations" | "jobId"> & { jobOpts: JobSchedulerJobOptions };
+
+type Slot = Pick<Scheduler, "nextMs" | "jobId">;
 
 const changesUnderWay = new WeakMap<SharedQueue, Map<string, Promise<unknown>>>();
 
@@ -72,32 +74,47 @@ function inheritedTick(ticking: Found, { timing, nextMs }: Upsert, nowMs: number
   return Math.min(ticking.dueMs, nextMs) < nowMs + CLOCKS_APART_MS ? ticking.dueMs : undefined;
 }
 
-/** The first time of the interval from `ms` on whose id is free, or is that of `withdrawn`. */
-async function freeSlot(queue: SharedQueue, asked: Upsert, ms: number, withdrawn?: Found) {
+function slotAt(key: string, ms: number): Slot {
+  return { nextMs: Math.floor(ms), jobId: `repeat:${key}:${Math.floor(ms)}` };
+}
+
+/** The job that has this id, and stays. */
+async function holderOf(queue: SharedQueue, id: string, withdrawn?: Found) {
+  return id === withdrawn?.id ? undefined : find(queue.topic, id);
+}
+
+/** The first time of the interval from `ms` on whose id is free. */
+async function intervalSlot(queue: SharedQueue, asked: Upsert, ms: number, withdrawn?: Found) {
   for (let passed = 0; passed <= TAKEN_SLOTS_MAX; passed++) {
-    const slot = Math.floor(ms + passed * (asked.timing.every ?? 0));
-    const id = jobIdAt(asked.key, slot);
-    if (id === withdrawn?.id || !(await find(queue.topic, id))) return slot;
+    const slot = slotAt(asked.key, ms + passed * (asked.timing.every ?? 0));
+    if (!(await holderOf(queue, slot.jobId, withdrawn))) return slot;
   }
   throw schedulerSlotsBusy();
 }
 
-/** The time for a pattern. BullMQ lets a new job replace an earlier run of that time. */
-async function patternTime(queue: SharedQueue, asked: Upsert, ms: number, withdrawn?: Found) {
-  const id = jobIdAt(asked.key, ms);
-  const holder = id === withdrawn?.id ? undefined : await find(queue.topic, id);
-  if (!holder) return ms;
-  if (!withdrawn) throw schedulerCollision();
-  const isFree = holder.state !== "leased" && (await queue.discard(holder));
-  return isFree ? ms : Number(withdrawn.record.headers.get("logd-tick"));
+/** BullMQ overwrites a job of that time that has run early. If it runs still, the id gets a number. */
+async function patternSlot(queue: SharedQueue, asked: Upsert, ms: number, withdrawn?: Found) {
+  const slot = slotAt(asked.key, ms);
+  for (let run = 1; ; run++) {
+    const jobId = run === 1 ? slot.jobId : `${slot.jobId}.${run}`;
+    const holder = await holderOf(queue, jobId, withdrawn);
+    if (holder && !withdrawn) throw schedulerCollision();
+    if (!holder || (await queue.discard(holder))) return { ...slot, jobId };
+  }
 }
 
-/** The chain's job, if it has not started. */
-async function unstartedJob(queue: SharedQueue, { partition, offset, dueMs }: Found) {
-  if (!dueMs) return undefined;
-  const [job] = (await queue.topic.call(partition, "Queue.Jobs", { offset: offset + 1 })).jobs;
-  const isUnstarted = job?.state === "waiting" || job?.state === "delayed";
-  return isUnstarted ? foundOf(job, partition) : undefined;
+/** The chain's job, if an upsert replaces it. BullMQ leaves one that waits in a paused queue. */
+async function replaceableJob(queue: SharedQueue, { partition, offset, dueMs }: Found) {
+  const { topic } = queue;
+  const [job] = dueMs
+    ? (await topic.call(partition, "Queue.Jobs", { offset: offset + 1 })).jobs
+    : [];
+  const found = job && foundOf(job, partition);
+  const state = stateOf(found);
+  if (state === "waiting") {
+    return (await topic.call(partition, "Queue.Describe")).paused ? undefined : found;
+  }
+  return state === "delayed" || state === "prioritized" ? found : undefined;
 }
 
 function isSame(stored: Scheduler, asked: Upsert): boolean {
@@ -110,34 +127,34 @@ function isSame(stored: Scheduler, asked: Upsert): boolean {
 interface Before {
   replaces?: Found;
   scheduler?: Scheduler;
-  /** The scheduler's job that has not started. */
+  /** See `replaceableJob`. */
   withdrawn?: Found;
   /** See `inheritedTick`. */
   inheritedMs?: number;
 }
 
-/** The time of the upsert's job, and the offset of the times after it. */
+/** The time and the id of the upsert's job, and the offset of the times after it. */
 async function timesOf(queue: SharedQueue, asked: Upsert, before: Before, nowMs: number) {
   const { timing } = asked;
   const { scheduler, withdrawn, inheritedMs } = before;
   const kept = timing.offset ?? scheduler?.timing.offset;
   if (!timing.every) {
-    const nextMs = await patternTime(queue, asked, inheritedMs ?? asked.nextMs, withdrawn);
-    return { nextMs, offset: withdrawn ? kept : 0 };
+    const slot = await patternSlot(queue, asked, inheritedMs ?? asked.nextMs, withdrawn);
+    return { slot, offset: withdrawn ? kept : 0 };
   }
   const lastMs = scheduler?.timing.every === timing.every ? scheduler.nextMs : undefined;
   const computed = inheritedMs ?? intervalTime(timing, nowMs, lastMs);
   if (withdrawn) {
-    return { nextMs: await freeSlot(queue, asked, lastMs ?? computed, withdrawn), offset: kept };
+    return { slot: await intervalSlot(queue, asked, lastMs ?? computed, withdrawn), offset: kept };
   }
   const offset = Math.floor(timing.offset ?? computed % timing.every);
-  return { nextMs: await freeSlot(queue, asked, computed), offset };
+  return { slot: await intervalSlot(queue, asked, computed), offset };
 }
 
 async function beforeOf(queue: SharedQueue, asked: Upsert, replaces?: Found): Promise<Before> {
   if (!replaces) return {};
   const scheduler = schedulerOf(replaces);
-  if (scheduler) return { replaces, scheduler, withdrawn: await unstartedJob(queue, replaces) };
+  if (scheduler) return { replaces, scheduler, withdrawn: await replaceableJob(queue, replaces) };
   return { replaces, inheritedMs: inheritedTick(replaces, asked, Date.now()) };
 }
 
@@ -147,17 +164,17 @@ export function upsert(queue: SharedQueue, asked: Upsert): Promise<[string, numb
   return change(queue, key, async (replaces, losses) => {
     const before = await beforeOf(queue, asked, replaces);
     const nowMs = Date.now();
-    const answer = (ms: number): [string, number] => [jobIdAt(key, ms), Math.max(ms - nowMs, 0)];
+    const answer = (of: Slot): [string, number] => [of.jobId, Math.max(of.nextMs - nowMs, 0)];
     // Processes that start together ask for the same, and one has done it for all.
     if (losses && before.scheduler && isSame(before.scheduler, asked)) {
-      return answer(before.scheduler.nextMs);
+      return answer(before.scheduler);
     }
-    const { nextMs, offset } = await timesOf(queue, asked, before, nowMs);
+    const { slot, offset } = await timesOf(queue, asked, before, nowMs);
     const iterations = before.scheduler?.iterations ?? (replaces?.ticks ?? 0) + 1;
-    const scheduler = { ...asked, timing: { ...timing, offset }, iterations, nextMs };
-    const jobOpts = timing.every ? asked.jobOpts : { ...asked.jobOpts, prevMillis: nextMs };
+    const scheduler = { ...asked, timing: { ...timing, offset }, iterations, ...slot };
+    const jobOpts = timing.every ? asked.jobOpts : { ...asked.jobOpts, prevMillis: slot.nextMs };
     const link = { scheduler, jobOpts, replaces, withdraws: !!before.withdrawn };
-    return (await store(queue, link, nowMs)) === "added" ? answer(nextMs) : AGAIN;
+    return (await store(queue, link, nowMs)) === "added" ? answer(slot) : AGAIN;
   });
 }
 
@@ -171,18 +188,18 @@ export function advance(
 ): Promise<string | null> {
   return change(queue, key, async (replaces) => {
     const before = schedulerOf(replaces);
-    if (!before || jobIdAt(key, before.nextMs) !== jobId) return null;
+    if (!before || before.jobId !== jobId) return null;
     const nowMs = Date.now();
     const { timing } = before;
     const scheduler = {
       ...before,
       opts: { ...before.opts, repeat: jobOpts.repeat },
       iterations: before.iterations + 1,
-      nextMs: timing.every ? intervalTime(timing, nowMs, before.nextMs) : Math.floor(patternMs),
+      ...slotAt(key, timing.every ? intervalTime(timing, nowMs, before.nextMs) : patternMs),
     };
     const outcome = await store(queue, { scheduler, jobOpts, replaces }, nowMs);
     if (outcome === "outdated") return AGAIN;
-    return outcome === "added" ? jobIdAt(key, scheduler.nextMs) : null;
+    return outcome === "added" ? scheduler.jobId : null;
   });
 }
 
@@ -208,7 +225,7 @@ export async function resume(queue: SharedQueue, stranded: Found, strategy: Repe
   }
   const prevMillis = found && Math.max(found, sinceMs);
   const jobOpts = { ...opts, timestamp: nowMs, prevMillis, repeatJobKey: key, repeat };
-  await advance(queue, key, jobIdAt(key, before.nextMs), prevMillis ?? 0, jobOpts);
+  await advance(queue, key, before.jobId, prevMillis ?? 0, jobOpts);
 }
 
 /** Returns whether there was one. The node removes its job if that is delayed. */
@@ -224,5 +241,5 @@ export function remove(queue: SharedQueue, key: string): Promise<boolean> {
 export async function isLatestOfScheduler(queue: SharedQueue, job: Found): Promise<boolean> {
   const key = job.record.headers.get("logd-schedule");
   const scheduler = key ? schedulerOf(await findSchedule(queue, key)) : undefined;
-  return !!scheduler && jobIdAt(scheduler.key, scheduler.nextMs) === job.id;
+  return scheduler?.jobId === job.id;
 }
