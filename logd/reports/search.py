@@ -36,6 +36,8 @@ class TextSearch:
     def __init__(self, text: str) -> None:
         # A line that a page has cut begins or ends with an ellipsis.
         text = text.strip().strip("…") or text
+        # Some browsers copy a no-break space as a plain one, so both count as that.
+        text = text.replace(_NO_BREAK_SPACE.decode(), " ")
         forms = dict.fromkeys((text, json.dumps(text, ensure_ascii=False)[1:-1]))
         self._typed = [each.encode("utf-8", "surrogateescape").lower() for each in forms]
         self._needles = [(_squeezed(each), _spaced(each)) for each in self._typed]
@@ -73,11 +75,10 @@ class TextSearch:
 
     def _text_spellings(self, data: bytes) -> Iterator[bytes]:
         for each in dict.fromkeys((spellings.unescaped(data), data)):
-            yield each.replace(_NO_BREAK_SPACE, b" ")
-            if _NO_BREAK_SPACE in self._typed[0]:
-                yield each
+            spaced = each.replace(_NO_BREAK_SPACE, b" ")
+            yield spaced
             if self._has_escape:
-                yield spellings.text(each).encode()
+                yield spellings.text(spaced).encode()
 
     def _spellings(self, data: bytes) -> Iterator[bytes]:
         yield from self._text_spellings(data)

@@ -88,7 +88,7 @@ def test_logd_console_serves_https_read_only_and_stops_with_a_page_open(node, tm
     tls = ("--tls-cert", f"{tmp_path}/tls/web.pem", "--tls-key", f"{tmp_path}/tls/web.key")
     trust = ssl.create_default_context(cafile=tmp_path / "tls" / "ca.pem")
     login = {"LOGD_SASL_USERNAME": "ann", "LOGD_SASL_PASSWORD": "right"}
-    flags = ("--port", "0", "--read-only", "--allow-host", "logd.test", *tls)
+    flags = ("--port", "0", "--read-only", "--allow-host", "logd.test", "--prefix", "/logd", *tls)
     with (
         node.start("console", *flags, environ=login) as process,
         httpx.Client(verify=trust, timeout=60, trust_env=False) as http,
@@ -97,6 +97,7 @@ def test_logd_console_serves_https_read_only_and_stops_with_a_page_open(node, tm
             url = process.stdout.readline().decode().strip()
             page = http.get(url, headers={"host": "logd.test:8443"})
             assert page.status_code == 200 and "Secure" in page.headers["set-cookie"]
+            assert 'href="/logd/topics"' in page.text
             assert http.get(url, headers={"host": "other.test"}).status_code == 403
             assert "is read-only" in http.post(url + "/topics").text
             with http.stream("GET", url, headers={"accept": "text/event-stream"}) as live:

@@ -32,6 +32,7 @@ def plain(part):
 @given(_STORED, st.integers(0, 20), st.integers(1, 20))
 @example(rb'{"a":{"url":"https:\/\/x\u0026y","b":[1,2]},"\u00FC":"\ud83d\ude00 \u0022"}', 0, 20)
 @example(b"C:\\repo \x1b[0m\r\ncaf\xe9 au lait", 0, 20)
+@example('["\xa0\ue000"]'.encode(), 0, 3)
 @example(bytes(range(40)), 3, 20)
 @example(b"\x00\x01ab\x02cd" * 2, 15, 1)
 def test_any_words_of_a_page_find_their_value(data, first, count):
