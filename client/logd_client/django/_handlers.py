@@ -9,7 +9,7 @@ import logging
 from collections.abc import Mapping, Sequence
 from functools import partial
 from traceback import format_exception
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from django.utils import timezone
 from logd_wire.errors import ConfigError, LogdError, SerializationError
@@ -18,9 +18,8 @@ from logd_client._core.job_format import NAME
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
 from logd_client._core.ports import Rng
 from logd_client._core.work_session import Failed, Retried, Run
-from logd_client._jobs.schedules import ScheduleOptions
 from logd_client.app import Queue
-from logd_client.django import _current, _declared, _result_ids, _results
+from logd_client.django import _current, _declared, _result_ids, _results, _schedules
 from logd_client.django._api import (
     Task,
     TaskContext,
@@ -36,12 +35,9 @@ from logd_client.jobs import Job
 
 logger = logging.getLogger("logd.client.worker")
 
-#: Every queue runs every task, but only one adds its ticks.
-_OF_SCHEDULE: Final = ScheduleOptions.__annotations__.keys()
-
 
 def register(backend: Backend, names: Sequence[str]) -> list[str]:
-    """Register all tasks with the queues `names`, by default with all; return their names.
+    """Register all tasks with all queues; return the names of those to work on.
 
     Raises ImproperlyConfigured or ConfigError.
     """
@@ -57,14 +53,19 @@ def register(backend: Backend, names: Sequence[str]) -> list[str]:
     for path in options.tasks.keys() - {"*", *tasks}:
         raise options.error(f"'tasks' names {path!r}, which is no task of the project")
     own = {task.queue_name for task in tasks.values() if task.backend == backend.alias}
-    chosen = list(dict.fromkeys(names)) or sorted(backend.queues or own or {"default"})
+    known = sorted(backend.queues or own or {"default"})
+    chosen = list(dict.fromkeys(names)) or known
     for name in chosen:
         if backend.queues and name not in backend.queues:
             raise ConfigError(
                 f"backend {backend.alias!r} has no queue {name!r}",
                 hint=f"choose {', '.join(sorted(backend.queues))}, or add it to QUEUES",
             )
+    # A worker of some queues has to know the schedules of all, to see that one has moved.
+    for name in dict.fromkeys([*chosen, *known]):
         _register(backend, options.queue(name), tasks)
+    options.app._has_paths = True
+    _schedules.warn_of_lines_in_utc(map(options.queue, known))
     _warn_of_idle_limits(backend, tasks)
     return chosen
 
@@ -92,12 +93,16 @@ def _register(backend: Backend, queue: Queue, tasks: Mapping[str, Task[Any, Any]
         if path.encode() in queue._handlers.by_name:
             continue
         options = backend._shared.of_task(path)
-        if task.queue_name != queue.name:
-            options = {name: options[name] for name in options if name not in _OF_SCHEDULE}
+        options = {name: options[name] for name in options if name not in _schedules.OF_SCHEDULES}
         call = _acall if inspect.iscoroutinefunction(task.func) else _call
         function = partial(call, _Named(backend.alias, path, task.func.__module__))
+        function.__module__ = task.func.__module__
         try:
             handler = queue.task(name=path, **options)(function)._handler
+            # Every queue runs every task, but only one adds its ticks.
+            if task.queue_name == queue.name:
+                schedules = _schedules.schedules_of(path, backend._shared.tasks)
+                _schedules.declare(queue, handler, task, schedules)
         except ConfigError as problem:
             raise backend._shared.error(f"task {path!r}: {problem}") from None
         handler.policy = _Policy(*handler.policy)

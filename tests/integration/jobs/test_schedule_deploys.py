@@ -1,0 +1,220 @@
+"""Schedules that are declared in code, through deploys and rollbacks, on the virtual clock."""
+
+import asyncio
+import contextlib
+import logging
+from itertools import pairwise
+
+import pytest
+from logd_client import ConfigError, Job
+from logd_client._engine.app import AppEngine
+from logd_client._engine.queue_admin import QueueCalls
+from logd_wire.errors import ErrorCode, LogdError
+
+from tests.integration.jobs.scenes import in_memory
+
+SECOND = {"every": 1}
+
+
+def release(cluster, ticks, tasks, name=None):
+    """An app whose `tasks` are `QUEUE/TASK` with their options. Each run notes its tick."""
+    app = cluster.app(name=name)
+
+    def note(*, job: Job):
+        ticks.append((round(job.tick.timestamp()), f"{job.queue}/{job.name}"))
+
+    for where, options in tasks.items():
+        queue, task = where.split("/")
+        app.queue(queue).task(name=task, **options)(note)
+    return app
+
+
+async def stored(cluster, *queues):
+    app = cluster.app()
+    return [f"{name}/{it.name}" for name in queues for it in await app.queue(name).schedules()]
+
+
+def check_each_second_once(ticks, at_least):
+    seconds = sorted(second for second, _ in ticks)
+    assert {b - a for a, b in pairwise(seconds)} == {1}
+    assert len(seconds) >= at_least
+
+
+def commands(caplog):
+    warnings = (each.getMessage() for each in caplog.records if each.levelno == logging.WARNING)
+    return sorted(each.rpartition("run: ")[2] for each in warnings if "unschedule" in each)
+
+
+@pytest.fixture
+def slow_stores(monkeypatch):
+    """Ticks fall between the steps of a move."""
+
+    async def schedule(engine, queue, job, store=AppEngine.schedule):
+        await asyncio.sleep(1.2)
+        await store(engine, queue, job)
+
+    monkeypatch.setattr(AppEngine, "schedule", schedule)
+
+
+@pytest.mark.parametrize(
+    ("name", "tasks", "where"),
+    [
+        (None, {"a/t": {}, "b/t": SECOND}, "b/t"),
+        ("shop", {"b/t": SECOND}, "b/t"),
+        ("shop", {"a/t": {}, "a/renamed": SECOND}, "a/renamed"),
+    ],
+)
+@pytest.mark.usefixtures("slow_stores")
+@in_memory
+async def test_a_move_and_its_rollback_make_each_tick_once(cluster, name, tasks, where):
+    ticks = []
+    old, new, again = (
+        release(cluster, ticks, each, name) for each in ({"a/t": SECOND}, tasks, {"a/t": SECOND})
+    )
+    async with cluster.worker(old):
+        await asyncio.sleep(3)
+        async with cluster.worker(new):
+            await asyncio.sleep(30)
+            assert await stored(cluster, "a", "b") == [where]
+            async with cluster.worker(again):
+                await asyncio.sleep(30)
+                assert await stored(cluster, "a", "b") == ["a/t"]
+    check_each_second_once(ticks, 63)
+    assert {ran for _, ran in ticks} == {"a/t", where}
+
+
+@in_memory
+async def test_two_new_workers_move_a_schedule_at_once(cluster):
+    ticks = []
+    async with contextlib.AsyncExitStack() as workers:
+        await workers.enter_async_context(cluster.worker(release(cluster, ticks, {"a/t": SECOND})))
+        new = [release(cluster, ticks, {"a/t": {}, "b/t": SECOND}) for _ in "12"]
+        await asyncio.sleep(2.99)
+        await asyncio.gather(*(workers.enter_async_context(cluster.worker(it)) for it in new))
+        await asyncio.sleep(5)
+        assert await stored(cluster, "a", "b") == ["b/t"]
+    check_each_second_once(ticks, 7)
+
+
+@pytest.mark.parametrize("earlier", [{"a/t": SECOND}, {"b/t": {"every": 7}}, {"b/t": {}}])
+@in_memory
+async def test_an_old_worker_that_restarts_late_leaves_nothing_behind(cluster, earlier):
+    ticks = []
+    async with cluster.worker(release(cluster, ticks, {"a/t": {}, "b/t": SECOND})):
+        async with cluster.worker(release(cluster, ticks, {"b/t": {}} | earlier)):
+            await asyncio.sleep(30)
+        await asyncio.sleep(20)
+        (found,) = await cluster.app().queue("b").schedules()
+        assert (found.every, await stored(cluster, "a")) == (1, [])
+    if earlier != {"b/t": {"every": 7}}:
+        check_each_second_once(ticks, 49)
+
+
+@pytest.mark.parametrize(("name", "tasks"), [(None, {"a/t": {}}), ("shop", {"b/other": {}})])
+@in_memory
+async def test_a_schedule_goes_with_the_last_worker_that_declares_it(cluster, caplog, name, tasks):
+    ticks = []
+    async with contextlib.AsyncExitStack() as old:
+        await old.enter_async_context(
+            cluster.worker(release(cluster, ticks, {"a/t": SECOND}, name))
+        )
+        await cluster.app().queue("a").schedule("by hand", "t", every=3600)
+        async with cluster.worker(release(cluster, ticks, tasks, name)):
+            await asyncio.sleep(10)
+            await cluster.restart()
+            await asyncio.sleep(20)
+            assert await stored(cluster, "a") == ["a/by hand", "a/t"]
+            await old.aclose()
+            await asyncio.sleep(10)
+            assert await stored(cluster, "a") == ["a/by hand"]
+    assert commands(caplog) == ["logd queue unschedule a t"]
+
+
+@pytest.mark.parametrize(
+    ("names", "tasks", "is_warned"),
+    [
+        ((None, None), {"a/renamed": SECOND}, True),
+        ((None, None), {"a/other": {}}, True),
+        ((None, None), {"b/it's": SECOND}, True),
+        ((None, "shop"), {"a/other": SECOND}, True),
+        (("mail", "shop"), {"a/it's": {}, "b/it's": SECOND}, False),
+    ],
+)
+@in_memory
+async def test_what_may_belong_to_another_app_stays(cluster, caplog, names, tasks, is_warned):
+    async with cluster.worker(release(cluster, [], {"a/it's": SECOND}, names[0])):
+        pass
+    async with cluster.worker(release(cluster, [], tasks, names[1])):
+        await asyncio.sleep(30)
+    assert "a/it's" in await stored(cluster, "a")
+    assert commands(caplog) == ["""logd queue unschedule a 'it'"'"'s'"""] * is_warned
+
+
+@in_memory
+async def test_schedules_without_a_mark_keep_their_ticks_and_stay(cluster, caplog):
+    """So an earlier release of logd has stored them, and so does a call at run time."""
+    ticks, queue = [], cluster.app().queue("a")
+    for task in ("kept", "dropped"):
+        await queue.schedule(task, task, every=1, limit=2)
+    await asyncio.sleep(3)
+    for name in (None, "shop"):
+        tasks = {"a/kept": {"every": 1, "limit": 2}, "a/dropped": {}}
+        async with cluster.worker(release(cluster, ticks, tasks, name)):
+            await asyncio.sleep(30)
+    assert (len(ticks), await stored(cluster, "a")) == (4, ["a/dropped", "a/kept"])
+    assert commands(caplog) == ["logd queue unschedule a dropped"] * 2
+
+
+@in_memory
+async def test_an_earlier_release_that_declares_a_schedule_again_changes_nothing(cluster):
+    ticks, terms = [], {"every": 1, "limit": 1}
+    async with cluster.worker(release(cluster, ticks, {"a/t": terms})):
+        await asyncio.sleep(3)
+        await cluster.app().queue("a").schedule("t", "t", **terms)
+        await asyncio.sleep(3)
+    assert len(ticks) == 1
+
+
+@in_memory
+async def test_running_workers_leave_the_changes_of_an_operator(cluster):
+    queue = cluster.app().queue("a")
+    async with cluster.worker(release(cluster, [], {"a/t": SECOND, "a/u": SECOND}, "shop")):
+        await queue.unschedule("t")
+        await queue.schedule("u", "u", every=60)
+        await asyncio.sleep(60)
+    assert [(each.name, each.every) for each in await queue.schedules()] == [("u", 60)]
+
+
+@pytest.mark.parametrize("dies", [False, True])
+@in_memory
+async def test_a_move_that_breaks_off_is_undone_and_loses_no_tick(cluster, monkeypatch, dies):
+    async def schedule(engine, queue, job, store=AppEngine.schedule):
+        if dies and queue.name == "b":
+            raise SystemError("the worker dies")
+        await store(engine, queue, job)
+
+    monkeypatch.setattr(AppEngine, "schedule", schedule)
+    ticks, tasks = [], {"a/t": {}, "b/t": {"cron": "0 25 * * *"}}
+    async with cluster.worker(release(cluster, ticks, {"a/t": SECOND})):
+        await asyncio.sleep(3)
+        with pytest.raises(SystemError if dies else ConfigError):
+            async with cluster.worker(release(cluster, ticks, tasks)):
+                pass
+        (found,) = await cluster.app().queue("a").schedules()
+        assert (found.next is None) == dies
+        await asyncio.sleep(30)
+    check_each_second_once(ticks, 32)
+
+
+@in_memory
+async def test_a_schedule_moves_in_a_cluster_that_cannot_reach_level_15(cluster, monkeypatch):
+    async def prepare(calls, partition, *, controls=False, prepare=QueueCalls.prepare):
+        if controls:
+            raise LogdError("too old", code=ErrorCode.UNSUPPORTED_VERSION, retriable=False)
+        await prepare(calls, partition)
+
+    monkeypatch.setattr(QueueCalls, "prepare", prepare)
+    for tasks in ({"a/t": SECOND}, {"a/t": {}, "b/t": SECOND}):
+        async with cluster.worker(release(cluster, [], tasks)):
+            pass
+    assert await stored(cluster, "a", "b") == ["b/t"]
