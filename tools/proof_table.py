@@ -89,6 +89,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/sim/queues/test_flow_planted.py"),
         whole="flows",
     ),
+    Proof(
+        "zones",
+        "in every time zone, daily and hourly lines and missed ticks are right over each change of "
+        "the clocks in 2026, each within a bound on its searches",
+        tests("tests/integration/node/test_cron.py"),
+    ),
     *of_seeds(
         "tests.sim.transactions.run",
         20_000,
