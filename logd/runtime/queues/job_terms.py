@@ -30,7 +30,8 @@ def read_terms(options: Options, queue: str) -> list[str]:
     """
     records: Mapping[int, RecordView] = options.with_terms or {}
     options.with_terms = None
-    removals, deduplications, trimmed = [b""] * options.size, {}, {}
+    removals, deduplications = [b""] * options.size, {}
+    trimmed: dict[str, None] = {}
     for index, record in records.items():
         fields = Fields(record, index)
         if _ID in fields or _TTL in fields or _MODE in fields:
