@@ -151,6 +151,7 @@ GRPC = {
     "Queue/Change release": needs("WRITE topic t", queue="t", action="release", name=b"d"),
     "Queue/Jobs holder": needs("READ topic t", queue="t", state="holder", id=b"d"),
     "Queue/Change cancel": needs("DELETE topic t", queue="t", action="cancel", offsets=[0]),
+    "Queue/Change detach": needs("READ topic t", queue="t", action="detach"),
     "Queue/Change reschedule": needs("WRITE topic t", queue="t", action="reschedule", priority=0),
     "Queue/Change report": needs(
         "READ topic t", queue="t", action="report", report={"value": b"1"}
