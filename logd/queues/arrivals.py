@@ -8,7 +8,7 @@ from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
-from logd_wire import RecordView
+from logd_wire.records import RecordView
 
 from logd.queues import steps
 from logd.queues.chains import Link, LinkedJob, delayed_job
