@@ -125,8 +125,15 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "bullmq",
-        "the npm package builds and runs when a fresh clone is installed by its path",
+        "the npm package builds and runs when a fresh clone is installed by its path; it works "
+        "over a slow link, and with a node of release 222c18d",
         tests("tests/integration/bullmq"),
+    ),
+    Proof(
+        "bullmq-twin",
+        "200 seeds of 60 generated calls of BullMQ, with workers killed: after each call, Redis "
+        "and logd have the same jobs in the same states and order",
+        (sys.executable, "-m", "tests.integration.bullmq.twin", "--seeds=0:200"),
     ),
     Proof(
         "examples",

@@ -15,6 +15,8 @@ _PHASES = {
     "both": "both at once",
     "single": "`add` in a loop",
 }
+#: The least ratio to synced Redis.
+_GOALS = {"bulk": 1.0, "work": 1.0, "both": 1.0, "single": 0.8}
 
 
 def _ratios(document: Document, phase: str, peer: str) -> list[float]:
@@ -52,9 +54,9 @@ def results(document: Document) -> str:
 
 def goals(document: Document) -> str:
     """Those that were measured."""
-    rows = [
-        [_PHASES[phase], "≥ 1", f"{median(found):.2f}", "met" if median(found) >= 1 else "MISSED"]
-        for phase in ("bulk", "work", "both")
-        if (found := _ratios(document, phase, "redis-sync"))
-    ]
+    rows = []
+    for phase, bound in _GOALS.items():
+        if found := _ratios(document, phase, "redis-sync"):
+            verdict = "met" if median(found) >= bound else "MISSED"
+            rows.append([_PHASES[phase], f"≥ {bound:g}", f"{median(found):.2f}", verdict])
     return table(["Goal, as a ratio to synced Redis", "bound", "measured", "verdict"], rows)
