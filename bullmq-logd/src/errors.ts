@@ -65,6 +65,24 @@ export function notInState(id: string, state: string, command: string): Error {
   return coded(-3, `Job ${id} is not in the ${state} state. ${command}`);
 }
 
+export function missingParent(key: string, command: string): Error {
+  return coded(-5, `Missing key for parent job ${key}. ${command}`);
+}
+
+/** For a code with which `addFlows` refuses a child. */
+export function refusedChild(code: number, parentKey: string): Error {
+  if (code === -5) return missingParent(parentKey, "addJob");
+  return coded(code, `The parent job ${parentKey} cannot be replaced. addJob`);
+}
+
+/** For the reason by which the children of a job forbid an answer. */
+export function refusedByChildren(reason: string, id: string, command: string): Error {
+  if (reason !== "failed") return coded(-4, `Job ${id} has pending dependencies. ${command}`);
+  const what = `Cannot complete job ${id} because it has at least one failed child. ${command}`;
+  // By this name, BullMQ fails the job without running it again.
+  return Object.assign(coded(-9, what), { name: "UnrecoverableError" });
+}
+
 export function lockMismatch(id: string, command: string): Error {
   return coded(-6, `Lock mismatch for job ${id}. Cmd ${command} from active`);
 }

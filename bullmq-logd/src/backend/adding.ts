@@ -1,11 +1,15 @@
 import type { JobJson, JobSchedulerJobOptions, RepeatOptions } from "bullmq";
 import type { Unit } from "../cluster/writer";
-import { unsupported } from "../errors";
-import { addFlows, type FlowEntry, parentRefusal } from "../jobs/flows";
+import { refusedChild, unsupported } from "../errors";
+import { addFlows, type FlowEntry, runsOf } from "../jobs/flows";
 import { type Found, foundOf, recordOf } from "../jobs/format";
+import { find } from "../jobs/listing";
 import { declare, nameOfRepeat } from "../jobs/schedules";
+import type { SharedQueue } from "../jobs/shared-queue";
 import { deduplicationIdOf } from "../jobs/terms";
 import { ReadingBackend } from "./reading";
+
+type Entry = { job: JobJson; jobId: string };
 
 /** BullMQ 6 has dropped the option `repeat`, and still passes it on. */
 function repeatOf(job: JobJson): RepeatOptions | undefined {
@@ -21,17 +25,50 @@ export class AddingBackend extends ReadingBackend {
     return (await this.write(() => declare(this.queue, name, job, repeat))).id;
   }
 
+  addJobs(entries: Entry[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
+    if (!entries.some(({ job }) => job.parentKey))
+      return this.addPlain(this.queue, entries, onJobAdded);
+    return this.write(async () => {
+      const ids: string[] = [];
+      for (const run of runsOf(entries, ({ job }) => !job.parentKey)) {
+        const added = run[0]?.job.parentKey
+          ? this.addChildren(run)
+          : this.addPlain(this.queue, run);
+        for (const id of await added) {
+          onJobAdded?.(ids.length, id);
+          ids.push(id);
+        }
+      }
+      return ids;
+    });
+  }
+
+  private async addChildren(entries: Entry[]): Promise<string[]> {
+    if (entries.some(({ job }) => repeatOf(job)))
+      throw unsupported("a child with the option repeat", "leave one out");
+    const { prefix, name: queueName } = this.name;
+    const added = await this.addFlow(
+      entries.map(({ job, jobId }) => ({ jobData: job, jobId, prefix, queueName })),
+    );
+    const ids = added.map(async ([, id], at) => {
+      const { parentKey, opts } = (entries[at] as Entry).job;
+      if (typeof id === "number") throw refusedChild(id, `${parentKey}`);
+      if (!opts.deduplication || (await find(this.topic, id))) return id;
+      return (await this.getDeduplicationJobId(opts.deduplication.id)) ?? id;
+    });
+    return Promise.all(ids);
+  }
+
   /** Nothing is added unless all jobs are valid. Each partition keeps the order of its jobs. */
-  addJobs(
-    entries: { job: JobJson; jobId: string }[],
+  private addPlain(
+    queue: SharedQueue,
+    entries: Entry[],
     onJobAdded?: (index: number, id: string) => void,
   ): Promise<string[]> {
     return this.write(async () => {
-      const { queue } = this;
       await queue.topic.ready();
       const shares = new Map<number, { units: Unit[]; indexes: number[] }>();
       entries.forEach(({ job, jobId }, index) => {
-        if (job.parentKey) throw parentRefusal();
         if (repeatOf(job)) throw unsupported("the option repeat in addBulk", "use add");
         const partition = queue.partitionOfJob(job.opts, jobId);
         const share = shares.get(partition) ?? { units: [], indexes: [] };
@@ -54,7 +91,14 @@ export class AddingBackend extends ReadingBackend {
 
   /** Throws, because `FlowProducer.addBulk` ignores the errors in the result. */
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
-    const ids = await this.write(() => addFlows(this.connection, entries));
+    const ids = await this.write(() =>
+      addFlows(this.connection, entries, (name, plain) =>
+        this.addPlain(
+          this.connection.queue(name.topic),
+          plain.map(({ jobData, jobId }) => ({ job: jobData, jobId })),
+        ),
+      ),
+    );
     return ids.map((id) => [null, id]);
   }
 

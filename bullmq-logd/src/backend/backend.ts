@@ -7,8 +7,6 @@ import { SchedulingBackend } from "./scheduling";
 /** Whom a backend serves. A sibling serves a job of a flow, on its FlowProducer's connection. */
 export type Role = "queue" | "worker" | "events" | "sibling";
 
-const fixedFlows = (what: string) => unsupported(what, "a flow is fixed once it is added");
-
 /** BullMQ's backend on logd. This last class of the chain has the roles, and what logd lacks. */
 export class LogdBackend extends SchedulingBackend implements IQueueBackend {
   constructor(
@@ -60,14 +58,6 @@ export class LogdBackend extends SchedulingBackend implements IQueueBackend {
 
   async clearLogs(): Promise<void> {
     throw unsupported("clearLogs", "use keepLogs");
-  }
-
-  async moveToWaitingChildren(): Promise<boolean> {
-    throw fixedFlows("moveToWaitingChildren");
-  }
-
-  async removeChildDependency(): Promise<boolean> {
-    throw fixedFlows("removeChildDependency");
   }
 
   async publishEvent(): Promise<string> {

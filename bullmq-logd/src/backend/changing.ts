@@ -1,6 +1,13 @@
 import type { FinishedStatus, JobState } from "bullmq";
-import { belongsToScheduler, missingJob, notInState, unsupported } from "../errors";
-import { dependenciesOf } from "../jobs/flows";
+import { belongsToScheduler, missingJob, missingParent, notInState, unsupported } from "../errors";
+import {
+  dependenciesOf,
+  hasParent,
+  isFixed,
+  untilAllReported,
+  untilMoved,
+} from "../jobs/dependencies";
+import { fixedFlow } from "../jobs/flows";
 import { checkPriority, delayOf, type Found, jsonOf } from "../jobs/format";
 import { describe, range, scan, stateNamed, stateOf } from "../jobs/listing";
 import { isLatestOfScheduler } from "../jobs/schedulers";
@@ -33,6 +40,7 @@ export class ChangingBackend extends AddingBackend {
   ): Promise<void> {
     const job = await this.findIn(state, jobId, command);
     if (!(await this.queue.change(action, [job], fields))) throw notInState(jobId, state, command);
+    if (action === "retry" && hasParent(job)) await untilMoved(this.topic, [job]);
   }
 
   private async placesIn(state: JobState, wants: (job: Found) => boolean): Promise<Place[]> {
@@ -53,6 +61,7 @@ export class ChangingBackend extends AddingBackend {
     const places = await this.placesIn(state, (job) => job.endedMs <= timestamp);
     const states = [state === "completed" ? "done" : "failed"];
     await this.queue.change("retry", places.reverse(), { states });
+    await untilAllReported(this.topic);
     return 0;
   }
 
@@ -83,16 +92,22 @@ export class ChangingBackend extends AddingBackend {
   }
 
   /** The children that still exist, each before its own. */
-  private async descendants({ queue, job }: Located, isUnprocessed = false): Promise<Located[]> {
+  private async descendants(
+    { queue, job }: Located,
+    own: string,
+    isUnprocessed = false,
+    seen = new Set([own]),
+  ): Promise<Located[]> {
     const all = await dependenciesOf(queue.topic, job);
     const chosen = all.filter(({ group }) => !isUnprocessed || group === "unprocessed");
     const families = chosen.map(async ({ key }) => {
       const child = await this.locate(key);
       // Once a child is gone, another job may have its id.
-      const flow = child.job?.record.headers.get("logd-flow");
-      if (!child.job || flow !== job.record.headers.get("logd-flow")) return [];
+      if (!child.job || jsonOf(child.job.id, child.job).parentKey !== own || seen.has(key))
+        return [];
+      seen.add(key);
       const located = { queue: child.queue, job: child.job };
-      return [located, ...(await this.descendants(located, isUnprocessed))];
+      return [located, ...(await this.descendants(located, key, isUnprocessed, seen))];
     });
     return (await Promise.all(families)).flat();
   }
@@ -103,18 +118,39 @@ export class ChangingBackend extends AddingBackend {
     const job = await this.find(jobId);
     if (!job) return 1;
     if (await isLatestOfScheduler(queue, job)) throw belongsToScheduler(jobId);
-    const below = removeChildren ? await this.descendants({ queue, job }) : [];
+    const below = removeChildren ? await this.descendants({ queue, job }, this.toKey(jobId)) : [];
     if ([job, ...below.map((each) => each.job)].some(({ state }) => state === "leased")) return 0;
     // The parent goes first, because the end of its last child would start it.
     if (!(await queue.discard(job)) && (await this.find(jobId))?.offset === job.offset) return 0;
     await discardAll(below);
+    if (hasParent(job)) await untilMoved(queue.topic, [job]);
     return 1;
+  }
+
+  /** False if the parent does not wait for this job. */
+  async removeChildDependency(jobId: string, parentKey: string): Promise<boolean> {
+    const job = await this.find(jobId);
+    if (!job) throw missingJob(jobId, "removeChildDependency");
+    const parent = parentKey ? await this.locate(parentKey) : undefined;
+    if (!parent?.job) throw missingParent(parentKey, "removeChildDependency");
+    if (isFixed(job.record)) throw fixedFlow(jobId);
+    const all = await dependenciesOf(parent.queue.topic, parent.job);
+    const own = all.find(({ key }) => key === this.toKey(jobId));
+    if (own?.group !== "unprocessed") return false;
+    const count = await this.queue.change("detach", [job]);
+    await untilMoved(this.topic, [job]);
+    // A call that is repeated after a failover finds the job detached.
+    return count > 0 || !!(await this.find(jobId))?.parentNote.length;
   }
 
   async removeUnprocessedChildren(jobId: string): Promise<void> {
     const job = await this.find(jobId);
-    const below = job ? await this.descendants({ queue: this.queue, job }, true) : [];
+    const below = job
+      ? await this.descendants({ queue: this.queue, job }, this.toKey(jobId), true)
+      : [];
     await discardAll(below.filter(({ job }) => /^(waiting|delayed|held)$/.test(job.state)));
+    for (const queue of new Set(below.map((each) => each.queue)))
+      await untilAllReported(queue.topic);
   }
 
   async cleanJobsByState(type: string, timestamp: number, limit = 0): Promise<string[]> {
@@ -129,6 +165,7 @@ export class ChangingBackend extends AddingBackend {
     }
     await this.removeParentsOf(old.filter((job) => job.state !== "done"));
     await this.queue.change("discard", old);
+    if (old.some(hasParent)) await untilAllReported(this.topic);
     return old.map((job) => job.id);
   }
 
@@ -141,12 +178,13 @@ export class ChangingBackend extends AddingBackend {
         ...(delayed ? ["delayed"] : []),
       ] as JobState[]) {
         for await (const job of scan(this.topic, state)) {
-          if (job.record.headers.has("logd-parent")) children.push(job);
+          if (hasParent(job)) children.push(job);
         }
       }
     }
     await this.removeParentsOf(children);
     await this.queue.changeAll("purge", { states: ["waiting", ...(delayed ? ["delayed"] : [])] });
+    await untilAllReported(this.topic);
   }
 
   /** A parent in this queue goes with the last children that it awaits, and does not start. */

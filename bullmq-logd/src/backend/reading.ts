@@ -1,7 +1,7 @@
 import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from "bullmq";
 import { missingJob } from "../errors";
+import { type Dependency, dependenciesOf } from "../jobs/dependencies";
 import { EventReader } from "../jobs/events";
-import { type Dependency, dependenciesOf } from "../jobs/flows";
 import { describedJson, type Found, failureOf } from "../jobs/format";
 import * as listing from "../jobs/listing";
 import { QueueName } from "../jobs/names";

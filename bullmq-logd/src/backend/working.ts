@@ -1,6 +1,22 @@
 import { hostname } from "node:os";
-import type { JobJson, JobProgress, MinimalJob, MoveToDelayedOpts, RetryJobOpts } from "bullmq";
-import { Code, LogdError, lockMismatch, missingJob, missingLock, notInState } from "../errors";
+import type {
+  JobJson,
+  JobProgress,
+  MinimalJob,
+  MoveToDelayedOpts,
+  MoveToWaitingChildrenOpts,
+  RetryJobOpts,
+} from "bullmq";
+import {
+  Code,
+  LogdError,
+  lockMismatch,
+  missingJob,
+  missingLock,
+  notInState,
+  refusedByChildren,
+} from "../errors";
+import { hasParent, untilMoved } from "../jobs/dependencies";
 import { delayOf, idOf, jsonOf, tracebackOf } from "../jobs/format";
 import { allowStalls, ensure, rateSetting } from "../jobs/settings";
 import type { Active } from "../jobs/shared-queue";
@@ -116,6 +132,7 @@ export class WorkingBackend extends ChangingBackend {
     json.processedOn = Date.now();
     json.processedBy = this.opts.name;
     if (run.losses && !trace && !this.opts.skipStalledCheck) this.stalled.push(id);
+    if (run.failedChild?.length) json.deferredFailure = `child ${run.failedChild} failed`;
     const next: Next = [json, id, 0, 0];
     if (run.losses <= (this.opts.maxStalledCount ?? 1)) return next;
     return this.judgeStalled(json).then(() => next);
@@ -172,10 +189,17 @@ export class WorkingBackend extends ChangingBackend {
     const committed = run.session.tell(run, message);
     const next = then.fetchNext ? leases.take(false) : undefined;
     const [isCommitted, following] = await Promise.all([committed, next]);
+    if (run.refusal) {
+      queue.active.set(jobId, job);
+      if (following) leases.giveUp(following);
+      throw Object.assign(refusedByChildren(run.refusal, jobId, command), { refusal: run.refusal });
+    }
+    const place = { partition: run.session.partition, offset: run.offset };
     if (isCommitted && then.isRemoved) {
-      const place = { partition: run.session.partition, offset: run.offset };
       await queue.discard(place).catch((error) => this.report(error));
     }
+    if (isCommitted && message.kind !== "retried" && hasParent(run))
+      await untilMoved(queue.topic, [place]);
     leases.busy--;
     if (isCommitted) return this.begin(leases, following, token ?? ANY_TOKEN);
     if (following) leases.giveUp(following);
@@ -289,6 +313,37 @@ export class WorkingBackend extends ChangingBackend {
   async moveJobFromActiveToWait(jobId: string, token?: string): Promise<number> {
     await this.answer(jobId, token, "moveJobFromActiveToWait", this.again(0, false));
     return 0;
+  }
+
+  /** False if the job has no pending child, or not the one that is named. It then stays active. */
+  async moveToWaitingChildren(
+    jobId: string,
+    token: string,
+    opts: MoveToWaitingChildrenOpts = {},
+  ): Promise<boolean> {
+    const child = opts.child && (await this.addressOf(`${opts.child.queue}:${opts.child.id}`));
+    const message: Message = {
+      kind: "retried",
+      delayMs: 0,
+      counts: false,
+      error: "",
+      awaits: true,
+      child,
+    };
+    try {
+      await this.answer(jobId, token, "moveToWaitingChildren", message);
+      return true;
+    } catch (error) {
+      if ((error as { refusal?: string }).refusal === "ended") return false;
+      throw error;
+    }
+  }
+
+  /** `QUEUE/PARTITION/ID`, by which a parent knows the job with this key. */
+  private async addressOf(key: string): Promise<Buffer> {
+    const { queue, job } = await this.locate(key);
+    const { id } = this.parseNodeKey(key);
+    return Buffer.from(`${queue.topic.name}/${job?.partition ?? queue.partitionOf(id)}/${id}`);
   }
 
   // --- reports

@@ -30,6 +30,12 @@ export interface ProduceResult {
   deduplicatedIds: Record<string, Buffer>;
 }
 
+export interface JobKin {
+  offset: number;
+  failedChild: Buffer;
+  parentNote: Buffer;
+}
+
 export interface WorkResponse {
   heard: number;
   confirmed: number;
@@ -43,6 +49,8 @@ export interface WorkResponse {
   ended: boolean;
   waiting: number;
   cancelled: number[];
+  kin: JobKin[];
+  refused: { offset: number; reason: string }[];
 }
 
 export interface Description {
@@ -84,6 +92,7 @@ export interface JobDescription {
   history: { atMs: number; kind: string; detail: string }[];
   priority?: number;
   ticks: number;
+  parentNote: Buffer;
 }
 
 export interface JobChild {
@@ -95,6 +104,7 @@ export interface JobChild {
   reason: string;
   error: string;
   onFailure: string;
+  label: Buffer;
 }
 
 export interface QueueEvent {
@@ -124,7 +134,7 @@ export interface Calls {
   };
   "Queue.Describe": Description;
   "Queue.Jobs": { jobs: JobDescription[]; cursor: number[]; children: JobChild[] };
-  "Queue.Await": { jobs: JobDescription[] };
+  "Queue.Await": { jobs: JobDescription[]; dropped: number[] };
   "Queue.Change": { count: number };
   "Queue.Events": { events: QueueEvent[]; cursor: number[]; atEnd: boolean };
 }

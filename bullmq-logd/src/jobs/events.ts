@@ -33,8 +33,14 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
       ? { event: "delayed", jobId, delay: event.atMs + event.delayMs }
       : { event: "waiting", jobId, ...(prev && { prev }) };
   switch (event.kind) {
-    case "added":
-      return [{ event: "added", jobId, name: event.name.toString() }, waits()];
+    case "added": {
+      const state = event.reason === "held" ? { event: "waiting-children", jobId } : waits();
+      return [{ event: "added", jobId, name: event.name.toString() }, state];
+    }
+    case "held":
+      return [{ event: "waiting-children", jobId, prev: "active" }];
+    case "released":
+      return [waits("waiting-children")];
     case "deduplicated":
       return [{ event: "duplicated", jobId }];
     case "leased":

@@ -119,7 +119,13 @@ function foreignOptions(headers: Map<string, string>): JobsOptions {
   return opts;
 }
 
-function parentOf(opts: JobsOptions): Pick<JobJson, "parent" | "parentKey"> {
+/** The note tells of a parent that the job has joined, or with other text that it has left one. */
+function parentOf(opts: JobsOptions, note?: Buffer): Pick<JobJson, "parent" | "parentKey"> {
+  if (note?.length) {
+    const parent = parsed(note.toString()) as JobJson["parent"];
+    if (parent?.id) return { parent, parentKey: `${parent.queueKey}:${parent.id}` };
+    delete opts.parent;
+  }
   if (!opts.parent) return {};
   const { id, queue } = opts.parent;
   const parent: JobJson["parent"] = { id, queueKey: queue };
@@ -133,7 +139,12 @@ function parentOf(opts: JobsOptions): Pick<JobJson, "parent" | "parentKey"> {
 /** What the record and the counts of its runs say about a job. */
 export function jsonOf(
   id: string,
-  { record, failures, losses }: { record: WireRecord; failures: number; losses: number },
+  {
+    record,
+    failures,
+    losses,
+    parentNote,
+  }: Pick<Found, "record" | "failures" | "losses"> & { parentNote?: Buffer },
 ): JobJson {
   const { headers } = record;
   const own = parsed(headers.get(OPTIONS));
@@ -152,7 +163,7 @@ export function jsonOf(
     delay: 0,
     priority: opts.priority ?? 0,
     deduplicationId: headers.get(DEDUPLICATION),
-    ...parentOf(opts),
+    ...parentOf(opts, parentNote),
   } as JobJson;
   if (opts.repeat && headers.has("logd-schedule")) {
     json.repeatJobKey = headers.get("logd-schedule");

@@ -30,12 +30,24 @@ export interface Run {
   record: WireRecord;
   failures: number;
   losses: number;
+  /** The key of a child whose failure is to fail the job. */
+  failedChild?: Buffer;
+  parentNote?: Buffer;
+  /** Why the job's children have forbidden its latest answer. The run goes on. */
+  refusal?: string;
 }
 
 /** What a worker says about a job. All but `progress` end the run. */
 export type Message = { note?: Buffer; placement?: string; removal?: string } & (
   | { kind: "settled"; result: Buffer; startedMs?: number }
-  | { kind: "retried"; delayMs: number; counts: boolean; error: string }
+  | {
+      kind: "retried";
+      delayMs: number;
+      counts: boolean;
+      error: string;
+      awaits?: boolean;
+      child?: Buffer;
+    }
   | { kind: "failed"; reason: string; error: string; traceback: string }
   | { kind: "progress"; value: Buffer; isLog: boolean }
 );
@@ -43,6 +55,7 @@ export type Message = { note?: Buffer; placement?: string; removal?: string } & 
 export const RETURNED: Message = { kind: "retried", delayMs: 0, counts: false, error: "" };
 
 interface Entry {
+  run: Run;
   offset: number;
   message: Message;
   wasSent: boolean;
@@ -109,7 +122,14 @@ export class Session {
   tell(run: Run, message: Message): Promise<boolean> {
     if (!this.holds(run)) return Promise.resolve(false);
     if (message.kind !== "progress") this.held.delete(run.offset);
-    const entry = { offset: run.offset, message, wasSent: false, done: new Deferred<boolean>() };
+    run.refusal = undefined;
+    const entry = {
+      run,
+      offset: run.offset,
+      message,
+      wasSent: false,
+      done: new Deferred<boolean>(),
+    };
     this.outbox.push(entry);
     this.flushSoon();
     return entry.done.promise;
@@ -192,6 +212,7 @@ export class Session {
       held: this.offsets(),
       batchBytesMax: BATCH_BYTES_MAX,
       worker: this.owner.label,
+      knowsKin: true,
     };
     this.sendPing({ attach });
     const timer = setInterval(() => this.watch(leader, stream), SILENT_MS);
@@ -245,6 +266,7 @@ export class Session {
       this.trustedUntilMs = this.ping.sentMs + this.owner.timeoutMs;
     }
     if (response.lost.length) this.forget(response.lost);
+    for (const { offset, reason } of response.refused) this.refuse(offset, reason);
     this.confirm(response.confirmed);
     if (response.ended) {
       this.stream?.cancel(new LogdError(Code.Timeout, "the worker's session has ended", "", true));
@@ -274,6 +296,18 @@ export class Session {
     }
   }
 
+  /** The leader has not taken the answer for this job, so it must not be repeated. */
+  private refuse(offset: number, reason: string): void {
+    for (const { entries } of this.unconfirmed) {
+      const at = entries.findIndex((e) => e.offset === offset && e.message.kind !== "progress");
+      for (const { run, done } of at < 0 ? [] : entries.splice(at, 1)) {
+        run.refusal = reason;
+        this.held.set(offset, run);
+        done.resolve(false);
+      }
+    }
+  }
+
   private confirm(sequence: number): void {
     while ((this.unconfirmed[0]?.sequence ?? Infinity) <= sequence) {
       const frame = this.unconfirmed.shift();
@@ -293,7 +327,7 @@ export class Session {
     this.held.clear();
   }
 
-  private take({ lease, limited, offsets, records, failures, losses }: WorkResponse): void {
+  private take({ lease, limited, offsets, records, failures, losses, kin }: WorkResponse): void {
     this.received = lease;
     this.owesReceipt = limited;
     const runs = decodeBatch(records).map((record, at) => ({
@@ -304,6 +338,7 @@ export class Session {
       losses: losses[at] ?? 0,
     }));
     for (const run of runs) this.held.set(run.offset, run);
+    for (const each of kin) Object.assign(this.held.get(each.offset) ?? {}, each);
     this.owner.received(runs);
   }
 
