@@ -21,7 +21,7 @@ VALUE_BYTES: Final = 4096
 FIELD_BYTES: Final = 256
 HEADERS_SHOWN: Final = 20
 _LINE_BYTES: Final = 200
-_BYTES_BEFORE_MATCH: Final = 40
+_BYTES_BEFORE_MATCH: Final = 20
 _BYTES_AFTER_MATCH: Final = 160
 #: So many records are ruled out together, which is several times as fast as one by one.
 _RECORDS_JOINED: Final = 256
