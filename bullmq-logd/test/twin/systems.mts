@@ -8,9 +8,11 @@ export type System = (typeof SYSTEMS)[number];
 
 export const REDIS = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
 
-export function classesOf(system: System) {
+type Classes = Pick<typeof bullmq, "Queue" | "Worker" | "FlowProducer">;
+
+export function classesOf(system: System): Classes & { connection: object } {
   const classes = system === "redis" ? bullmq : bullmq.withBackend(createLogdBackend);
-  return { ...(classes as typeof bullmq), connection: system === "redis" ? REDIS : {} };
+  return { ...(classes as Classes), connection: system === "redis" ? REDIS : {} };
 }
 
 /** What a call has returned, or that it has thrown. */
