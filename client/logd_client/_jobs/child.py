@@ -63,6 +63,8 @@ class Parent:
     def __init__(self, descriptor: int) -> None:
         # It is never closed, so the parent sees its end when this process has exited.
         self._descriptor = private(descriptor)
+        # A worker under gevent has made the socket non-blocking, which would look like its end.
+        os.set_blocking(self._descriptor, True)
         self._input = io.BufferedReader(io.FileIO(self._descriptor, closefd=False))
         self._lock, self._process = _threads.owned_lock(), os.getpid()
         self._run: Run | None = None
