@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 Headers = Sequence[tuple[str, bytes | None]]
 
 #: The node's own notes on a message, which say nothing that its properties and headers do not.
-_NOTES: Final = frozenset({PROPERTIES, EXCHANGE, BCC, "amqp-republished", "amqp-priority"})
+_NOTES: Final = frozenset(
+    {PROPERTIES, EXCHANGE, BCC, "amqp-republished", "amqp-priority", "logd-priority"}
+)
 #: Where a JSON body names its task: Celery's first protocol, Dramatiq and Taskiq.
 _TASK_KEYS: Final = ("task", "actor_name", "task_name")
 #: A larger body is not parsed for the name of its task.
@@ -100,6 +102,12 @@ def task_of(job: JobInfo) -> str:
     if not (task and isinstance(task, str)):
         task = _task_in(job.record.value or b"") or message.properties.get("type", "")
     return task.encode(errors="backslashreplace").decode()
+
+
+def priority_of(job: JobInfo) -> int:
+    """The priority that the job was given. A queue stores that of a message as a rank."""
+    message = message_of(job.record.headers) if job.record and job.new_priority is None else None
+    return job.priority if message is None else int(message.properties.get("priority", 0))
 
 
 def _task_in(body: bytes) -> str:

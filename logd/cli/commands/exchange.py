@@ -140,7 +140,7 @@ def publish(
     key: Key,
     body: Annotated[str, typer.Argument(metavar="BODY")],
     headers: Headers = None,
-    properties: Annotated[
+    given_properties: Annotated[
         str | None,
         typer.Option("--properties", metavar="JSON", help="An object of AMQP's properties."),
     ] = None,
@@ -151,7 +151,7 @@ def publish(
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    table, values = _object("--headers", headers), _object("--properties", properties)
+    table, values = _object("--headers", headers), _object("--properties", given_properties)
     data = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if body == "-" else os.fsencode(body)
     if len(data) > _STDIN_BYTES_MAX:
         raise UsageProblem("BODY on stdin is larger than 1 MiB; publish it with an AMQP client")

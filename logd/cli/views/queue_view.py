@@ -13,7 +13,7 @@ from logd_wire.words import printable
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import emit
 from logd.model.units import format_duration
-from logd.reports.messages import as_bytes, message_of, task_of
+from logd.reports.messages import as_bytes, message_of, priority_of, task_of
 from logd.reports.queues import (
     COUNTED,
     COUNTED_LAST,
@@ -229,7 +229,7 @@ def _fields(job: JobInfo) -> dict[str, Any]:
         "partition": job.partition,
         "offset": job.offset,
         "key": _text(record.key if record else None),
-        "priority": job.priority,
+        "priority": priority_of(job),
         "added": _time(record.timestamp_ms if record else None),
         "due": _time(job.due_ms),
         "first failure": _time(job.first_failure_ms),

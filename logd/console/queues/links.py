@@ -11,7 +11,7 @@ from logd_wire.errors import ConfigError, InvalidRequestError, UnknownTopicError
 
 from logd.console.web import Problem, Visit, command
 from logd.reports.job_search import as_condition
-from logd.reports.messages import task_of
+from logd.reports.messages import priority_of, task_of
 from logd.reports.queues import fingerprint, is_position
 
 _ID_BYTES_MAX: Final = 255
@@ -63,7 +63,8 @@ class NamedQueue:
     """The queue in the path of a visit."""
 
     #: For templates.
-    task_of, fingerprint = staticmethod(task_of), staticmethod(fingerprint)
+    task_of, priority_of = staticmethod(task_of), staticmethod(priority_of)
+    fingerprint = staticmethod(fingerprint)
 
     def __init__(self, visit: Visit) -> None:
         self._visit = visit

@@ -25,6 +25,8 @@ def publish(connection):
     channel.basic_reject(channel.basic_get("celery")[0].delivery_tag, requeue=False)
     channel.basic_publish("", "celery", b'{"actor_name": "send_mail", "args": []}')
     channel.basic_publish("", "celery", b"x", pika.BasicProperties(type="order.paid"))
+    channel.queue_declare("ranked", durable=True, arguments={"x-max-priority": 10})
+    channel.basic_publish("", "ranked", b"x", pika.BasicProperties(priority=7))
     channel.queue_declare("replies", exclusive=True)
     channel.queue_declare("scratch")
     channel.basic_publish("", "replies", b"x")
@@ -55,6 +57,7 @@ async def test_a_message_shows_its_task_properties_and_headers(visitor):
     listed = text_of(await visitor.get("/queues/celery"))
     assert "send_mail" in listed
     assert "order.paid" in listed
+    assert "Priority 7 " in text_of(await visitor.get("/queues/ranked/jobs/0-0"))
     for typed in ("name=shop.add", "header.retries=4711", "c-17", '"reason": "rejected"'):
         (link,) = links(await visitor.get("/queues/dead", search=typed), "/jobs/")
     paths = (link, "/topics/dead", "/topics/dead/records/0/0")
