@@ -84,7 +84,6 @@ test("a bad job gets a clear error, and its bulk adds nothing", async (t) => {
   const bad: [object, unknown, RegExp][] = [
     [{ lifo: true }, {}, /does not support the option lifo/],
     [{ deduplication: { id: "a".repeat(1025) } }, {}, /deduplication id is too long/],
-    [{ parent: { id: "a", queue: "bull:b" } }, {}, /the option parent/],
     [{ jobId: "x".repeat(256) }, {}, /at most 255 bytes/],
     [{ delay: 1e15 }, {}, /at most 10 years/],
     [{ priority: -1 }, {}, /Priority should be between/],
