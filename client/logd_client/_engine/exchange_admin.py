@@ -10,7 +10,6 @@ from logd_proto.v1 import admin_pb2
 from logd_wire.errors import ConfigError, RecordTooLargeError
 from logd_wire.limits import MIB
 
-from logd_client._config import integer
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport import methods
 from logd_client.exchange_values import (
@@ -35,10 +34,12 @@ class ExchangeAdmin:
     async def memory_queues(
         self, contains: str, skip: int, limit: int
     ) -> tuple[list[MemoryQueueInfo], int]:
+        if not all(type(each) is int and 0 <= each < 2**31 for each in (skip, limit)):
+            raise ConfigError(f"skip is {skip!r} and limit is {limit!r}", hint="pass whole numbers")
         request = admin_pb2.ListMemoryQueuesRequest(
             contains=str(contains).encode(errors="replace").decode(),
-            skip=integer("skip", skip, 0, 2**31 - 1),
-            limit=integer("limit", limit, 0, 500),
+            skip=skip,
+            limit=limit,
         )
         answer = await self._calls.read(methods.LIST_MEMORY_QUEUES, request)
         return list(map(_memory_queue, answer.queues)), answer.total
