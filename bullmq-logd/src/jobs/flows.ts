@@ -67,7 +67,13 @@ function policyOf(opts: JobsOptions): string {
 
 const keyOf = ({ name, id }: Member) => `${name.qualified}:${id}`;
 const addressOf = ({ name, partition, id }: Member) => `${name.topic}/${partition}/${id}`;
-const below = (member: Member): Node[] => member.children.flatMap((c) => [c, ...below(c)]);
+
+/** The descendants level by level, which is the order in which they wait on Redis. */
+function below(member: Member): Node[] {
+  const nodes = [...member.children];
+  for (const node of nodes) for (const child of node.children) nodes.push(child);
+  return nodes;
+}
 
 async function nodeOf(connection: Connection, entry: FlowEntry): Promise<Node> {
   const { jobData: job, prefix, queueName } = entry;
