@@ -130,7 +130,7 @@ class _Batch(NamedTuple):
     at_ms: int
     lives: Sequence[int]
 
-    def steps(self, skip: int) -> Iterator[Step]:  # noqa: C901 (it only dispatches)
+    def steps(self, skip: int) -> Iterator[Step]:
         roles, indexes = self.options.roles, range(skip, self.options.size)
         if not roles:
             yield from self._jobs(skip, self.options.size, {})
@@ -142,12 +142,8 @@ class _Batch(NamedTuple):
                 yield from self._jobs(run[0], run[-1] + 1, roles)
             elif kind is Declaration:
                 yield from self._declared(_of(Declaration, found))
-            elif kind is Link:
-                links = _of(Link, found).items()
-                yield from filter(None, (link.step(self.state, at) for at, link in links))
-            elif kind is LinkedJob:
-                if all(job.arrives(self.state, at) for at, job in _of(LinkedJob, found).items()):
-                    yield from self._jobs(run[0], run[-1] + 1, {})
+            elif kind is Link or kind is LinkedJob:
+                yield from self._chained(found)
             elif kind is Amendment:
                 yield from self._amended(_of(Amendment, found))
             elif kind is Adoption or kind is Notice:
@@ -170,6 +166,13 @@ class _Batch(NamedTuple):
             return
         for start in range(begin, end, _STEP_RECORDS_MAX):
             yield arrived(start, min(start + _STEP_RECORDS_MAX, end))
+
+    def _chained(self, found: Mapping[int, Role]) -> Iterator[Step]:
+        for offset, role in found.items():
+            if isinstance(role, Link) and (step := role.step(self.state, offset)):
+                yield step
+            elif isinstance(role, LinkedJob) and role.arrives(self.state, offset):
+                yield from self._jobs(offset - self.first, offset - self.first + 1, {})
 
     def _is_child(self, offset: int) -> bool:
         role = (self.options.roles or {}).get(offset - self.first)
