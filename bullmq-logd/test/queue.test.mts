@@ -82,7 +82,6 @@ test("a prefix separates queues, and any name works", async (t) => {
 test("a bad job gets a clear error, and its bulk adds nothing", async (t) => {
   const { queue } = scene(t);
   const bad: [object, unknown, RegExp][] = [
-    [{ lifo: true }, {}, /does not support the option lifo/],
     [{ deduplication: { id: "a".repeat(1025) } }, {}, /deduplication id is too long/],
     [{ jobId: "x".repeat(256) }, {}, /at most 255 bytes/],
     [{ delay: 1e15 }, {}, /at most 10 years/],

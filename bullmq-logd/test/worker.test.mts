@@ -50,7 +50,7 @@ test("a job fails after its attempts, keeps its errors, and is retried", async (
   assert.deepEqual(starts, [
     [0, 1],
     [1, 2],
-    [0, 1],
+    [2, 3],
   ]);
 });
 
@@ -225,7 +225,7 @@ test("a parent runs after its children, with their results and failures", async 
   await (await children.queue.getJob("late"))?.retry();
   const key = (id: string) => `shop:${children.name}:${id}`;
   assert.deepEqual((await completed)[1], [
-    { [key("a")]: "a1", [key("late")]: "late1" },
+    { [key("a")]: "a1", [key("late")]: "late2" },
     { [key("ignored")]: "ignored is down" },
   ]);
 });

@@ -20,6 +20,7 @@ JobState = Literal["waiting", "leased", "delayed", "held", "failed", "done"]
 EventKind = Literal[
     "added", "deduplicated", "leased", "progress", "log", "retried", "returned", "lost", "done",
     "failed", "cancelled", "rescheduled", "revived", "moved", "discarded", "paused", "resumed",
+    "amended", "due", "held", "released", "announced",
 ]  # fmt: skip
 
 

@@ -153,6 +153,7 @@ class WorkRequest(NamedTuple):
     leave: bool = False
     removals: tuple[JobRemoval, ...] = ()
     notes: tuple[JobNote, ...] = ()
+    started_ms: tuple[int, ...] = ()
 
     @property
     def only_settles(self) -> bool:
@@ -173,7 +174,7 @@ class WorkRequest(NamedTuple):
     def split(self, weight: int) -> tuple[WorkRequest, WorkRequest]:
         """Its progress, notes and first answers, up to this weight, and the frame without them."""
         left = max(weight - len(self.settled), 0) // _FAILURE_WEIGHT
-        counts = {"settled": weight, "results": weight, "retried": left}
+        counts = {"settled": weight, "results": weight, "started_ms": weight, "retried": left}
         counts |= {"failed": max(left - len(self.retried), 0), "progress": len(self.progress)}
         counts["notes"] = len(self.notes)
         return (

@@ -61,6 +61,7 @@ _RIGHTS_AT_LEVEL: Final = {
 #: The same, for the level `CONTROLS_VERSION`.
 _RIGHTS_OF_CONTROLS: Final = {
     "prepare_controls": Operation.WRITE,
+    "prepare_work": Operation.READ,
     "detach": Operation.READ,
     "release": Operation.WRITE,
 }
@@ -501,6 +502,11 @@ def _check_frame(frame: WorkRequest) -> None:
                 hint="send none, or one for each",
             )
         check_range("the size of a result", max(map(len, frame.results)), 0, work.RESULT_BYTES_MAX)
+    if frame.started_ms and len(frame.started_ms) != len(frame.settled):
+        raise InvalidRequestError(
+            f"{len(frame.started_ms)} times for {len(frame.settled)} settled jobs",
+            hint="send none, or one for each",
+        )
     if frame.removals:
         check_count("removals", len(frame.removals), work.ANSWERS_MAX)
         if not all(parse_rule(each.rule) for each in frame.removals):

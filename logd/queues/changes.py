@@ -31,7 +31,7 @@ class Changes(Decisions):
         offset = self.state.schedules.names.get(name)
         if offset is not None:
             if delayed := chains.delayed_job(self.state, offset):
-                self._do(steps.Discarded(wall_ms, delayed))
+                self._do(steps.Discarded(wall_ms, delayed, self._states_of(delayed)))
             self._do(steps.Unscheduled(offset))
         return int(offset is not None)
 
@@ -46,6 +46,9 @@ class Changes(Decisions):
     def _not_moving(self, offsets: Iterable[int]) -> set[int]:
         return set(offsets).difference(self.state.move.offsets if self.state.move else ())
 
+    def _states_of(self, offsets: Iterable[int]) -> tuple[str, ...]:
+        return tuple([self.state.state_of(offset).value for offset in offsets])
+
     def _not_leased(self, offsets: set[int]) -> list[int]:
         held = chain.from_iterable(holder.jobs for holder in self.state.holders.values())
         return sorted(offsets.difference(held))
@@ -55,14 +58,14 @@ class Changes(Decisions):
         offsets = self._not_moving(offsets)
         found = tuple(each for each in sorted(offsets) if self.state.state_of(each) in states)
         if found:
-            self._do(steps.Revived(wall_ms, found))
+            self._do(steps.Revived(wall_ms, found, self._states_of(found)))
         return len(found)
 
     def discard(self, offsets: Iterable[int], wall_ms: int) -> int:
         unleased = self._not_leased(self._not_moving(offsets))
         found = tuple(each for each in unleased if each in self.state.alive)
         if found:
-            self._do(steps.Discarded(wall_ms, found))
+            self._do(steps.Discarded(wall_ms, found, self._states_of(found)))
         return len(found)
 
     def cancel(self, offsets: Iterable[int], wall_ms: int) -> int:

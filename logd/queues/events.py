@@ -83,14 +83,10 @@ def offsets_of(step: Step) -> Sequence[int]:
             return step.offsets if isinstance(step, _BY_OFFSETS) else ()
 
 
-def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:  # noqa: C901
+def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:
     """The event about `offsets_of(step)[index]`, which is `offset`."""
     at_ms = _time_of(step, turn_ms)
     match step:
-        case steps.Arrived() | steps.Released():
-            kind = "added" if isinstance(step, steps.Arrived) else "released"
-            delay_ms = step.delays[index] if step.delays else 0
-            return Event(at_ms, kind, offset, b"", "held" * _is_held(step, offset), delay_ms)
         case steps.Progressed():
             report = step.jobs[index]
             return Event(at_ms, "log" if report.is_log else "progress", offset, report.value)
@@ -107,12 +103,24 @@ def event_of(step: Step, index: int, offset: int, turn_ms: int = 0) -> Event:  #
             return Event(at_ms, "lost" if step.lost else "returned", offset)
         case steps.Paused() | steps.Throttled() | steps.Announced():
             return _event_of_queue(step, at_ms)
-        case steps.Rescheduled():
-            return Event(at_ms, "rescheduled", offset, delay_ms=max(step.delay_ms, 0))
-        case steps.Woken():
-            return Event(at_ms, "due", offset, reason="delayed" if step.was_delayed else "held")
         case steps.Deduplicated() | steps.Deferred() | steps.Replaced() | steps.Admitted():
             return _of_deduplication(step, index, offset)
+        case _:
+            return _event_outside_runs(step, index, offset, at_ms)
+
+
+def _event_outside_runs(step: Step, index: int, offset: int, at_ms: int) -> Event:
+    match step:
+        case steps.Arrived() | steps.Released():
+            kind = "added" if isinstance(step, steps.Arrived) else "released"
+            delay_ms = step.delays[index] if step.delays else 0
+            return Event(at_ms, kind, offset, b"", "held" * _is_held(step, offset), delay_ms)
+        case steps.Rescheduled():
+            return Event(at_ms, "rescheduled", offset, delay_ms=max(step.delay_ms, 0))
+        case steps.Revived() | steps.Discarded() if step.states:
+            return Event(at_ms, type(step).__name__.lower(), offset, reason=step.states[index])
+        case steps.Woken():
+            return Event(at_ms, "due", offset, reason="delayed" if step.was_delayed else "held")
         case _:
             return Event(at_ms, type(step).__name__.lower(), offset)
 

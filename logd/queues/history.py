@@ -44,6 +44,7 @@ def _note_outcomes(step: Step, jobs: Mapping[int, JobDescription]) -> None:
             for at, offset in enumerate(step.offsets):
                 if job := jobs.get(offset):
                     job.ended_ms, job.result = step.at_ms, step.results[at] if step.results else b""
+                    job.started_ms = step.started_ms[at] if step.started_ms else 0
         case steps.Failed():
             for failure in step.jobs:
                 if job := jobs.get(failure.offset):
@@ -51,7 +52,7 @@ def _note_outcomes(step: Step, jobs: Mapping[int, JobDescription]) -> None:
                     _, job.reason, job.error, job.traceback = failure
         case steps.Revived():
             for job in filter(None, map(jobs.get, step.offsets)):
-                job.ended_ms, job.result = 0, b""
+                job.started_ms, job.ended_ms, job.result = 0, 0, b""
                 job.reason = job.error = job.traceback = ""
         case _:
             pass
@@ -84,5 +85,7 @@ def _detail(step: Step, event: Event) -> str:
         case steps.Rescheduled():
             due = [f"due in {format_duration(step.delay_ms)}"] if step.delay_ms >= 0 else []
             return ", ".join(due + [f"priority {step.priority}"] * (step.priority >= 0))
+        case steps.Revived() | steps.Discarded() | steps.Woken():
+            return ""
         case _:
             return text or event.reason

@@ -74,6 +74,7 @@ class JobDescription:
     priority: int | None = None
     ticks: int = 0
     cancelled: bool = False
+    started_ms: int = 0
     parent_note: bytes = b""
     #: If it is set, a search of the log gathers the job's log lines here.
     lines: deque[JobEvent] | None = None

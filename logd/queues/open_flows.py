@@ -138,8 +138,11 @@ def without_refused(
     if refusals:
         refused = {each.offset for each in refusals}
         kept = [offset not in refused for offset in frame.settled]
-        settled, results = (tuple(compress(each, kept)) for each in (frame.settled, frame.results))
-        frame = frame._replace(settled=settled, results=results)
+        frame = frame._replace(
+            settled=tuple(compress(frame.settled, kept)),
+            results=tuple(compress(frame.results, kept)),
+            started_ms=tuple(compress(frame.started_ms, kept)),
+        )
     # A cancelled job stays among the retries, which fail it.
     waiting = {j.offset: j for j in frame.retried if j.awaits and j.offset not in state.cancelled}
     for offset, job in waiting.items():

@@ -43,6 +43,7 @@ from logd.queues.state import State
 from logd.queues.steps import JobState
 from logd.queues.work import NO_TRIES, Reply
 
+T = TypeVar("T")
 Answer = TypeVar("Answer", JobRetry, JobFailure)
 
 #: Jobs that one `advance` wakes, leases, takes back or drops, and that it expires: about a
@@ -226,14 +227,12 @@ class Queue(Changes):
         frame = self._heed_children(session, frame, wall_ms)
         named = dict.fromkeys(frame.settled)
         if done := tuple([offset for offset in named if held.get(offset, unknown) <= received]):
-            results = frame.results
-            if results and len(results) != len(done):
-                by_offset = dict(zip(frame.settled, results, strict=True))
-                results = tuple([by_offset[offset] for offset in done])
+            results = _for_jobs(done, frame.settled, frame.results)
+            started_ms = _for_jobs(done, frame.settled, frame.started_ms)
             # A child is kept until its report has moved.
             children = self.state.flows.children.keys()
             kept = self.config.keep_done.jobs != 0 or not children.isdisjoint(done)
-            self._do(steps.Settled(wall_ms, done, session.id, results, kept))
+            self._do(steps.Settled(wall_ms, done, session.id, results, kept, started_ms))
         if frame.retried:
             self._fail_cancelled((job.offset for job in own(frame.retried)), session, wall_ms)
             counted = (job.offset for job in own(frame.retried) if job.counts)
@@ -540,6 +539,14 @@ class Queue(Changes):
             reply.kin |= open_flows.kin_of(state, offsets)
         if state.tries:
             reply.tries |= {each: state.tries[each] for each in offsets if each in state.tries}
+
+
+def _for_jobs(jobs: Sequence[int], named: Sequence[int], column: tuple[T, ...]) -> tuple[T, ...]:
+    """A column of a frame, which is empty or has a value for each of `named`, for some of those."""
+    if not column or len(column) == len(jobs):
+        return column
+    by_offset = dict(zip(named, column, strict=True))
+    return tuple([by_offset[offset] for offset in jobs])
 
 
 def _too_many(offsets: Iterable[int]) -> list[JobFailure]:

@@ -126,6 +126,7 @@ class Settled(NamedTuple):
     session: int
     results: tuple[bytes, ...]
     kept: bool
+    started_ms: tuple[int, ...] = ()
 
 
 class Retried(NamedTuple):
@@ -185,6 +186,8 @@ class Revived(NamedTuple):
 
     at_ms: int
     offsets: tuple[int, ...]
+    #: Only for events: the state of each job before.
+    states: tuple[str, ...] = ()
 
 
 class Discarded(NamedTuple):
@@ -192,6 +195,8 @@ class Discarded(NamedTuple):
 
     at_ms: int
     offsets: tuple[int, ...]
+    #: As in `Revived`.
+    states: tuple[str, ...] = ()
 
 
 class Dropped(NamedTuple):
@@ -538,16 +543,17 @@ def _bytes_of_move(step: Moving | Forwarding) -> int:
 #: By the type of a step, the size of its fields of variable length.
 _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     **dict.fromkeys(
-        (Leased, Returned, Revived, Discarded, Moved, Cancelled, Rescheduled, Woken),
+        (Leased, Returned, Moved, Cancelled, Rescheduled, Woken),
         lambda step: 10 * len(step.offsets),
     ),
+    **dict.fromkeys((Revived, Discarded), lambda step: 20 * len(step.offsets)),
     Arrived: _bytes_of_arrived,
     Adopted: lambda step: _bytes_of_member(step.member),
     Notified: lambda step: 48 * len(step.notices),
     **dict.fromkeys((Held, Released, Detached), lambda step: 20 * len(step.offsets)),
     Moving: _bytes_of_move,
     Forwarding: _bytes_of_move,
-    Settled: lambda step: 14 * len(step.offsets) + sum(map(len, step.results)),
+    Settled: lambda step: 24 * len(step.offsets) + sum(map(len, step.results)),
     Retried: lambda step: sum([30 + 4 * len(job.error) for job in step.jobs]),
     Failed: lambda step: sum([90 + 4 * (len(job.error) + len(job.traceback)) for job in step.jobs]),
     Progressed: lambda step: sum([20 + len(job.value) for job in step.jobs]),

@@ -146,6 +146,7 @@ GRPC = {
     "Queue/Change pause": needs("ALTER topic t", queue="t", action="pause"),
     "Queue/Change resume": needs("ALTER topic t", queue="t", action="resume"),
     "Queue/Change prepare": needs("WRITE topic t", queue="t", action="prepare"),
+    "Queue/Change prepare_work": needs("READ topic t", queue="t", action="prepare_work"),
     "Queue/Change announce": needs("WRITE topic t", queue="t", action="announce", event=b"{}"),
     "Queue/Change measure": needs("READ topic t", queue="t", action="measure", minutes=1),
     "Queue/Change release": needs("WRITE topic t", queue="t", action="release", name=b"d"),

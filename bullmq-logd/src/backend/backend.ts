@@ -1,5 +1,5 @@
 import type { IQueueBackend } from "bullmq";
-import { missingJob, unsupported } from "../errors";
+import { unsupported } from "../errors";
 import type { Connection } from "../jobs/connection";
 import type { BackendOptions } from "./base";
 import { SchedulingBackend } from "./scheduling";
@@ -51,16 +51,7 @@ export class LogdBackend extends SchedulingBackend implements IQueueBackend {
 
   // --- refused
 
-  async updateData(job: { id?: string }): Promise<void> {
-    if (!(await this.find(`${job.id}`))) throw missingJob(`${job.id}`, "updateData");
-    throw unsupported("updateData", "a job's data never change: add a job for the next step");
-  }
-
   async clearLogs(): Promise<void> {
     throw unsupported("clearLogs", "use keepLogs");
-  }
-
-  async publishEvent(): Promise<string> {
-    throw unsupported("custom events", "produce them to a topic");
   }
 }

@@ -1,4 +1,4 @@
-import type { FinishedStatus, JobState } from "bullmq";
+import type { FinishedStatus, JobState, RetryOptions } from "bullmq";
 import { belongsToScheduler, missingJob, missingParent, notInState, unsupported } from "../errors";
 import {
   dependenciesOf,
@@ -8,11 +8,12 @@ import {
   untilMoved,
 } from "../jobs/dependencies";
 import { fixedFlow } from "../jobs/flows";
-import { checkPriority, delayOf, type Found, jsonOf } from "../jobs/format";
+import { checkPriority, delayOf, describedJson, type Found, jsonOf } from "../jobs/format";
 import { describe, range, scan, stateNamed, stateOf } from "../jobs/listing";
+import { encodeNote, noteOf, type Placement } from "../jobs/notes";
 import { isLatestOfScheduler } from "../jobs/schedulers";
 import { limitsOf, rateSetting } from "../jobs/settings";
-import type { Place, SharedQueue } from "../jobs/shared-queue";
+import type { Noted, Place, SharedQueue } from "../jobs/shared-queue";
 import { AddingBackend } from "./adding";
 
 const LIMITS = ["concurrency", "max", "duration"];
@@ -20,6 +21,21 @@ const LIMITS = ["concurrency", "max", "duration"];
 interface Located {
   queue: SharedQueue;
   job: Found;
+}
+
+/** The node counts the runs of a retried job from 0, so its note takes over the counts so far. */
+function revived(job: Found, resets: RetryOptions, placement?: Placement): Noted {
+  const json = describedJson(job);
+  const text = encodeNote({
+    attemptsMade: resets.resetAttemptsMade ? 0 : json.attemptsMade,
+    attemptsStarted: resets.resetAttemptsStarted ? 0 : json.attemptsStarted,
+    stalledCounter: json.stalledCounter,
+    progress: json.progress,
+    failedReason: job.state === "done" ? noteOf(job.record.headers).failedReason : undefined,
+    stacktrace: JSON.parse(json.stacktrace ?? "[]"),
+  });
+  placement ??= json.opts.lifo && !json.priority ? "front" : "back";
+  return { partition: job.partition, offset: job.offset, note: { text, placement } };
 }
 
 /** The calls that change jobs which no worker holds, and the queue itself. */
@@ -51,18 +67,57 @@ export class ChangingBackend extends AddingBackend {
     return places;
   }
 
-  retryFinishedJob(job: { id?: string }, state: FinishedStatus): Promise<void> {
-    const states = [state === "completed" ? "done" : "failed"];
-    return this.changeIn(state, `${job.id}`, "reprocessJob", { action: "retry", states });
+  async retryFinishedJob(
+    { id }: { id?: string },
+    state: FinishedStatus,
+    resets: RetryOptions = {},
+  ): Promise<void> {
+    const job = await this.findIn(state, `${id}`, "reprocessJob");
+    if (!(await this.revive([revived(job, resets)], state))) {
+      throw notInState(`${id}`, state, "reprocessJob");
+    }
   }
 
   /** Reads all before it retries any, so that it ends even if jobs fail again. */
   async retryFinishedJobs(state: FinishedStatus = "failed", _count?: number, timestamp = Infinity) {
-    const places = await this.placesIn(state, (job) => job.endedMs <= timestamp);
-    const states = [state === "completed" ? "done" : "failed"];
-    await this.queue.change("retry", places.reverse(), { states });
-    await untilAllReported(this.topic);
+    const jobs: Noted[] = [];
+    for await (const job of scan(this.topic, state)) {
+      if (job.endedMs <= timestamp) jobs.push(revived(job, {}, "back"));
+    }
+    await this.revive(jobs.reverse(), state);
     return 0;
+  }
+
+  private revive(jobs: Noted[], state: FinishedStatus): Promise<number> {
+    return this.queue.change("retry", jobs, {
+      states: [state === "completed" ? "done" : "failed"],
+    });
+  }
+
+  async updateData({ id }: { id?: string }, data: unknown): Promise<void> {
+    const { queue } = this;
+    const run = queue.active.get(`${id}`)?.run;
+    const job = run
+      ? { partition: run.session.partition, offset: run.offset }
+      : await this.find(`${id}`);
+    if (!job) throw missingJob(`${id}`, "updateData");
+    const headers = new Map([
+      ["logd-kind", "amendment"],
+      ["logd-amends", `${job.offset}`],
+    ]);
+    const record = { timestamp: Date.now(), value: JSON.stringify(data) ?? "{}", headers };
+    await this.write(async () => {
+      await queue.prepare("prepare_controls");
+      await queue.append(job.partition, [queue.unitOf([record])]);
+    });
+  }
+
+  /** Other listeners than the caller's get the event from the queue's log. */
+  async publishEvent(fields: Record<string, string | number>): Promise<string> {
+    await this.topic.ready();
+    const event = Buffer.from(JSON.stringify(fields));
+    await this.topic.call(0, "Queue.Change", { action: "announce", event });
+    return "";
   }
 
   promote(jobId: string): Promise<void> {
@@ -82,12 +137,16 @@ export class ChangingBackend extends AddingBackend {
   }
 
   async changePriority(jobId: string, priority = 0, lifo = false): Promise<void> {
-    if (lifo) throw unsupported("the option lifo", "use priorities");
     checkPriority(priority);
     const job = await this.find(jobId);
     if (!job) throw missingJob(jobId, "changePriority");
-    if (!(await this.queue.change("reschedule", [job], { priority }))) {
-      throw notInState(jobId, "waiting or delayed", "changePriority");
+    if (lifo) await this.queue.prepare("prepare_controls");
+    // A delayed job keeps the placement that it has for when it is due.
+    const note =
+      job.state === "waiting" ? ({ placement: lifo ? "front" : "back" } as const) : undefined;
+    if (!(await this.queue.change("reschedule", [{ ...job, note }], { priority }))) {
+      const what = `changePriority of job ${jobId}, which neither waits nor is delayed`;
+      throw unsupported(what, "change it when it waits");
     }
   }
 
@@ -165,6 +224,8 @@ export class ChangingBackend extends AddingBackend {
     }
     await this.removeParentsOf(old.filter((job) => job.state !== "done"));
     await this.queue.change("discard", old);
+    // The jobs are gone even where the event is refused, by an older node or for lack of a right.
+    await this.publishEvent({ event: "cleaned", count: old.length }).catch(() => {});
     if (old.some(hasParent)) await untilAllReported(this.topic);
     return old.map((job) => job.id);
   }

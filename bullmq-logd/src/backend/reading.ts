@@ -4,6 +4,7 @@ import { type Dependency, dependenciesOf } from "../jobs/dependencies";
 import { EventReader } from "../jobs/events";
 import { describedJson, type Found, failureOf } from "../jobs/format";
 import * as listing from "../jobs/listing";
+import { metricsOf } from "../jobs/metrics";
 import { QueueName } from "../jobs/names";
 import { allSchedules, findSchedule, hashOf, nextOf } from "../jobs/schedules";
 import { limitsOf } from "../jobs/settings";
@@ -122,20 +123,26 @@ export class ReadingBackend extends BaseBackend {
     return all.every(({ leased }) => leased >= Number(limits.concurrency));
   }
 
-  /** Only `rateLimit` has a time to live. `limiter` is a sliding window in the leader. */
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
     const all = await listing.describe(this.topic);
-    return Math.max(...all.map((each) => each.throttledMs)) || (maxJobs ? 0 : -2);
+    const leftMs = Math.max(...all.map((each) => Math.max(each.throttledMs, each.limitedMs)));
+    return leftMs || (maxJobs || (await limitsOf(this.topic)).max ? 0 : -2);
   }
 
-  /** The total, without points in time. */
-  async getMetrics(type: "completed" | "failed"): Promise<[string[], string[], number]> {
-    const all = await listing.describe(this.topic);
-    const totals = all.map(({ totals }) => (type === "failed" ? totals.failed : totals.settled));
-    return [[`${listing.sum(totals)}`, "0", "0"], [], 0];
+  async getMetrics(
+    type: "completed" | "failed",
+    start = 0,
+    end = -1,
+  ): Promise<[string[], string[], number]> {
+    const { topic } = this;
+    const minutes = type === "failed" ? "failed" : "done";
+    const all = await topic.everywhere((at) => topic.call(at, "Queue.Describe", { minutes }));
+    const { meta, points } = metricsOf(all, type);
+    const asked = points.slice(...listing.boundsOf(start, end, points.length));
+    return [meta.map(String), asked.map(String), points.length];
   }
 
-  /** The workers, in the format of Redis's `CLIENT LIST`. */
+  /** The workers and the readers of events, in the format of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
     const { topic } = this;
     const all = await topic.everywhere((at) => topic.call(at, "Queue.Describe", { workers: true }));
@@ -148,6 +155,8 @@ export class ReadingBackend extends BaseBackend {
         const [address, name] = worker.split(/\s/);
         return `addr=${address} name=${this.clientName(name ? `:w:${name}` : "")}`;
       });
+    const readers = all[0]?.eventReaders ?? [];
+    lines.push(...readers.map((address) => `addr=${address} name=${this.clientName(":qe")}`));
     return [lines.join("\n")];
   }
 

@@ -17,7 +17,8 @@ import {
   refusedByChildren,
 } from "../errors";
 import { hasParent, untilMoved } from "../jobs/dependencies";
-import { delayOf, idOf, jsonOf, tracebackOf } from "../jobs/format";
+import { delayOf, idOf, jsonOf, parsed, tracebackOf } from "../jobs/format";
+import { encodeNote, type Note, noteOf, type Placement } from "../jobs/notes";
 import { allowStalls, ensure, rateSetting } from "../jobs/settings";
 import type { Active } from "../jobs/shared-queue";
 import { KEEP_ALL, KEEP_DONE, KEEP_FAILED, REMOVE_SELF, type Removal, ruleOf } from "../jobs/terms";
@@ -28,9 +29,9 @@ import { ChangingBackend } from "./changing";
 const SESSION_MS_MIN = 30_000;
 const SESSION_MS_MAX = 3_600_000;
 const RESULT_BYTES_MAX = 64 * 1024;
+const MINUTES_MAX = 100_000;
 const REPORT_BYTES_MAX = 1024;
 const TRACEBACK_CHARACTERS_MAX = 7 * 1024;
-const TRACES_MAX = 10_000;
 /** BullMQ asks again at once after an error. */
 const AFTER_ERROR_MS = 5_000;
 /** BullMQ's token for a caller that skips the check of the lock. */
@@ -72,6 +73,15 @@ export class WorkingBackend extends ChangingBackend {
     const { limiter } = this.opts;
     if (limiter) await ensure(this.topic, "queue.rate", rateSetting(limiter.max, limiter.duration));
     await allowStalls(this.topic, this.opts.maxStalledCount ?? 1);
+    const minutes = Math.min(Math.ceil(this.opts.metrics?.maxDataPoints ?? 0), MINUTES_MAX);
+    if (minutes > 0) {
+      // A cluster that is too old for this still runs the jobs.
+      await this.queue.changeAll("measure", { minutes }).catch((error) => {
+        process.emitWarning(
+          `the metrics of ${this.topic.name} have no data points: ${error.message}`,
+        );
+      });
+    }
     await leases.start();
   }
 
@@ -119,23 +129,27 @@ export class WorkingBackend extends ChangingBackend {
     const { queue } = this;
     const id = idOf(run.record, run.session.partition, run.offset);
     const json = jsonOf(id, run);
-    const key = queue.traces.size ? queue.placeKey(run) : "";
-    const trace = queue.traces.get(key);
-    queue.traces.delete(key);
-    const starts = Math.max(json.attemptsStarted, trace?.starts ?? 0) + 1;
-    queue.active.set(id, { progress: 0, logs: 0, ...trace, starts, run, token, leases });
-    if (trace) {
-      const { progress, failedReason, stacktrace } = trace;
-      Object.assign(json, { progress, failedReason, stacktrace });
-    }
-    json.attemptsStarted = starts;
-    json.processedOn = Date.now();
-    json.processedBy = this.opts.name;
-    if (run.losses && !trace && !this.opts.skipStalledCheck) this.stalled.push(id);
-    if (run.failedChild?.length) json.deferredFailure = `child ${run.failedChild} failed`;
+    const note = noteOf(run.record.headers);
+    const isFirst = !json.attemptsStarted;
+    json.attemptsStarted++;
+    json.processedOn = note.processedOn = Date.now();
+    json.processedBy = note.processedBy = this.opts.name;
+    const job = { note, logs: isFirst ? 0 : undefined, run, token, leases };
+    queue.active.set(id, job);
     const next: Next = [json, id, 0, 0];
-    if (run.losses <= (this.opts.maxStalledCount ?? 1)) return next;
-    return this.judgeStalled(json).then(() => next);
+    return json.stalledCounter ? this.recover(job, json).then(() => next) : next;
+  }
+
+  /** A worker that dies leaves no note, so its last progress is only in the job's history. */
+  private async recover(job: Active, json: JobJson): Promise<void> {
+    const { run, note } = job;
+    if (run.losses > (note.lossesSeen ?? 0)) {
+      note.lossesSeen = run.losses;
+      if (!this.opts.skipStalledCheck) this.stalled.push(`${json.id}`);
+      const stored = await this.getJobData(`${json.id}`).catch(() => undefined);
+      json.progress = note.progress = stored?.progress ?? json.progress;
+    }
+    if (json.stalledCounter > (this.opts.maxStalledCount ?? 1)) await this.judgeStalled(json);
   }
 
   /** A job may stall without a limit while its scheduler exists, or is not known to be gone. */
@@ -177,7 +191,7 @@ export class WorkingBackend extends ChangingBackend {
     token: string | undefined,
     command: string,
     message: Message,
-    then: { fetchNext?: boolean; isRemoved?: boolean; failure?: Failure } = {},
+    then: { fetchNext?: boolean; isRemoved?: boolean } = {},
   ): Promise<Next> {
     const { queue } = this;
     const job = queue.active.get(jobId);
@@ -185,7 +199,7 @@ export class WorkingBackend extends ChangingBackend {
     if (token && token !== ANY_TOKEN && token !== job.token) throw lockMismatch(jobId, command);
     const { run, leases } = job;
     queue.active.delete(jobId);
-    if (message.kind === "retried") this.remember(job, then.failure);
+    if (message.note) await queue.permits.refusal("prepare_work");
     const committed = run.session.tell(run, message);
     const next = then.fetchNext ? leases.take(false) : undefined;
     const [isCommitted, following] = await Promise.all([committed, next]);
@@ -206,11 +220,11 @@ export class WorkingBackend extends ChangingBackend {
     throw await this.refusal(jobId, command);
   }
 
-  private remember({ run, starts, progress, logs, ...job }: Active, failure?: Failure): void {
-    const { traces } = this.queue;
-    const { failedReason, stacktrace } = failure ?? job;
-    traces.set(this.queue.placeKey(run), { starts, progress, logs, failedReason, stacktrace });
-    if (traces.size > TRACES_MAX) traces.delete(traces.keys().next().value as string);
+  /** The job's note after this run, which BullMQ counts as started whether it counts as made or not. */
+  private noteAfter(jobId: string, changes: Note, isCounted = true): Buffer | undefined {
+    const note = this.queue.active.get(jobId)?.note;
+    const attemptsStarted = (note?.attemptsStarted ?? 0) + Number(!isCounted);
+    return note && encodeNote({ ...note, ...changes, attemptsStarted });
   }
 
   /**
@@ -225,7 +239,8 @@ export class WorkingBackend extends ChangingBackend {
     const rule = ruleOf(option);
     if (!headers || rule === (headers.get(isDone ? KEEP_DONE : KEEP_FAILED) ?? KEEP_ALL))
       return false;
-    const refusal = rule === KEEP_ALL ? undefined : await this.queue.permits.removalRefusal();
+    const refusal =
+      rule === KEEP_ALL ? undefined : await this.queue.permits.refusal("prepare_removal");
     message.removal = refusal ? KEEP_ALL : rule;
     if (refusal && rule !== REMOVE_SELF && !this.hasWarnedOfRemoval) {
       this.hasWarnedOfRemoval = true;
@@ -250,7 +265,14 @@ export class WorkingBackend extends ChangingBackend {
       throw Object.assign(error, { name: "UnrecoverableError" });
     }
     const finishedOn = Date.now();
-    const message: Message = { kind: "settled", result };
+    const {
+      progress,
+      processedOn: startedMs,
+      processedBy,
+    } = this.queue.active.get(`${job.id}`)?.note ?? {};
+    // Most jobs end without a note, which would cost the leader memory for as long as they are kept.
+    const note = progress || processedBy ? this.noteAfter(`${job.id}`, {}) : undefined;
+    const message: Message = { kind: "settled", result, startedMs, note };
     const option = removeOnComplete ?? this.opts.removeOnComplete;
     const isRemoved = await this.askForRemoval(`${job.id}`, message, option);
     const next = await this.answer(`${job.id}`, token, "moveToFinished", message, {
@@ -273,6 +295,7 @@ export class WorkingBackend extends ChangingBackend {
       reason: job.attemptsMade + 1 >= (job.opts.attempts ?? 0) ? "attempts" : "rejected",
       error: cut(`${failedReason ?? ""}`, REPORT_BYTES_MAX),
       traceback: tracebackOf(job.stacktrace ?? []).slice(-TRACEBACK_CHARACTERS_MAX),
+      note: this.noteAfter(`${job.id}`, { failedReason, stacktrace: job.stacktrace ?? [] }),
     };
     const option = removeOnFail ?? this.opts.removeOnFail;
     const isRemoved = await this.askForRemoval(`${job.id}`, message, option);
@@ -283,9 +306,19 @@ export class WorkingBackend extends ChangingBackend {
     return { result: fetchNext ? next : undefined, finishedOn };
   }
 
-  private again(delayMs: number, counts: boolean, failure?: Failure): Message {
+  private again(
+    jobId: string,
+    delayMs: number,
+    { counts, failure, placement }: { counts: boolean; failure?: Failure; placement: Placement },
+  ): Message {
     const error = cut(`${failure?.failedReason ?? ""}`, REPORT_BYTES_MAX);
-    return { kind: "retried", delayMs, counts, error };
+    const stacktrace = parsed(failure?.stacktrace) as string[] | undefined;
+    const changes = {
+      delay: delayMs,
+      ...(failure && { failedReason: failure.failedReason, stacktrace }),
+    };
+    const note = this.noteAfter(jobId, changes, counts);
+    return { kind: "retried", delayMs, counts, error, note, placement };
   }
 
   async moveToDelayed(
@@ -295,23 +328,36 @@ export class WorkingBackend extends ChangingBackend {
     token?: string,
     { fieldsToUpdate: failure, skipAttempt, fetchNext }: MoveToDelayedOpts = {},
   ): Promise<Next> {
-    const message = this.again(delayOf(delay), !skipAttempt, failure);
-    return this.answer(jobId, token, "moveToDelayed", message, { fetchNext, failure });
+    const message = this.again(jobId, delayOf(delay), {
+      counts: !skipAttempt,
+      failure,
+      placement: delay > 0 ? "later" : "back",
+    });
+    return this.answer(jobId, token, "moveToDelayed", message, { fetchNext });
   }
 
-  async retryJob(
-    jobId: string,
-    _lifo: boolean,
-    token?: string,
-    opts?: RetryJobOpts,
-  ): Promise<void> {
+  async retryJob(jobId: string, lifo: boolean, token?: string, opts?: RetryJobOpts): Promise<void> {
     const failure = opts?.fieldsToUpdate;
-    await this.answer(jobId, token, "retryJob", this.again(0, true, failure), { failure });
+    const hasPriority = Number(
+      this.queue.active.get(jobId)?.run.record.headers.get("logd-priority"),
+    );
+    const placement = lifo && !hasPriority ? "front" : "back";
+    await this.answer(
+      jobId,
+      token,
+      "retryJob",
+      this.again(jobId, 0, { counts: true, failure, placement }),
+    );
   }
 
   /** The worker need not wait: the leader hands out nothing while the queue is rate limited. */
   async moveJobFromActiveToWait(jobId: string, token?: string): Promise<number> {
-    await this.answer(jobId, token, "moveJobFromActiveToWait", this.again(0, false));
+    await this.answer(
+      jobId,
+      token,
+      "moveJobFromActiveToWait",
+      this.again(jobId, 0, { counts: false, placement: "front" }),
+    );
     return 0;
   }
 
@@ -328,6 +374,7 @@ export class WorkingBackend extends ChangingBackend {
       counts: false,
       error: "",
       awaits: true,
+      note: this.noteAfter(jobId, {}, false),
       child,
     };
     try {
@@ -368,13 +415,15 @@ export class WorkingBackend extends ChangingBackend {
       throw new LogdError(Code.RecordTooLarge, what, "report less");
     }
     const job = await this.tell(jobId, "updateProgress", value, false);
-    if (job) job.progress = progress;
+    if (job) job.note.progress = progress;
   }
 
   async addLog(jobId: string, logRow: string, keepLogs?: number): Promise<number> {
     const line = Buffer.from(cut(`${logRow}`, REPORT_BYTES_MAX));
     const job = await this.tell(jobId, "addLog", line, true);
-    if (!job) return (await this.getJobLogs(jobId, 0, 0, true)).count;
-    return Math.min(++job.logs, keepLogs || Infinity);
+    if (job?.logs !== undefined) return Math.min(++job.logs, keepLogs || Infinity);
+    const { count } = await this.getJobLogs(jobId, 0, 0, true);
+    if (job) job.logs = count;
+    return count;
   }
 }

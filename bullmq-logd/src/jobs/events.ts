@@ -9,6 +9,12 @@ import { failureOf, parsed } from "./format";
 const POLL_MS = 10_000;
 const NOW = -1;
 let readers = 0;
+/** BullMQ's words for the states that it names otherwise. */
+const PREVIOUS: Record<string, string> = {
+  waiting: "wait",
+  done: "completed",
+  held: "waiting-children",
+};
 
 type Fields = Record<string, string | number>;
 /** An event as Redis's streams have it: its id, and names and values in one list. */
@@ -71,7 +77,7 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
       return event.reason === "attempts" ? [failed, exhausted] : [failed];
     }
     case "discarded":
-      return [{ event: "removed", jobId }];
+      return [{ event: "removed", jobId, prev: PREVIOUS[event.reason] ?? event.reason }];
     default:
       return translateForQueue(event, partition);
   }

@@ -3,8 +3,9 @@
 import type { JobJson, JobSchedulerJobOptions, JobsOptions } from "bullmq";
 import type { JobDescription } from "../cluster/messages";
 import type { WireRecord } from "../cluster/records";
-import { Code, LogdError, unsupported } from "../errors";
+import { Code, LogdError } from "../errors";
 import { QueueName } from "./names";
+import { type Note, noteOf } from "./notes";
 import { DEDUPLICATION, setTerms } from "./terms";
 
 export const OPTIONS = "bullmq-opts";
@@ -59,7 +60,6 @@ export function recordOf(
   id: string | undefined,
 ): WireRecord {
   const { opts } = job;
-  if (opts.lifo) throw unsupported("the option lifo", "use priorities");
   const timestamp = opts.timestamp ? Date.now() : job.timestamp;
   const headers = new Map<string, string>().set("logd-name", `${job.name}`);
   if (id) {
@@ -70,6 +70,9 @@ export function recordOf(
   }
   const delay = opts.delay ? delayOf(job.timestamp - timestamp + Number(opts.delay)) : 0;
   if (delay) headers.set("logd-delay", `${delay}`);
+  // Redis puts a job at the back when it is due, and heeds lifo only for one without a priority.
+  if (delay) headers.set("logd-place", "later");
+  else if (opts.lifo && !opts.priority) headers.set("logd-place", "front");
   if (opts.priority) {
     checkPriority(opts.priority);
     headers.set("logd-priority", `${opts.priority}`);
@@ -155,13 +158,10 @@ export function jsonOf(
     name: headers.get("logd-name") ?? "",
     data: record.value,
     opts,
-    progress: 0,
-    attemptsMade: failures,
-    attemptsStarted: failures + losses,
-    stalledCounter: losses,
+    ...earlierRuns(noteOf(headers), failures, losses),
     timestamp: opts.timestamp ?? record.timestamp,
     delay: 0,
-    priority: opts.priority ?? 0,
+    priority: Number(headers.get("logd-priority") ?? 0),
     deduplicationId: headers.get(DEDUPLICATION),
     ...parentOf(opts, parentNote),
   } as JobJson;
@@ -178,6 +178,19 @@ export function jsonOf(
   return json;
 }
 
+function earlierRuns(note: Note, failures: number, losses: number): Partial<JobJson> {
+  return {
+    progress: note.progress ?? 0,
+    attemptsMade: (note.attemptsMade ?? 0) + failures,
+    attemptsStarted: (note.attemptsStarted ?? 0) + failures + losses,
+    stalledCounter: (note.stalledCounter ?? 0) + losses,
+    failedReason: note.failedReason,
+    stacktrace: note.stacktrace && JSON.stringify(note.stacktrace),
+    processedOn: note.processedOn,
+    processedBy: note.processedBy,
+  };
+}
+
 export function tracebackOf(stacktrace: string[]): string {
   return stacktrace.join(NEXT_TRACE);
 }
@@ -191,27 +204,36 @@ function currentDelay(job: Found, { opts, timestamp }: JobJson): number {
   if (job.state === "held") return opts.delay ?? 0;
   if (job.state !== "delayed") return 0;
   const change = job.history.findLast(({ kind }) => /^(retried|returned|rescheduled)$/.test(kind));
-  return change ? job.dueMs - change.atMs : (opts.delay ?? job.dueMs - timestamp);
+  if (change) return job.dueMs - change.atMs;
+  return noteOf(job.record.headers).delay ?? opts.delay ?? job.dueMs - timestamp;
+}
+
+function addFailure(json: JobJson, { reason, error, traceback }: Found): void {
+  // The note has the uncut texts, if the worker that failed the job has left one.
+  if (error && json.failedReason?.startsWith(error)) return;
+  json.failedReason = failureOf(reason, error);
+  if (traceback) json.stacktrace = JSON.stringify(traceback.split(NEXT_TRACE));
+  json.stacktrace ??= "[]";
 }
 
 /** The job with its outcome, and with what its history says. */
 export function describedJson(job: Found): JobJson {
   const json = jsonOf(job.id, job);
   const latest = (kind: string) => job.history.findLast((event) => event.kind === kind);
-  const starts = job.history.filter((event) => event.kind === "leased").length;
   const isDone = job.state === "done";
   json.priority = priorityOf(job);
   json.attemptsMade += Number(isDone);
-  json.attemptsStarted = starts || json.attemptsStarted + Number(isDone || job.state === "leased");
-  json.processedOn = latest("leased")?.atMs;
+  json.attemptsStarted += Number(isDone || job.state === "leased");
+  const start = job.history.findLast(({ kind }) => kind === "leased" || kind === "revived");
+  if (start) json.processedOn = start.kind === "leased" ? start.atMs : undefined;
+  if (job.startedMs) json.processedOn = job.startedMs;
   json.finishedOn = job.endedMs || undefined;
-  json.progress = parsed(job.progress.toString() || latest("progress")?.detail) ?? 0;
+  json.progress = parsed(job.progress.toString() || latest("progress")?.detail) ?? json.progress;
   json.delay = currentDelay(job, json);
   if (isDone) json.returnvalue = job.result.toString() || "null";
   if (job.state === "failed") {
-    json.failedReason = failureOf(job.reason, job.error);
-    json.stacktrace = JSON.stringify(job.traceback ? job.traceback.split(NEXT_TRACE) : []);
-  } else if (job.failures) {
+    addFailure(json, job);
+  } else if (job.failures && !json.stacktrace) {
     json.failedReason = latest("retried")?.detail.replace(/ ?\(again in [^)]+\)$/, "") ?? "";
   }
   return json;

@@ -13,6 +13,8 @@ export interface Note {
   attemptsMade?: number;
   attemptsStarted?: number;
   stalledCounter?: number;
+  /** The node's count of losses when a worker last told of a stall. */
+  lossesSeen?: number;
   progress?: JobProgress;
   failedReason?: string;
   stacktrace?: string[];

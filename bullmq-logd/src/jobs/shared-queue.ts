@@ -1,4 +1,4 @@
-import type { JobProgress, JobsOptions } from "bullmq";
+import type { JobsOptions } from "bullmq";
 import type { Cluster } from "../cluster/cluster";
 import { BATCH_HEADER_BYTES, partitionFor, recordBytes, type WireRecord } from "../cluster/records";
 import { Topic } from "../cluster/topic";
@@ -7,27 +7,29 @@ import { Code, LogdError, unsupported } from "../errors";
 import { Deferred, setImmediate } from "../timing";
 import type { Leases } from "../work/leases";
 import type { Run } from "../work/session";
+import type { Note, Placement } from "./notes";
 import { Permits } from "./terms";
 
 const HEADER_BYTES_MAX = 64 * 1024;
 const CHANGED_JOBS_MAX = 5_000;
+const NOTES_BYTES_MAX = 256 * 1024;
 
 export interface Place {
   partition: number;
   offset: number;
 }
 
-/** What BullMQ keeps of a job's runs, and logd does not hand to the next one. */
-export interface Trace {
-  starts: number;
-  progress: JobProgress;
-  logs: number;
-  failedReason?: string;
-  stacktrace?: string;
+/** A job to change, with what the change is to leave on it. */
+export interface Noted extends Place {
+  note?: { text?: Buffer; placement?: Placement };
 }
 
 /** A job that a worker of this process runs. */
-export interface Active extends Trace {
+export interface Active {
+  /** What the job's next note is to say. */
+  note: Note;
+  /** How many lines its log has; undefined until that is known. */
+  logs?: number;
   run: Run;
   token: string;
   leases: Leases;
@@ -39,8 +41,6 @@ export class SharedQueue {
   readonly permits: Permits;
   /** By id. */
   readonly active = new Map<string, Active>();
-  /** Of jobs that wait for another run, by `placeKey`, oldest first. */
-  readonly traces = new Map<string, Trace>();
   /** The fields of BullMQ's meta data that have no setting, such as `version`. */
   readonly meta = new Map<string, string>();
   private readonly writers: Writer[] = [];
@@ -52,10 +52,6 @@ export class SharedQueue {
   constructor(cluster: Cluster, name: string) {
     this.topic = new Topic(cluster, name);
     this.permits = new Permits(this.topic);
-  }
-
-  placeKey(run: Run): string {
-    return `${this.topic.id}/${run.session.partition}/${run.offset}`;
   }
 
   /** An id always has the same partition, where it is known to be taken. Needs `topic.ready`. */
@@ -107,16 +103,18 @@ export class SharedQueue {
   }
 
   /** Returns how many of the jobs are changed. */
-  async change(action: string, places: Place[], fields: object = {}): Promise<number> {
-    const byPartition = new Map<number, number[]>();
-    for (const { partition, offset } of places) {
-      if (!byPartition.has(partition)) byPartition.set(partition, []);
-      byPartition.get(partition)?.push(offset);
+  async change(action: string, places: Noted[], fields: object = {}): Promise<number> {
+    if (places.some(({ note }) => note)) await this.permits.refusal("prepare_controls");
+    const byPartition = new Map<number, Noted[]>();
+    for (const place of places) {
+      if (!byPartition.has(place.partition)) byPartition.set(place.partition, []);
+      byPartition.get(place.partition)?.push(place);
     }
     let changed = 0;
     for (const [partition, all] of byPartition) {
-      for (let at = 0; at < all.length; at += CHANGED_JOBS_MAX) {
-        const request = { action, offsets: all.slice(at, at + CHANGED_JOBS_MAX), ...fields };
+      for (const some of requestsOf(all)) {
+        const notes = some.flatMap(({ offset, note }) => (note ? [{ offset, ...note }] : []));
+        const request = { action, offsets: some.map(({ offset }) => offset), notes, ...fields };
         changed += (await this.topic.call(partition, "Queue.Change", request)).count;
       }
     }
@@ -141,6 +139,18 @@ export class SharedQueue {
     const { places, done } = this.discards;
     places.push(place);
     return (await done.promise) === places.length;
+  }
+}
+
+/** The jobs in parts that each fit one request. */
+function* requestsOf(jobs: Noted[]): Generator<Noted[]> {
+  let [start, bytes] = [0, 0];
+  for (const [at, { note }] of jobs.entries()) {
+    bytes += note?.text?.length ?? 0;
+    if (at + 1 === jobs.length || at + 1 - start === CHANGED_JOBS_MAX || bytes > NOTES_BYTES_MAX) {
+      yield jobs.slice(start, at + 1);
+      [start, bytes] = [at + 1, 0];
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 // Deduplication and removal as headers of a job, and what the cluster and the user's rights allow.
 
 import type { JobsOptions, KeepJobs } from "bullmq";
+import type { WireRecord } from "../cluster/records";
 import type { Topic } from "../cluster/topic";
 import type { Unit } from "../cluster/writer";
 import { Code, hasCode, isRetriable, LogdError } from "../errors";
@@ -71,7 +72,7 @@ function setRule(headers: Map<string, string>, name: string, option: Removal): v
 }
 
 /** A change that only checks the caller's right, and raises the cluster's level. */
-type Check = "prepare_controls" | "prepare_removal";
+type Check = "prepare_controls" | "prepare_removal" | "prepare_work";
 
 interface Verdict {
   topicId: string;
@@ -94,14 +95,14 @@ export class Permits {
 
   constructor(private readonly topic: Topic) {}
 
-  /** Why workers cannot remove jobs with their answers, if they cannot. */
-  async removalRefusal(): Promise<Error | undefined> {
+  /** Why the check fails, if it does. Notes and placements need no answer: old nodes ignore them. */
+  async refusal(check: Check): Promise<Error | undefined> {
     try {
-      if (!this.verdict("prepare_removal")) await this.ask("prepare_removal");
+      if (!this.verdict(check)) await this.ask(check);
     } catch (error) {
       return error as Error;
     }
-    return this.verdicts.get("prepare_removal")?.refusal;
+    return this.verdicts.get(check)?.refusal;
   }
 
   /** Calls `send` when the units have only headers that are allowed, in the order of the calls. */
@@ -112,8 +113,9 @@ export class Permits {
       for (let check = this.missingCheck(units); check; check = this.missingCheck(units)) {
         await this.ask(check);
         const { refusal } = this.verdicts.get(check) ?? {};
-        if (refusal && check === "prepare_controls" && units.some(isDeduplicated)) {
-          refusal.message = `the option deduplication cannot be used: ${refusal.message}`;
+        const option = units.flatMap(({ records }) => records.map(neededOption)).find(Boolean);
+        if (refusal && check === "prepare_controls" && option) {
+          refusal.message = `the option ${option} cannot be used: ${refusal.message}`;
           throw refusal;
         }
       }
@@ -134,16 +136,20 @@ export class Permits {
   /** The next check to make. It deletes the rules that the checks so far forbid. */
   private missingCheck(units: Unit[]): Check | undefined {
     for (const { records } of units) {
-      for (const { headers } of records) {
-        if (headers.has(DEDUPLICATION)) {
-          const verdict = this.verdict("prepare_controls");
-          if (!verdict || verdict.refusal) return "prepare_controls";
-        }
+      for (const record of records) {
+        const { headers } = record;
+        if (this.lacksControls(record)) return "prepare_controls";
         const check = this.fitRule(headers, KEEP_DONE) ?? this.fitRule(headers, KEEP_FAILED);
         if (check) return check;
       }
     }
     return undefined;
+  }
+
+  private lacksControls(record: WireRecord): boolean {
+    if (!record.headers.has(DEDUPLICATION) && !record.headers.has("logd-place")) return false;
+    const verdict = this.verdict("prepare_controls");
+    return !verdict || !!(verdict.refusal && neededOption(record));
   }
 
   private fitRule(headers: Map<string, string>, name: string): Check | undefined {
@@ -188,6 +194,8 @@ export class Permits {
   }
 }
 
-function isDeduplicated({ records }: Unit): boolean {
-  return records.some(({ headers }) => headers.has(DEDUPLICATION));
+/** The option of a job that a cluster below level 15 would ignore, and must therefore refuse. */
+function neededOption({ headers }: WireRecord): string | undefined {
+  if (headers.has(DEDUPLICATION)) return "deduplication";
+  return headers.get("logd-place") === "front" ? "lifo" : undefined;
 }

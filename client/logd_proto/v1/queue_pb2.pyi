@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WorkRequest(_message.Message):
-    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave", "removals", "notes")
+    __slots__ = ("attach", "sequence", "received", "window", "pull", "settled", "results", "retried", "failed", "progress", "ping", "leave", "removals", "notes", "started_ms")
     ATTACH_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,7 @@ class WorkRequest(_message.Message):
     LEAVE_FIELD_NUMBER: _ClassVar[int]
     REMOVALS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    STARTED_MS_FIELD_NUMBER: _ClassVar[int]
     attach: WorkAttach
     sequence: int
     received: int
@@ -37,7 +38,8 @@ class WorkRequest(_message.Message):
     leave: bool
     removals: _containers.RepeatedCompositeFieldContainer[JobRemoval]
     notes: _containers.RepeatedCompositeFieldContainer[JobNote]
-    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., removals: _Optional[_Iterable[_Union[JobRemoval, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ...) -> None: ...
+    started_ms: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, attach: _Optional[_Union[WorkAttach, _Mapping]] = ..., sequence: _Optional[int] = ..., received: _Optional[int] = ..., window: _Optional[int] = ..., pull: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., results: _Optional[_Iterable[bytes]] = ..., retried: _Optional[_Iterable[_Union[JobRetry, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[JobFailure, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., ping: bool = ..., leave: bool = ..., removals: _Optional[_Iterable[_Union[JobRemoval, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ..., started_ms: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WorkAttach(_message.Message):
     __slots__ = ("topic_id", "partition", "session", "attempt", "timeout_ms", "held", "batch_bytes_max", "worker", "patient", "knows_kin", "schedules")
@@ -386,7 +388,7 @@ class JobChild(_message.Message):
     def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., id: _Optional[bytes] = ..., state: _Optional[str] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., on_failure: _Optional[str] = ..., name: _Optional[bytes] = ..., label: _Optional[bytes] = ...) -> None: ...
 
 class JobDescription(_message.Message):
-    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled", "parent_note")
+    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled", "started_ms", "parent_note")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
@@ -404,6 +406,7 @@ class JobDescription(_message.Message):
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     TICKS_FIELD_NUMBER: _ClassVar[int]
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    STARTED_MS_FIELD_NUMBER: _ClassVar[int]
     PARENT_NOTE_FIELD_NUMBER: _ClassVar[int]
     offset: int
     state: str
@@ -422,8 +425,9 @@ class JobDescription(_message.Message):
     priority: int
     ticks: int
     cancelled: bool
+    started_ms: int
     parent_note: bytes
-    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ..., parent_note: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ..., started_ms: _Optional[int] = ..., parent_note: _Optional[bytes] = ...) -> None: ...
 
 class JobEvent(_message.Message):
     __slots__ = ("at_ms", "kind", "detail")

@@ -110,18 +110,20 @@ class QueueStep(_message.Message):
         jobs: _containers.RepeatedCompositeFieldContainer[_queue_pb2.JobProgress]
         def __init__(self, at_ms: _Optional[int] = ..., jobs: _Optional[_Iterable[_Union[_queue_pb2.JobProgress, _Mapping]]] = ...) -> None: ...
     class Settled(_message.Message):
-        __slots__ = ("at_ms", "offsets", "session", "results", "kept")
+        __slots__ = ("at_ms", "offsets", "session", "results", "kept", "started_ms")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
         SESSION_FIELD_NUMBER: _ClassVar[int]
         RESULTS_FIELD_NUMBER: _ClassVar[int]
         KEPT_FIELD_NUMBER: _ClassVar[int]
+        STARTED_MS_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
         session: int
         results: _containers.RepeatedScalarFieldContainer[bytes]
         kept: bool
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., results: _Optional[_Iterable[bytes]] = ..., kept: bool = ...) -> None: ...
+        started_ms: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., results: _Optional[_Iterable[bytes]] = ..., kept: bool = ..., started_ms: _Optional[_Iterable[int]] = ...) -> None: ...
     class Retried(_message.Message):
         __slots__ = ("at_ms", "jobs", "session")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -185,19 +187,23 @@ class QueueStep(_message.Message):
         offsets: _containers.RepeatedScalarFieldContainer[int]
         def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
     class Revived(_message.Message):
-        __slots__ = ("at_ms", "offsets")
+        __slots__ = ("at_ms", "offsets", "states")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        STATES_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+        states: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ...) -> None: ...
     class Discarded(_message.Message):
-        __slots__ = ("at_ms", "offsets")
+        __slots__ = ("at_ms", "offsets", "states")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        STATES_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+        states: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ...) -> None: ...
     class Dropped(_message.Message):
         __slots__ = ("state", "size")
         STATE_FIELD_NUMBER: _ClassVar[int]

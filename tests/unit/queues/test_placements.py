@@ -81,10 +81,10 @@ def test_jobs_wait_in_the_order_of_a_plain_list(actions):
 
     for action, number, where in actions:
         if action.startswith("add"):
-            where = action[4:]
-            offset = leader.add(ranks=[number], placements={0: where} if where else None)
+            asked = action[4:]
+            offset = leader.add(ranks=[number], placements={0: asked} if asked else None)
             ranks[offset] = number
-            put(offset, where)
+            put(offset, asked)
         elif action == "delay":
             offset = leader.add(delays=[3 - number], placements={0: "later"})
             ranks[offset] = 0
@@ -98,7 +98,8 @@ def test_jobs_wait_in_the_order_of_a_plain_list(actions):
             put(offset := line.pop(number % len(line)), where)
             leader.queue.annotate([JobNote(offset, placement=where)], leader.now_ms)
         elif line:
-            assert leader.say(pull=1) == [offset := line.pop(0)]
+            offset = line.pop(0)
+            assert leader.say(pull=1) == [offset]
             if action == "retry":
                 leader.say(retried=(JobRetry(offset),), notes=(JobNote(offset, b"n", where),))
                 put(offset, where)
