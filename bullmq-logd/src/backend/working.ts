@@ -36,6 +36,8 @@ const TRACEBACK_CHARACTERS_MAX = 7 * 1024;
 const AFTER_ERROR_MS = 5_000;
 /** BullMQ's token for a caller that skips the check of the lock. */
 const ANY_TOKEN = "0";
+/** The tokens of a worker's own loop: its id and a count. */
+const LOOP_TOKEN = /^[\da-f-]{36}:\d+$/;
 
 /** The job, its id, and two delays that the leader makes needless. */
 type Next = [JobJson, string, 0, 0] | [];
@@ -96,7 +98,8 @@ export class WorkingBackend extends ChangingBackend {
   async moveToActive(token: string): Promise<Next> {
     const { leases } = this;
     if (!leases || !(leases.isAttached || (await this.untilAttached(leases)))) return [];
-    return this.begin(leases, await leases.take(true), token);
+    // A program that calls `getNextJob` wants one job, and would see any further ones as active.
+    return this.begin(leases, await leases.take(LOOP_TOKEN.test(token)), token);
   }
 
   /** Reports failures and does not throw them, so that closing a worker never waits for this. */
