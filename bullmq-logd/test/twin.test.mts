@@ -10,6 +10,7 @@ const view: View = {
     ["c", "failed"],
     ["d", "active"],
   ]),
+  ranked: new Set(),
   holders: new Map([["d", "child"]]),
 };
 

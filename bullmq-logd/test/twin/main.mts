@@ -33,7 +33,8 @@ class Twins {
 
   get view() {
     const states = new Map(this.jobs.map(({ label, state }) => [label, state]));
-    return { states, holders: this.holders };
+    const ranked = new Set(this.jobs.filter((job) => job.priority).map((job) => job.label));
+    return { states, ranked, holders: this.holders };
   }
 
   /** Returns how the systems differ after the step. */

@@ -9,6 +9,7 @@ const UNORDERED: JobState[] = ["active", "waiting-children", "completed", "faile
 export interface Seen {
   label: string;
   state: JobState;
+  priority: number;
 }
 
 type Methods = Record<string, (...args: unknown[]) => Promise<unknown>>;
@@ -35,9 +36,9 @@ export class Side {
         this.jobs.set(labelOf(job), job);
         const { data, priority, attemptsMade } = job;
         const result = state === "completed" ? job.returnvalue : undefined;
-        // The reason of a parent names its child's id, which the systems choose differently.
+        // The reason of a parent names an id, which the systems choose differently.
         const reason =
-          state === "failed" ? job.failedReason?.replace(/bull:\S+/, "KEY") : undefined;
+          state === "failed" ? job.failedReason?.replace(/bull:\S+|^Job \S+/, "ID") : undefined;
         return { label: labelOf(job), state, data, priority, attemptsMade, result, reason };
       });
     });

@@ -1,4 +1,9 @@
 // The generator. A step follows from the seed and from the jobs that Redis has at that moment.
+//
+// It avoids two differences that docs/bullmq.md lists:
+// - logd refuses `changePriority` for a job that is neither waiting nor delayed.
+// - A killed worker's job keeps its place on logd, and goes to the head on Redis. So no worker is
+//   killed while its job has a priority, or while a released parent is at the head.
 
 import { createHash } from "node:crypto";
 import type { FlowJob, JobState, JobsOptions } from "bullmq";
@@ -41,6 +46,8 @@ export type Step =
 export interface View {
   states: Map<string, JobState>;
   holders: Map<string, Holder>;
+  /** The jobs that have a priority. */
+  ranked: Set<string>;
 }
 
 type Choice = [weight: number, feature: string, make: () => Step | undefined];
@@ -48,6 +55,7 @@ type Choice = [weight: number, feature: string, make: () => Step | undefined];
 export class Generator {
   readonly features: string[];
   private readonly seed: number;
+  private readonly parents = new Set<string>();
   private draws = 0;
   private count = 0;
 
@@ -117,6 +125,7 @@ export class Generator {
   }
 
   private family(job: NewJob, depth: number): Omit<FlowJob, "queueName"> {
+    if (depth) this.parents.add(job.name);
     const children = Array.from({ length: depth && 1 + this.below(2) }, () =>
       this.family(this.child(), this.below(depth)),
     );
@@ -127,6 +136,7 @@ export class Generator {
     if (states.size >= JOBS_MAX) return [];
     const addChild = (): Step | undefined => {
       const parent = this.pick([...holders.keys()]);
+      this.parents.add(parent);
       return parent ? { do: "add", jobs: [this.child()], parent } : undefined;
     };
     const upsert = (): Step => {
@@ -152,16 +162,22 @@ export class Generator {
     return kind === "return" ? { kind, value: number } : { kind, message: `e${number}` };
   }
 
-  private working({ holders }: View): Choice[] {
+  private working({ states, holders, ranked }: View): Choice[] {
     // Redis returns several stalled jobs in the order of a set, so the child holds one at most.
-    const childHolds = [...holders.values()].includes("child");
+    const [held] = [...holders].find(([, by]) => by === "child") ?? [];
+    const [head = ""] = states.keys();
+    const takeOrKill = (): Step | undefined => {
+      if (!held) return { do: "take", by: "child" };
+      const isOvertaken = this.parents.has(head) && states.get(head) === "waiting";
+      return ranked.has(held) || isOvertaken ? undefined : { do: "kill" };
+    };
     const end = (): Step | undefined => {
       const [job, by] = this.pick([...holders]) ?? [];
       return job && by ? { do: "end", by, job, ending: this.ending() } : undefined;
     };
     return [
       [10, "", () => ({ do: "take", by: "local" })],
-      [8, "kill", () => (childHolds ? { do: "kill" } : { do: "take", by: "child" })],
+      [8, "kill", takeOrKill],
       [14, "", end],
     ];
   }
@@ -171,7 +187,7 @@ export class Generator {
     const ofJob =
       (wanted: RegExp, method: string, args: (state: JobState) => unknown[] = () => []) =>
       (): Step | undefined => {
-        const isAny = !this.below(5);
+        const isAny = !this.below(5) && method !== "changePriority";
         const [job, state] =
           this.pick([...states].filter(([, is]) => isAny || wanted.test(is))) ?? [];
         return job && state ? { do: "job", job, method, args: args(state) } : undefined;
@@ -186,7 +202,7 @@ export class Generator {
       [
         3,
         "priority",
-        ofJob(/waiting|prior/, "changePriority", () => [{ priority: this.below(4) }]),
+        ofJob(/waiting$|prior|delayed/, "changePriority", () => [{ priority: this.below(4) }]),
       ],
       [3, "updateData", ofJob(/./, "updateData", () => [{ n: ++this.count }])],
       [
