@@ -19,6 +19,8 @@ from logd.cli.commands import (
     queue_deduplication,
     queue_failures,
     queue_jobs,
+    queue_listing,
+    queue_purge,
     queue_schedules,
     queue_watch,
 )
@@ -316,6 +318,8 @@ def delete(
                 raise
 
 
+app.registered_commands += queue_purge.app.registered_commands
+app.registered_commands += queue_listing.app.registered_commands
 app.registered_commands += queue_jobs.app.registered_commands
 app.registered_commands += queue_deduplication.app.registered_commands
 app.registered_commands += queue_failures.app.registered_commands

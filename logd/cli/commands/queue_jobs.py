@@ -1,4 +1,4 @@
-"""`logd queue add`, `jobs`, `show`, `retry`, `reschedule`, `cancel`, `discard` and `purge`."""
+"""`logd queue add`, `retry`, `reschedule`, `cancel` and `discard`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from logd_wire.errors import AuthError, InvalidTopicNameError, LogdError, UnknownTopicError
+from logd_wire.errors import InvalidTopicNameError, LogdError, UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.exits import ExitCode, NotFound, UsageProblem, complain, one_line
@@ -19,7 +19,7 @@ from logd.cli.terminal.status_line import StatusLine
 from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
-    from logd_client import Admin, Deduplication, QueueAdmin, StoredJob
+    from logd_client import Admin, Deduplication, StoredJob
 
 app = typer.Typer()
 
@@ -70,7 +70,7 @@ DedupModes = Annotated[
     list[DedupMode] | None,
     typer.Option("--dedup-mode", help="What it does to the holder of that id; repeatable."),
 ]
-_IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
+IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
 
 
 @contextlib.contextmanager
@@ -217,86 +217,6 @@ def seconds_of(option: str, text: str | None) -> float | None:
         raise UsageProblem(f"{option}: {error}") from None
 
 
-JOBS_HELP = """List the jobs in one state.
-
-Waiting and delayed jobs come in their order of running, failed and done ones newest first.
-Held jobs wait for their children.
-
-\b
-Examples:
-  logd queue jobs emails
-  logd queue jobs emails --state failed            the dead letters
-  logd queue jobs emails --state failed -F wide    with key, first failure and offset
-  logd queue jobs emails --state failed --where 'error~Timeout' --all -F json
-  logd queue jobs emails --where 'data~"user_id": 17'
-"""
-
-
-@app.command("jobs", cls=Command, help=JOBS_HELP)
-def jobs(
-    ctx: typer.Context,
-    name: Name,
-    state: Annotated[State, typer.Option("--state", "-s", help="Which jobs.")] = State.WAITING,
-    where: Where = None,
-    limit: Annotated[
-        int, typer.Option("--limit", "-n", min=1, metavar="N", help="At most so many.")
-    ] = 50,
-    everything: Annotated[bool, typer.Option("--all", "-a", help="Without a limit.")] = False,
-) -> None:
-    from logd.cli.terminal.output import hand_over
-    from logd.cli.views import queue_view
-    from logd.reports.job_search import job_conditions
-
-    invocation = invocation_of(ctx)
-    found, line = [], StatusLine(invocation)
-    with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
-        stack.callback(line.clear)
-        most = None if everything else limit + 1
-        for job in admin.queue(name).jobs(state.value, where=job_conditions(where), limit=most):
-            found.append(job)
-            if len(found) % 1_000 == 0:
-                line.write(f"{len(found):,} jobs read")
-    queue_view.emit_jobs(invocation, state, found if everything else found[:limit])
-    hand_over()
-    if len(found) == most:
-        invocation.say(f"there are more than {limit:,}: --limit N or --all shows them")
-    elif not found:
-        invocation.say(f"no {state} job{' matches' if where else 's'}; --state lists others")
-
-
-SHOW_HELP = """Show one job with its data, headers, children, history and traceback.
-
-ID is the id that the job was given, or else PARTITION-OFFSET. An AMQP message also shows its
-properties.
-
-\b
-Examples:
-  logd queue show emails welcome:1
-  logd queue show emails 0-17 -F json
-"""
-
-
-@app.command("show", cls=Command, help=SHOW_HELP)
-def show(
-    ctx: typer.Context,
-    name: Name,
-    job_id: Annotated[str | None, _IDS] = None,
-    at: Annotated[
-        str | None,
-        typer.Option("--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is."),
-    ] = None,
-) -> None:
-    from logd.cli.views import queue_view
-
-    invocation = invocation_of(ctx)
-    if (job_id is None) == (at is None):
-        raise UsageProblem("give either the job's ID or --at PARTITION-OFFSET")
-    with admin_for(invocation, name) as admin:
-        queue = admin.queue(name)
-        read = queue.get if at is None else queue.get_at
-        queue_view.emit_job(invocation, read(job_id or at or "", history=True))
-
-
 RETRY_HELP = """Let failed jobs run again, with all their attempts.
 
 Without ids it takes the jobs that have failed so far, oldest failure first; after an interruption,
@@ -315,7 +235,7 @@ Examples:
 def retry(
     ctx: typer.Context,
     name: Name,
-    ids: Annotated[list[str] | None, _IDS] = None,
+    ids: Annotated[list[str] | None, IDS] = None,
     where: Where = None,
     limit: Annotated[
         int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="At most so many.")
@@ -428,7 +348,7 @@ def cancel(
         # A wrong id or a no leaves all flows as they are.
         queue = admin.queue(name)
         jobs = [job_to_change(queue, each) for each in ids or ()] + [*map(queue.get_at, at or ())]
-        for job in jobs if _will_ask(invocation) else ():
+        for job in jobs if will_ask(invocation) else ():
             confirm(invocation, question_for(job.flow()))
         try:
             count = sum(job.cancel_flow() for job in jobs)
@@ -454,7 +374,7 @@ Examples:
 def discard(
     ctx: typer.Context,
     name: Name,
-    ids: Annotated[list[str] | None, _IDS] = None,
+    ids: Annotated[list[str] | None, IDS] = None,
     where: Where = None,
     at: Positions = None,
 ) -> None:
@@ -471,7 +391,7 @@ def discard(
         stack.callback(line.clear)
         queue, wanted = admin.queue(name), job_conditions(where)
         mark = queue.failure_mark()
-        if _will_ask(invocation):
+        if will_ask(invocation):
             matching = queue.failures(
                 where=wanted, until=mark.text, on_progress=lambda n: line.write(f"{n:,} match")
             ).counted
@@ -486,63 +406,8 @@ def discard(
     report_change(invocation, name, "discarded", count)
 
 
-PURGE_HELP = """Discard all waiting and delayed jobs, or those in other states.
-
-Leased jobs stay. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
-Jobs that come to these states after the question stay too, unless the question says otherwise: it
-does for more than 100 000 jobs, and without the right to read them.
-
-\b
-Examples:
-  logd queue purge emails
-  logd queue purge emails --state failed -y
-"""
-
-
-@app.command("purge", cls=Command, help=PURGE_HELP)
-def purge(
-    ctx: typer.Context,
-    name: Name,
-    states: Annotated[
-        list[State] | None,
-        typer.Option("--state", "-s", metavar="STATE", help="Any but leased; repeatable."),
-    ] = None,
-) -> None:
-    invocation = invocation_of(ctx)
-    chosen = list(dict.fromkeys(states or [State.WAITING, State.DELAYED]))
-    if State.LEASED in chosen:
-        raise UsageProblem("leased jobs cannot be purged: stop their workers first")
-    with admin_for(invocation, name) as admin:
-        queue = admin.queue(name)
-        if _will_ask(invocation):
-            count = _purge_after_question(invocation, queue, chosen)
-        else:
-            count = queue.purge(*(state.value for state in chosen))
-    report_change(invocation, name, "discarded", count)
-
-
-def _purge_after_question(invocation: Invocation, queue: QueueAdmin, states: list[State]) -> int:
-    from logd.cli.actions.job_choice import REMEMBERED_MAX, Purge
-
-    counts, named, is_exact = queue.counts(), Purge(queue, states), False
-    amounts = {state: getattr(counts, state) for state in states}
-    line = StatusLine(invocation)
-    with contextlib.ExitStack() as stack:
-        stack.callback(line.clear)
-        if sum(amounts.values()) <= REMEMBERED_MAX:
-            with contextlib.suppress(AuthError):
-                is_exact = named.count(lambda read: line.write(f"{read:,} jobs read"))
-        line.clear()
-        amounts = {state: named.counted(state) for state in states} if is_exact else amounts
-        what = " and ".join(f"{count:,} {state}" for state, count in amounts.items())
-        later = "" if is_exact else ", and all that join them until you answer"
-        confirm(invocation, f"Discard {what} jobs of {queue.name}{later}?")
-        if is_exact:
-            return named.discard(lambda gone: line.write(f"{gone:,} discarded"))
-        return queue.purge(*(state.value for state in states))
-
-
-def _will_ask(invocation: Invocation) -> bool:
+def will_ask(invocation: Invocation) -> bool:
+    """Whether `confirm` puts its question."""
     return not invocation.yes and sys.stdin.isatty()
 
 
@@ -588,7 +453,7 @@ def _change_each(
                 if job.state == "gone":
                     raise JobNotFoundError(f"job {text!r} of {name} is gone")
                 found[job.position] = job
-        if has_asked := bool(asks and found and _will_ask(invocation)):
+        if has_asked := bool(asks and found and will_ask(invocation)):
             confirm(invocation, f"{asks} {counted(len(found), 'job')} of {name}?")
         for job in found.values():
             line.write(f"{count:,} of {counted(len(found), 'job')} {did}")

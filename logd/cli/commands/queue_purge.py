@@ -1,0 +1,74 @@
+"""`logd queue purge`."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from logd_wire.errors import AuthError
+
+from logd.cli.commands.queue_jobs import Name, State, admin_for, report_change, will_ask
+from logd.cli.exits import UsageProblem
+from logd.cli.options import Command, Invocation, confirm, invocation_of
+from logd.cli.terminal.status_line import StatusLine
+
+if TYPE_CHECKING:
+    from logd_client import QueueAdmin
+
+app = typer.Typer()
+
+PURGE_HELP = """Discard all waiting and delayed jobs, or those in other states.
+
+Leased jobs stay. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+Jobs that come to these states after the question stay too, unless the question says otherwise: it
+does for more than 100 000 jobs, and without the right to read them.
+
+\b
+Examples:
+  logd queue purge emails
+  logd queue purge emails --state failed -y
+"""
+
+
+@app.command("purge", cls=Command, help=PURGE_HELP)
+def purge(
+    ctx: typer.Context,
+    name: Name,
+    states: Annotated[
+        list[State] | None,
+        typer.Option("--state", "-s", metavar="STATE", help="Any but leased; repeatable."),
+    ] = None,
+) -> None:
+    invocation = invocation_of(ctx)
+    chosen = list(dict.fromkeys(states or [State.WAITING, State.DELAYED]))
+    if State.LEASED in chosen:
+        raise UsageProblem("leased jobs cannot be purged: stop their workers first")
+    with admin_for(invocation, name) as admin:
+        queue = admin.queue(name)
+        if will_ask(invocation):
+            count = _purge_after_question(invocation, queue, chosen)
+        else:
+            count = queue.purge(*(state.value for state in chosen))
+    report_change(invocation, name, "discarded", count)
+
+
+def _purge_after_question(invocation: Invocation, queue: QueueAdmin, states: list[State]) -> int:
+    from logd.cli.actions.job_choice import REMEMBERED_MAX, Purge
+
+    counts, named, is_exact = queue.counts(), Purge(queue, states), False
+    amounts = {state: getattr(counts, state) for state in states}
+    line = StatusLine(invocation)
+    with contextlib.ExitStack() as stack:
+        stack.callback(line.clear)
+        if sum(amounts.values()) <= REMEMBERED_MAX:
+            with contextlib.suppress(AuthError):
+                is_exact = named.count(lambda read: line.write(f"{read:,} jobs read"))
+        line.clear()
+        amounts = {state: named.counted(state) for state in states} if is_exact else amounts
+        what = " and ".join(f"{count:,} {state}" for state, count in amounts.items())
+        later = "" if is_exact else ", and all that join them until you answer"
+        confirm(invocation, f"Discard {what} jobs of {queue.name}{later}?")
+        if is_exact:
+            return named.discard(lambda gone: line.write(f"{gone:,} discarded"))
+        return queue.purge(*(state.value for state in states))
