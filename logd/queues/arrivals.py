@@ -19,6 +19,7 @@ from logd.queues.steps import Arrived, Member, Notice, Outcome, Step
 T = TypeVar("T")
 
 _STEP_RECORDS_MAX: Final = 1_000
+_SKEW_MS_MAX: Final = 1_000
 
 
 class Declaration(NamedTuple):
@@ -90,6 +91,8 @@ class Options:
     roles: Mapping[int, Role] | None = None
     #: By index, each a `Placement`. Empty while the cluster's level does not allow them.
     placements: Mapping[int, str] | None = None
+    #: When each delay ends by its producer's calendar; 0: not said.
+    dues: Sequence[int] = ()
     #: A move has brought the batch, so a full queue could not refuse it.
     is_forwarded: bool = False
     #: By index, the records with headers of deduplication or removal, until these are read.
@@ -101,6 +104,17 @@ class Options:
     @property
     def may_have_duplicates(self) -> bool:
         return bool(self.ids or self.deduplications)
+
+    def align_delays(self, calendar_ms: int) -> None:
+        """End the delays at their `dues`, so that jobs which are due together keep their order.
+
+        A delay counts from the job's arrival, which varies. A due time that differs from that by
+        more than a slow request explains comes from a wrong clock, and is ignored.
+        """
+        self.delays = [
+            max(due - calendar_ms, 1) if ms and abs(due - calendar_ms - ms) < _SKEW_MS_MAX else ms
+            for ms, due in zip(self.delays, self.dues, strict=False)
+        ]
 
 
 def used(column: Sequence[T]) -> tuple[T, ...]:

@@ -125,7 +125,7 @@ export class ReadingBackend extends BaseBackend {
 
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
     const all = await listing.describe(this.topic);
-    const leftMs = Math.max(...all.map((each) => Math.max(each.throttledMs, each.limitedMs)));
+    const leftMs = Math.max(...all.map((each) => each.throttledMs || each.limitedMs));
     return leftMs || (maxJobs || (await limitsOf(this.topic)).max ? 0 : -2);
   }
 

@@ -69,7 +69,8 @@ export function recordOf(
     headers.set("logd-id", id);
   }
   const delay = opts.delay ? delayOf(job.timestamp - timestamp + Number(opts.delay)) : 0;
-  if (delay) headers.set("logd-delay", `${delay}`);
+  if (delay)
+    headers.set("logd-delay", `${delay}`).set("logd-due", `${Math.ceil(timestamp + delay)}`);
   // Redis puts a job at the back when it is due, and heeds lifo only for one without a priority.
   if (delay) headers.set("logd-place", "later");
   else if (opts.lifo && !opts.priority) headers.set("logd-place", "front");

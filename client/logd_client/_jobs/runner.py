@@ -121,11 +121,11 @@ class Runner:
                 await slots.close(_CANCELLED_S)
             finally:
                 # A job must not reach another worker while one of its threads goes on.
-                threads = slots.give_up()
-                threads.add_done_callback(lambda _: self._worker.stop(abort=True))
+                threads_ended = slots.give_up()
+                threads_ended.add_done_callback(lambda _: self._worker.stop(abort=True))
                 if slots.breakers is not None:
                     slots.breakers.close()
-            if not (self.started.is_set() and threads.done()):
+            if not (self.started.is_set() and threads_ended.done()):
                 working.cancel()
             await asyncio.gather(working, return_exceptions=True)
         if not working.cancelled():

@@ -231,7 +231,10 @@ class QueueDriver(Leadership[Dispatcher]):
         options = options or stored_options(batch, queue.config, self._place)
         if options.roles and self._follow_calendar(queue) and self._machine is not None:
             self._machine.wake()
-        queue.arrive(appended.base_offset, options, self._context.steady.wall_ms())
+        wall_ms = self._context.steady.wall_ms()
+        if options.dues:
+            options.align_delays(wall_ms + self._context.steady.calendar_offset_ms())
+        queue.arrive(appended.base_offset, options, wall_ms)
 
     def _on_unloaded(self) -> None:
         self._turn_batches.clear()

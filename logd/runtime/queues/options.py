@@ -20,6 +20,7 @@ from logd.runtime.queues.job_terms import TERM_HEADERS
 
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
+_TIME_MS_MAX: Final = 2**62
 #: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
 _CONTROLS: Final = (
     "open",
@@ -80,7 +81,9 @@ def _hashed(key: bytes | None) -> int:
 
 def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     delays, ranks, ttls, ids = [0] * size, [0] * size, [-1] * size, [b""] * size
+    dues = [0] * size
     numbers = {
+        "logd-due": (dues, _TIME_MS_MAX),
         "logd-delay": (delays, DELAY_MS_MAX),
         "logd-priority": (ranks, PRIORITY_MAX),
         "logd-ttl": (ttls, DELAY_MS_MAX),
@@ -115,7 +118,12 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     has_ttl = max(ttls, default=-1) >= 0
     columns = used(delays), used(ranks), ttls if has_ttl else (), used(ids)
     return Options(
-        size, *columns, is_marked=is_marked, with_terms=with_terms, placements=placements
+        size,
+        *columns,
+        is_marked=is_marked,
+        with_terms=with_terms,
+        placements=placements,
+        dues=used(dues),
     )
 
 

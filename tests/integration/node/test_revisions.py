@@ -64,6 +64,20 @@ def test_beside_an_older_node_a_place_is_ignored_and_an_amendment_refused(monkey
     run(scenario, nodes=3)
 
 
+def test_a_delay_ends_at_its_due_time_unless_the_producers_clock_is_wrong():
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        due_ms = (await raw.queues.events(ME, "q", 0, (), since_ms=-1, limit=1, wait_ms=0)).now_ms
+        due_ms += 9_000
+        await asyncio.sleep(0.3)
+        near = await raw.add(b"a", delay=9_000, due=due_ms)
+        far = await raw.add(b"b", delay=5_000, due=due_ms)
+        assert (await job(raw, near.base_offset)).due_ms == due_ms
+        assert (await job(raw, far.base_offset)).due_ms < due_ms - 3_000
+
+    run(scenario)
+
+
 def test_a_log_has_more_lines_than_a_history_has_events():
     async def scenario(cluster):
         raw = await Raw(cluster).create()
