@@ -220,11 +220,10 @@ class Queue(Changes):
         reports = [each for each in frame.progress if held.get(each.offset, unknown) <= received]
         if reports and len(self._turns) < _BACKLOG_TURNS:
             self._do(steps.Progressed(wall_ms, reports_to_log(reports)))
-        if frame.notes:
-            self.annotate(
-                (n for n in frame.notes if held.get(n.offset, unknown) <= received), wall_ms
-            )
-        frame = self._heed_children(session, frame, wall_ms)
+        notes = [each for each in frame.notes if held.get(each.offset, unknown) <= received]
+        frame, refused = self._heed_children(session, frame, wall_ms)
+        if notes:
+            self.annotate((each for each in notes if each.offset not in refused), wall_ms)
         named = dict.fromkeys(frame.settled)
         if done := tuple([offset for offset in named if held.get(offset, unknown) <= received]):
             results = _for_jobs(done, frame.settled, frame.results)
@@ -243,10 +242,12 @@ class Queue(Changes):
             self._fail([job.bounded() for job in failures], wall_ms, session.id, by_worker=True)
         self._answered.clear()
 
-    def _heed_children(self, session: Session, frame: WorkRequest, wall_ms: int) -> WorkRequest:
-        """Hold the parents that ask for it, and return the frame without refused answers."""
+    def _heed_children(
+        self, session: Session, frame: WorkRequest, wall_ms: int
+    ) -> tuple[WorkRequest, Collection[int]]:
+        """Hold the parents that ask for it. Returns the valid answers, and the refused jobs."""
         if not (session.knows_kin and (self.state.dependencies.families or frame.retried)):
-            return frame
+            return frame, ()
         held = self._held(session)
         named = chain(frame.settled, (job.offset for job in frame.retried))
         own = {offset for offset in named if offset in held and held[offset] <= frame.received}
@@ -255,7 +256,7 @@ class Queue(Changes):
             self._reply(session).refused += tuple(refusals)
         if holds:
             self._do(steps.Held(wall_ms, tuple(holds), session.id))
-        return frame
+        return frame, {each.offset for each in refusals}
 
     def _delivered_enough(self, offsets: Iterable[int]) -> list[JobFailure]:
         limit, tries = self.config.delivery_limit, self.state.tries

@@ -139,6 +139,7 @@ export class WorkingBackend extends ChangingBackend {
     json.processedBy = note.processedBy = this.opts.name;
     const job = { note, logs: isFirst ? 0 : undefined, run, token, leases };
     queue.active.set(id, job);
+    if (run.failedChild?.length) json.deferredFailure = `child ${run.failedChild} failed`;
     const next: Next = [json, id, 0, 0];
     return json.stalledCounter ? this.recover(job, json).then(() => next) : next;
   }
@@ -180,10 +181,11 @@ export class WorkingBackend extends ChangingBackend {
 
   // --- answers
 
-  private async refusal(jobId: string, command: string): Promise<Error> {
+  /** As on Redis, a caller's own lock is missed before the state of the job is looked at. */
+  private async refusal(jobId: string, command: string, token?: string): Promise<Error> {
     const job = await this.find(jobId);
     if (!job) return missingJob(jobId, command);
-    return job.state === "leased"
+    return job.state === "leased" || (token && token !== ANY_TOKEN)
       ? missingLock(jobId, command)
       : notInState(jobId, "active", command);
   }
@@ -198,7 +200,7 @@ export class WorkingBackend extends ChangingBackend {
   ): Promise<Next> {
     const { queue } = this;
     const job = queue.active.get(jobId);
-    if (!job) throw await this.refusal(jobId, command);
+    if (!job) throw await this.refusal(jobId, command, token);
     if (token && token !== ANY_TOKEN && token !== job.token) throw lockMismatch(jobId, command);
     const { run, leases } = job;
     queue.active.delete(jobId);
@@ -220,7 +222,7 @@ export class WorkingBackend extends ChangingBackend {
     leases.busy--;
     if (isCommitted) return this.begin(leases, following, token ?? ANY_TOKEN);
     if (following) leases.giveUp(following);
-    throw await this.refusal(jobId, command);
+    throw await this.refusal(jobId, command, token);
   }
 
   /** The job's note after this run, which BullMQ counts as started whether it counts as made or not. */
