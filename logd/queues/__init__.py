@@ -8,11 +8,14 @@ queue       decides: arrivals, frames and time in, turns and replies out. Start 
 changes     its part that callers use: retry, cancel, pause and so on
 decisions   its base: the open turn and the replies
 state       what the log says; only steps change it
+jobs        its base: the data
 steps       the decisions as they are logged
 work        what a session is told; the frames are in `logd.model.work`
 arrivals    how a batch becomes jobs
 schedules   names and next ticks
+chains      schedules whose jobs clients add
 flows       parents and children, and when a hold ends
+open_flows  flows that take children at run time; `dependencies` has their data
 forwards    the ticks, children and reports that are owed to queues
 sessions    who is connected, and until when
 rate        the limit on starts
@@ -24,5 +27,6 @@ events      what steps say to a reader of events
 workers     who holds which jobs
 checkpoint  the state as named columns, and back
 
-`waiting`, `timers`, `ended`, `totals`, `offset_map` and `offsets` are the containers of the state.
+`waiting`, `timers`, `ended`, `totals`, `minutes`, `revisions`, `deduplication`, `offset_map` and
+`offsets` are the containers of the state.
 """

@@ -11,30 +11,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import islice
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from logd.queues import steps
-from logd.queues.schedules import Schedules
+from logd.queues.jobs import Jobs
 from logd.queues.steps import JobState
-from logd.queues.timers import Timers
-from logd.queues.waiting import START, Waiting
+from logd.queues.waiting import START
 
 #: In place of an offset: the name has no schedule.
 NO_SCHEDULE: Final = -1
 _UNSTARTED: Final = (JobState.WAITING, JobState.DELAYED)
-
-
-class ChainState(Protocol):
-    """What chains use of a queue's `State`, which in turn uses this module for its purges."""
-
-    schedules: Schedules
-    waiting: Waiting
-    timers: Timers
-    ids: dict[bytes, int]
-
-    def state_of(self, offset: int) -> JobState: ...
-
-    def has_ended(self, offset: int) -> bool: ...
 
 
 class Link(NamedTuple):
@@ -52,7 +38,7 @@ class Link(NamedTuple):
     next_ms: int
     job_id: bytes
 
-    def is_current(self, state: ChainState) -> bool:
+    def is_current(self, state: Jobs) -> bool:
         """Whether the schedule is as the client has read it."""
         offset = state.schedules.names.get(self.name, NO_SCHEDULE)
         if offset != self.replaces:
@@ -63,7 +49,7 @@ class Link(NamedTuple):
         before = state.schedules.by_offset.get(offset)
         return before is None or before.is_chain or before.next_ms == self.replaces_next_ms
 
-    def step(self, state: ChainState, offset: int) -> steps.Chained | None:
+    def step(self, state: Jobs, offset: int) -> steps.Chained | None:
         """None if the link is outdated, or the id of its job is taken."""
         withdrawn = (self.replaces + 1,) if self.withdraws else ()
         holder = state.ids.get(self.job_id)
@@ -77,28 +63,28 @@ class LinkedJob(NamedTuple):
 
     link: Link
 
-    def arrives(self, state: ChainState, offset: int) -> bool:
+    def arrives(self, state: Jobs, offset: int) -> bool:
         """It does if its link holds, and as a duplicate if only its id has kept that from it."""
         return offset - 1 in state.schedules.by_offset or self.link.is_current(state)
 
 
-def delayed_job(state: ChainState, schedule: int) -> tuple[int, ...]:
+def delayed_job(state: Jobs, schedule: int) -> tuple[int, ...]:
     """The job that goes with the schedule at this offset, if there is one."""
     job = state.schedules.pending_job(schedule)
     return (job,) if job is not None and state.state_of(job) is JobState.DELAYED else ()
 
 
-def is_stranded(state: ChainState, schedule: int) -> bool:
+def is_stranded(state: Jobs, schedule: int) -> bool:
     """Whether the chain's job has ended or is gone, and no client has added the next one."""
     job = state.schedules.pending_job(schedule)
     return job is not None and state.has_ended(job)
 
 
-def stranded(state: ChainState) -> Iterator[int]:
+def stranded(state: Jobs) -> Iterator[int]:
     return (offset for offset in state.schedules.by_offset if is_stranded(state, offset))
 
 
-def spared(state: ChainState, which: JobState) -> set[int]:
+def spared(state: Jobs, which: JobState) -> set[int]:
     """The pending jobs in this state, which a purge leaves."""
     schedules = state.schedules.by_offset if which in _UNSTARTED else ()
     if not (jobs := {job for job in map(state.schedules.pending_job, schedules) if job}):
@@ -108,7 +94,7 @@ def spared(state: ChainState, which: JobState) -> set[int]:
     return set(state.timers.dues_of(jobs))
 
 
-def take_delayed(state: ChainState, size: int) -> list[int]:
+def take_delayed(state: Jobs, size: int) -> list[int]:
     """Remove the soonest delayed jobs that are not spared from the timers."""
     if not (kept := spared(state, JobState.DELAYED)):
         return state.timers.pop(size)
@@ -117,7 +103,7 @@ def take_delayed(state: ChainState, size: int) -> list[int]:
     return offsets
 
 
-def first_waiting(state: ChainState, size: int) -> list[int]:
+def first_waiting(state: Jobs, size: int) -> list[int]:
     """The first waiting jobs that are not spared."""
     kept = spared(state, JobState.WAITING)
     return [at for at in state.waiting.first(size + len(kept)) if at not in kept][:size]

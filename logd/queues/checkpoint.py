@@ -23,11 +23,12 @@ from logd.queues.dependencies import Dependencies, Dependency, Family, Terms, Ti
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, Owed
+from logd.queues.jobs import Holder
 from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.schedules import Schedule, Schedules
-from logd.queues.state import Holder, State
+from logd.queues.state import State
 from logd.queues.steps import (
     Arrived,
     Claim,

@@ -142,8 +142,10 @@ class Dependencies:
             if slot in self.slots:
                 # After a restore, a record may be sent again.
                 continue
-            terms = member.policies[place], Outcome.PENDING, 0, member.queues[queue]
-            child = Dependency(serial := serial + 1, *slot, *terms, member.labels[queue])
+            serial += 1
+            policy, queue_id = member.policies[place], member.queues[queue]
+            label = member.labels[queue]
+            child = Dependency(serial, *slot, policy, Outcome.PENDING, 0, queue_id, label)
             if before := known.get(address):
                 child = (before if before.is_fatal else child)._replace(
                     serial=before.serial, listing=child.listing, place=place

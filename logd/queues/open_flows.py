@@ -4,21 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from itertools import compress, islice
-from typing import TYPE_CHECKING
 
 from logd.model.work import JobKin, JobRefusal, WorkRequest
 from logd.queues import steps
 from logd.queues.dependencies import DETACHED, NO_PARENT, Terms, Tie
 from logd.queues.forwards import DISCARDED, DUPLICATE, RETRIED, Owed
+from logd.queues.jobs import Jobs
 from logd.queues.steps import Kind, Member
-
-if TYPE_CHECKING:
-    from logd.queues.state import State
 
 # --- applying ------------------------------------------------------------------------------------
 
 
-def arrive(state: State, member: Member, job_id: bytes, terms: Terms) -> None:
+def arrive(state: Jobs, member: Member, job_id: bytes, terms: Terms) -> None:
     """The record of an open flow has become a job, or has met the job with its id."""
     known, offset = state.dependencies, member.offset
     state.work += 3 + 4 * len(member.addresses)
@@ -36,7 +33,7 @@ def arrive(state: State, member: Member, job_id: bytes, terms: Terms) -> None:
         adopt(state, job, member)
 
 
-def _join(state: State, job: int, member: Member) -> bool:
+def _join(state: Jobs, job: int, member: Member) -> bool:
     """Let the job that has a child's id stand for that child, if the child's record asks for it."""
     ties, forwards = state.dependencies.ties, state.forwards
     before = ties.get(job)
@@ -56,13 +53,13 @@ def _join(state: State, job: int, member: Member) -> bool:
     return True
 
 
-def adopt(state: State, parent: int, member: Member) -> bool:
+def adopt(state: Jobs, parent: int, member: Member) -> bool:
     """Whether the job takes the children. The parent of a fixed flow takes none."""
     is_closed = parent in state.flows.parents or parent in state.cancelled
     return parent in state.alive and not is_closed and state.dependencies.adopt(parent, member)
 
 
-def notify(state: State, notices: Sequence[steps.Notice]) -> None:
+def notify(state: Jobs, notices: Sequence[steps.Notice]) -> None:
     state.work += 8 * len(notices)
     known = state.dependencies
     for notice in notices:
@@ -72,7 +69,7 @@ def notify(state: State, notices: Sequence[steps.Notice]) -> None:
             known.doomed.pop(parent, None)
 
 
-def end(state: State, offsets: Iterable[int], turn: int, *, is_done: bool) -> None:
+def end(state: Jobs, offsets: Iterable[int], turn: int, *, is_done: bool) -> None:
     """These jobs end in this turn."""
     known = state.dependencies
     for offset in offsets:
@@ -81,12 +78,12 @@ def end(state: State, offsets: Iterable[int], turn: int, *, is_done: bool) -> No
         _report(state, offset, Owed(turn=turn), is_done=is_done)
 
 
-def revive(state: State, offsets: Iterable[int]) -> None:
+def revive(state: Jobs, offsets: Iterable[int]) -> None:
     for offset in offsets:
         _report(state, offset, Owed(text=RETRIED))
 
 
-def detach(state: State, step: steps.Detached) -> None:
+def detach(state: Jobs, step: steps.Detached) -> None:
     for offset in step.offsets:
         if offset in state.alive:
             _report(state, offset, Owed(text=DISCARDED))
@@ -95,12 +92,12 @@ def detach(state: State, step: steps.Detached) -> None:
             state.forwards.add(Kind.REPORT, offset, Owed(text=DISCARDED))
 
 
-def forget(state: State, offsets: Iterable[int]) -> None:
+def forget(state: Jobs, offsets: Iterable[int]) -> None:
     for offset, tie in state.dependencies.forget(offsets):
         state.forwards.report_gone(offset, tie.source)
 
 
-def _report(state: State, offset: int, entry: Owed, *, is_done: bool = False) -> None:
+def _report(state: Jobs, offset: int, entry: Owed, *, is_done: bool = False) -> None:
     ties = state.dependencies.ties
     if (tie := ties.get(offset)) and tie.source != DETACHED:
         ties[offset] = tie._replace(is_done=is_done)
@@ -110,7 +107,7 @@ def _report(state: State, offset: int, entry: Owed, *, is_done: bool = False) ->
 # --- deciding ------------------------------------------------------------------------------------
 
 
-def release(state: State, at_ms: int, at_most: int) -> steps.Released:
+def release(state: Jobs, at_ms: int, at_most: int) -> steps.Released:
     """The step for the first of `Dependencies.starting`. Some may be neither held nor delayed."""
     known = state.dependencies
     first = dict(islice(known.starting.items(), at_most))
@@ -125,7 +122,7 @@ def release(state: State, at_ms: int, at_most: int) -> steps.Released:
 
 
 def without_refused(
-    state: State, frame: WorkRequest, held: Collection[int]
+    state: Jobs, frame: WorkRequest, held: Collection[int]
 ) -> tuple[WorkRequest, list[int], list[JobRefusal]]:
     """Sort the answers for these jobs by what their children allow.
 
@@ -156,20 +153,20 @@ def without_refused(
     return frame, holds, refusals
 
 
-def detachable(state: State, offsets: Collection[int]) -> tuple[int, ...]:
+def detachable(state: Jobs, offsets: Collection[int]) -> tuple[int, ...]:
     """The children among these jobs that have a parent and are not done."""
     ties = state.dependencies.ties
     found = (offset for offset in sorted(ties.keys() & offsets) if not ties[offset].is_done)
     return tuple(offset for offset in found if ties[offset].source != DETACHED)
 
 
-def parent_note(state: State, offset: int) -> bytes:
+def parent_note(state: Jobs, offset: int) -> bytes:
     """Empty while the job's own record says whether it has a parent, and which."""
     tie = state.dependencies.ties.get(offset)
     return tie.note if tie else b""
 
 
-def kin_of(state: State, offsets: Iterable[int]) -> dict[int, JobKin]:
+def kin_of(state: Jobs, offsets: Iterable[int]) -> dict[int, JobKin]:
     """For those of the jobs of which a worker has to know more than their records say."""
     doomed = state.dependencies.doomed
     found = (JobKin(at, doomed.get(at, b""), parent_note(state, at)) for at in offsets)

@@ -1,41 +1,27 @@
 """What the log of a queue says.
 
 Only steps change the state, through `apply`, in the same way at the leader and in a replay. A step
-therefore reads no clock and no setting. The state holds offsets, never records. Each job that is
-not gone lies in exactly one of `flows.held`, `timers`, `waiting`, `holders`, `done`
-and `failed`:
-
-    arrived -> held -> delayed -> waiting -> leased -> done | failed -> gone
-                          ^          ^---------+             |
-                          +--------------------+   revived: waiting or held again
+therefore reads no clock and no setting. `jobs` has the data.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
 from itertools import compress, islice
 from typing import Any, Final
 
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
 from logd.queues import chains, open_flows, steps
-from logd.queues.deduplication import Deduplication, Holding
-from logd.queues.dependencies import Dependencies, Terms
-from logd.queues.ended import Ended, Ending
-from logd.queues.flows import Flows, Parent
-from logd.queues.forwards import DUPLICATE, Forwards, Owed
-from logd.queues.minutes import Minutes
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offsets import OffsetSet
+from logd.queues.deduplication import Holding
+from logd.queues.dependencies import Terms
+from logd.queues.ended import Ending
+from logd.queues.flows import Parent
+from logd.queues.forwards import DUPLICATE, Owed
+from logd.queues.jobs import Holder, Jobs
 from logd.queues.rate import START_MS
-from logd.queues.revisions import Revision, Revisions
-from logd.queues.schedules import CHAIN, Schedule, Schedules
+from logd.queues.schedules import CHAIN, Schedule
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
-from logd.queues.timers import Timers
-from logd.queues.totals import Totals
-from logd.queues.waiting import Waiting
 from logd.queues.work import NO_TRIES, Tries
 
 #: Duplicates that are remembered at least, for a producer that repeats its batch.
@@ -45,99 +31,8 @@ _STEP_WORK: Final = 15
 _TIMERS_PER_WORK: Final = 32
 
 
-@dataclass(slots=True)
-class Holder:
-    """A session that holds jobs, each with the number of its lease."""
-
-    attempt: int = 0
-    timeout_ms: int = 0
-    jobs: dict[int, int] = field(default_factory=dict)
-
-
-class State:
-    """The jobs of one partition, as the steps so far have left them."""
-
-    def __init__(self) -> None:
-        #: The numbers of the latest complete turn and the latest lease.
-        self.turn = self.lease = 0
-        self.seen_end = 0
-        #: Offset of the latest committed checkpoint; 0: none.
-        self.checkpoint = 0
-        self.paused = False
-        #: 0: not throttled.
-        self.throttled_until_ms = 0
-        #: The jobs that are not gone.
-        self.alive = OffsetSet()
-        self.waiting = Waiting()
-        self.timers = Timers()
-        self.holders: dict[int, Holder] = {}
-        self.leased = 0
-        #: The leased jobs that are to stop.
-        self.cancelled: set[int] = set()
-        #: The priorities that replace those of the jobs' records.
-        self.priorities: dict[int, int] = {}
-        self.revisions = Revisions()
-        #: Where jobs that do not wait at present are put when they next do.
-        self.placements: dict[int, Placement] = {}
-        #: The jobs that the last step has placed as `LATER`; the step `Woken` follows for them.
-        self.woken: list[int] = []
-        #: How many minutes `done_minutes` and `failed_minutes` keep; 0: they count nothing.
-        self.minutes_kept = 0
-        self.done_minutes, self.failed_minutes = Minutes(), Minutes()
-        self.done, self.failed = Ended(), Ended()
-        self.expiries = OffsetMap()
-        self.tries: dict[int, Tries] = {}
-        self.progress: dict[int, bytes] = {}
-        self.ids: dict[bytes, int] = {}
-        self.id_of: dict[int, bytes] = {}
-        #: For each dropped record, how far before it the job with its id lies.
-        self.duplicates = OffsetMap()
-        self.deduplication = Deduplication()
-        #: The rules of removal, as in `Arrived`, of the jobs that have any.
-        self.removals: dict[int, bytes] = {}
-        #: Until when how many leases count against the rate.
-        self.starts: deque[tuple[int, int]] = deque()
-        #: The reasons of the failed jobs that are to go to the dead letter exchange, oldest first.
-        self.pending_dead_letters: OrderedDict[int, bytes] = OrderedDict()
-        #: The move that is under way, and producer id and epoch of the latest one.
-        self.move: steps.Moving | None = None
-        self.mover = (-1, -1)
-        self.schedules, self.flows, self.forwards = Schedules(), Flows(), Forwards()
-        self.dependencies = Dependencies()
-        #: Tells a store that has no log which records it can free.
-        self.on_gone: Callable[[Sequence[int]], None] | None = None
-        self.totals = Totals()
-        #: Roughly the microseconds that replaying the applied steps takes.
-        self.work = 0
-
-    def state_of(self, offset: int) -> JobState:
-        if offset not in self.alive:
-            return JobState.GONE
-        if offset in self.done:
-            return JobState.DONE
-        if offset in self.failed:
-            return JobState.FAILED
-        if offset in self.waiting:
-            return JobState.WAITING
-        if offset in self.flows.held:
-            return JobState.HELD
-        is_leased = any(offset in holder.jobs for holder in self.holders.values())
-        return JobState.LEASED if is_leased else JobState.DELAYED
-
-    def has_ended(self, offset: int) -> bool:
-        return offset not in self.alive or offset in self.done or offset in self.failed
-
-    def ended(self, state: JobState) -> Ended:
-        return self.done if state is JobState.DONE else self.failed
-
-    def revisions_of(self, offsets: Sequence[int]) -> dict[int, Revision]:
-        """For those of the jobs that differ from their records. Any thread may read the result."""
-        amendments, notes = self.revisions.amendments, self.revisions.notes
-        return {
-            at: Revision(amendments.get(at, 0), notes.get(at, 0), self.priorities.get(at))
-            for at in (offsets if amendments or notes or self.priorities else ())
-            if at in amendments or at in notes or at in self.priorities
-        }
+class State(Jobs):
+    """The jobs of one partition, and how each step changes them."""
 
     def replay(self, turn: Turn) -> None:
         """Apply a turn, unless the state includes it or it is void. Raises InconsistentLogError."""

@@ -14,7 +14,8 @@ import pytest
 from logd.model.machines import InconsistentLogError
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint, history, listing, steps
-from logd.queues.state import Holder, State
+from logd.queues.jobs import Holder
+from logd.queues.state import State
 from logd.runtime.queues import codec, loading
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import stored_options
