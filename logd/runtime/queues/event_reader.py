@@ -149,8 +149,10 @@ class EventReader:
     def _judged(self, found: Found) -> Found:
         """Only the state knows which arrivals were duplicates."""
         event = found.event
-        if event.kind == "added" and not event.reason and self._state.duplicates.get(event.offset):
-            return found._replace(event=event._replace(kind="deduplicated", delay_ms=0))
+        # A deferred record counts as a duplicate at its arrival, and becomes a job later.
+        is_arrival = event.kind == "added" and event.reason != "deferred"
+        if is_arrival and self._state.duplicates.get(event.offset):
+            return found._replace(event=event._replace(kind="deduplicated", reason="", delay_ms=0))
         return found
 
     def _page(self, events: list[Found], cursor: EventCursor, end: int) -> EventPage:
