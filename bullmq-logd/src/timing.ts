@@ -26,6 +26,45 @@ export class Deferred<T = void> {
   });
 }
 
+/**
+ * Timeouts that are mostly cleared before they ring. They keep no process alive.
+ *
+ * They share one timer, which `clear` leaves running: Node.js builds and drops a list of timers for
+ * each lone timeout.
+ */
+export class Alarms {
+  private readonly dues = new Map<() => void, number>();
+  private timer?: NodeJS.Timeout;
+  private timerMs = Infinity;
+
+  set(ring: () => void, waitMs: number): void {
+    const dueMs = now() + waitMs;
+    this.dues.set(ring, dueMs);
+    this.wakeBy(dueMs);
+  }
+
+  clear(ring: () => void): void {
+    this.dues.delete(ring);
+  }
+
+  private wakeBy(dueMs: number): void {
+    if (dueMs >= this.timerMs) return;
+    clearTimeout(this.timer);
+    this.timerMs = dueMs;
+    const waitMs = Math.min(Math.max(Math.ceil(dueMs - now()), 1), 2 ** 31 - 1);
+    this.timer = setTimeout(() => this.wake(), waitMs).unref();
+  }
+
+  private wake(): void {
+    this.timerMs = Infinity;
+    const nowMs = now();
+    for (const [ring, dueMs] of this.dues) {
+      if (dueMs > nowMs) this.wakeBy(dueMs);
+      else if (this.dues.delete(ring)) ring();
+    }
+  }
+}
+
 /** A set of conditions that are checked again at each `notify`. */
 export class Signal {
   private readonly checks = new Set<() => void>();

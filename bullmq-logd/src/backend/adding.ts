@@ -20,6 +20,7 @@ function repeatOf(job: JobJson): RepeatOptions | undefined {
 export class AddingBackend extends ReadingBackend {
   async addJob(job: JobJson, jobId: string): Promise<string> {
     const repeat = repeatOf(job);
+    if (!repeat && !job.parentKey) return await this.write(() => this.addOne(job, jobId));
     if (!repeat) return (await this.addJobs([{ job, jobId }]))[0] as string;
     const name = nameOfRepeat(job.name, jobId, repeat);
     return (await this.write(() => declare(this.queue, name, job, repeat))).id;
@@ -57,6 +58,16 @@ export class AddingBackend extends ReadingBackend {
       return (await this.getDeduplicationJobId(opts.deduplication.id)) ?? id;
     });
     return Promise.all(ids);
+  }
+
+  /** As `addPlain`, without the lists and promises that an awaited `add` would wait for. */
+  private async addOne(job: JobJson, jobId: string): Promise<string> {
+    const { queue } = this;
+    await queue.topic.ready();
+    const partition = queue.partitionOfJob(job.opts, jobId);
+    const unit = queue.unitOf([recordOf(job, jobId)]);
+    const offsets = await queue.append(partition, [unit]);
+    return unit.holderId ?? (jobId || `${partition}-${offsets[0]}`);
   }
 
   /** Nothing is added unless all jobs are valid. Each partition keeps the order of its jobs. */

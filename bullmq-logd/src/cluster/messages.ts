@@ -22,6 +22,17 @@ export interface Metadata {
   metadataIndex: number;
 }
 
+export interface ProduceBatch {
+  id: number;
+  topicId: Buffer;
+  partition: number;
+  leaderEpoch: number;
+  acks: number;
+  records?: Buffer;
+  /** In place of `records` that follow in parts. */
+  size?: number;
+}
+
 export interface ProduceResult {
   error: WireError | null;
   baseOffset: number;

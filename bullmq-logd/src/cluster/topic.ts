@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { Code, hasCode, isRetriable, LogdError } from "../errors";
-import { clearTimeout, now, setTimeout } from "../timing";
+import { Alarms, now } from "../timing";
 import { type Call, type Channel, errorOf } from "./channel";
 import type { Cluster } from "./cluster";
 import type { Calls, TopicMetadata } from "./messages";
@@ -33,6 +33,8 @@ export class Topic extends EventEmitter<{ refreshed: [] }> {
   private knownAtMs = 0;
   private refreshing?: Promise<void>;
   private readying?: Promise<void>;
+  /** The checks of calls whose leader is silent. A call's socket keeps the process alive. */
+  private readonly looks = new Alarms();
 
   constructor(
     readonly cluster: Cluster,
@@ -114,7 +116,7 @@ export class Topic extends EventEmitter<{ refreshed: [] }> {
     { waitMs = 0, deadlineMs = now() + waitMs + this.cluster.settings.timeoutMs }: Patience = {},
   ): Promise<T> {
     await this.ready();
-    return this.cluster.retry(async (failures) => {
+    return await this.cluster.retry(async (failures) => {
       if (failures) await this.refresh();
       const leader = this.leader(partition);
       const call = begin(leader);
@@ -123,10 +125,14 @@ export class Topic extends EventEmitter<{ refreshed: [] }> {
         if (error || now() >= deadlineMs)
           return call.cancel(error ?? leader.channel.broken("silent"));
         this.refreshSoon();
-        timer = setTimeout(look, SILENT_MS);
+        this.looks.set(look, SILENT_MS);
       };
-      let timer = setTimeout(look, waitMs + SILENT_MS);
-      return call.result.finally(() => clearTimeout(timer));
+      this.looks.set(look, waitMs + SILENT_MS);
+      try {
+        return await call.result;
+      } finally {
+        this.looks.clear(look);
+      }
     }, deadlineMs);
   }
 

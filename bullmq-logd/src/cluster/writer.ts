@@ -2,7 +2,7 @@ import { util } from "protobufjs";
 import { Code, closed, hasCode, LogdError } from "../errors";
 import { Deferred, nextTick, now, setTimeout } from "../timing";
 import { type Call, type Channel, errorOf, type Stream } from "./channel";
-import type { ProduceResult } from "./messages";
+import type { ProduceBatch, ProduceResult } from "./messages";
 import { BATCH_HEADER_BYTES, encodeBatch, type Producer, type WireRecord } from "./records";
 import type { Leader, Topic } from "./topic";
 
@@ -29,6 +29,8 @@ interface Append {
   deadlineMs?: number;
   done: Deferred<number[]>;
 }
+
+type Batch = { append: Append; unit: Unit }[];
 
 /**
  * The idempotent producer of one partition.
@@ -64,20 +66,19 @@ export class Writer {
   private async drain(): Promise<void> {
     while (this.appends.length) {
       const batch = this.nextBatch();
-      const owners = new Set(batch.map(([append]) => append));
+      // The batch has units of the first appends, and only the last of those may have more.
+      const owners = this.appends.indexOf(batch.at(-1)?.append as Append) + 1;
       try {
         this.note(batch, await this.send(batch));
-        for (const append of owners) {
-          if (append.offsets.length < append.units.length) owners.delete(append);
-          else append.done.resolve(append.offsets);
-        }
+        const last = this.appends[owners - 1] as Append;
+        const whole = owners - Number(last.offsets.length < last.units.length);
+        for (const append of this.appends.splice(0, whole)) append.done.resolve(append.offsets);
         // The time limit is for a cluster that makes no progress, not for a long backlog.
         for (const append of this.appends) append.deadlineMs = undefined;
       } catch (error) {
         this.producer = undefined;
-        for (const append of owners) append.done.reject(error);
+        for (const append of this.appends.splice(0, owners)) append.done.reject(error);
       }
-      this.appends.splice(0, owners.size);
     }
     this.isBusy = false;
     this.idleTimer ??= setTimeout(() => this.closeIfIdle(), IDLE_MS).unref();
@@ -88,10 +89,10 @@ export class Writer {
     if (!this.isBusy) this.link?.stream.cancel(closed());
   }
 
-  private note(batch: [Append, Unit][], result: ProduceResult): void {
+  private note(batch: Batch, result: ProduceResult): void {
     const hasDuplicates = Object.keys(result.deduplicated).length > 0;
     let offset = result.baseOffset;
-    for (const [append, unit] of batch) {
+    for (const { append, unit } of batch) {
       if (hasDuplicates) unit.holderId = this.holderOf(unit, offset, result);
       append.offsets.push(offset);
       offset += unit.records.length;
@@ -105,15 +106,15 @@ export class Writer {
     return valueAt(result.deduplicatedIds, holder)?.toString() ?? `${this.partition}-${holder}`;
   }
 
-  private nextBatch(): [Append, Unit][] {
-    const batch: [Append, Unit][] = [];
+  private nextBatch(): Batch {
+    const batch: Batch = [];
     let room = this.topic.batchBytesMax - BATCH_HEADER_BYTES;
     for (const append of this.appends) {
       for (let at = append.offsets.length; at < append.units.length; at++) {
         const unit = append.units[at] as Unit;
         const isFull = unit.bytes > room || batch.length >= BATCH_RECORDS_MAX;
         if (batch.length && (isFull || unit.isAlone)) return batch;
-        batch.push([append, unit]);
+        batch.push({ append, unit });
         if (unit.isAlone) return batch;
         room -= unit.bytes;
       }
@@ -121,11 +122,15 @@ export class Writer {
     return batch;
   }
 
-  private async send(batch: [Append, Unit][]): Promise<ProduceResult> {
+  private async send(batch: Batch): Promise<ProduceResult> {
     const { cluster } = this.topic;
-    const deadlineMs = batch[0]?.[0].deadlineMs ?? now() + cluster.settings.timeoutMs;
-    const records = batch.flatMap(([, unit]) => unit.records);
-    const bytes = batch.reduce((sum, [, unit]) => sum + unit.bytes, 0);
+    const deadlineMs = batch[0]?.append.deadlineMs ?? now() + cluster.settings.timeoutMs;
+    const records: WireRecord[] = [];
+    let bytes = 0;
+    for (const { unit } of batch) {
+      for (const record of unit.records) records.push(record);
+      bytes += unit.bytes;
+    }
     this.producer ??= await cluster.retry(async () => {
       const { producerId, producerEpoch } = await cluster.ask("Log.InitProducerId", {});
       return { id: producerId, epoch: producerEpoch, sequence: 0 };
@@ -153,11 +158,12 @@ export class Writer {
     const link = this.link?.channel === channel ? this.link : this.open(channel);
     const { stream } = link;
     link.answer = new Deferred();
-    const batch = { id: 1, topicId, partition: this.partition, leaderEpoch: epoch, acks: -1 };
-    if (data.length <= PART_BYTES) {
-      stream.write({ batches: [{ ...batch, records: data }] });
-    } else {
-      stream.write({ batches: [{ ...batch, size: data.length }] });
+    const { partition } = this;
+    const batch: ProduceBatch = { id: 1, topicId, partition, leaderEpoch: epoch, acks: -1 };
+    if (data.length <= PART_BYTES) batch.records = data;
+    else batch.size = data.length;
+    stream.write({ batches: [batch] });
+    if (batch.size) {
       for (let at = 0; at < data.length; at += PART_BYTES) {
         stream.write({ part: data.subarray(at, at + PART_BYTES) });
       }
