@@ -6,9 +6,7 @@ import { type Found, foundOf, OPTIONS } from "../jobs/format";
 import * as schedulers from "../jobs/schedulers";
 import type { Active } from "../jobs/shared-queue";
 import { now } from "../timing";
-import { WorkingBackend } from "./working";
-
-const LOCK_MS = 30_000;
+import { LOCK_MS, WorkingBackend } from "./working";
 
 /** The calls that change job schedulers, and a worker's care that none of them stops. */
 export class SchedulingBackend extends WorkingBackend {
@@ -57,12 +55,12 @@ export class SchedulingBackend extends WorkingBackend {
     return Number(!(await this.write(() => schedulers.remove(this.queue, key))));
   }
 
-  override async extendLock(jobId: string, token: string): Promise<number> {
+  override async extendLock(jobId: string, token: string, duration?: number): Promise<number> {
     const job = this.queue.active.get(jobId);
     if (job && this.heldAtMs.has(job)) {
       this.heldAtMs.set(job, Math.max(this.heldAtMs.get(job) ?? 0, now()));
     }
-    return super.extendLock(jobId, token);
+    return super.extendLock(jobId, token, duration);
   }
 
   override async moveStalledJobsToWait(): Promise<string[]> {

@@ -22,10 +22,12 @@ import { encodeNote, type Note, noteOf, type Placement } from "../jobs/notes";
 import { allowStalls, ensure, rateSetting } from "../jobs/settings";
 import type { Active } from "../jobs/shared-queue";
 import { KEEP_ALL, KEEP_DONE, KEEP_FAILED, REMOVE_SELF, type Removal, ruleOf } from "../jobs/terms";
+import { now } from "../timing";
 import { Leases } from "../work/leases";
 import type { Message, Run } from "../work/session";
 import { ChangingBackend } from "./changing";
 
+export const LOCK_MS = 30_000;
 const SESSION_MS_MIN = 30_000;
 const SESSION_MS_MAX = 3_600_000;
 const RESULT_BYTES_MAX = 64 * 1024;
@@ -49,6 +51,10 @@ function cut(text: string, bytes: number): string {
   return data.length <= bytes
     ? data.toString()
     : data.toString("utf8", 0, bytes).replace(/\uFFFD$/, "");
+}
+
+function hasExpired(job: Active | undefined): boolean {
+  return now() > (job?.lockedUntilMs ?? Infinity);
 }
 
 /** The calls of a worker. It emits `cancelled` with the id of a job that is to stop, until it has. */
@@ -137,7 +143,9 @@ export class WorkingBackend extends ChangingBackend {
     json.attemptsStarted++;
     json.processedOn = note.processedOn = Date.now();
     json.processedBy = note.processedBy = this.opts.name;
-    const job = { note, logs: isFirst ? 0 : undefined, run, token, leases };
+    const isRenewed = !this.opts.skipLockRenewal && LOOP_TOKEN.test(token);
+    const lockedUntilMs = isRenewed ? undefined : now() + (this.opts.lockDuration ?? LOCK_MS);
+    const job = { note, logs: isFirst ? 0 : undefined, run, token, leases, lockedUntilMs };
     queue.active.set(id, job);
     if (run.failedChild?.length) json.deferredFailure = `child ${run.failedChild} failed`;
     const next: Next = [json, id, 0, 0];
@@ -163,19 +171,38 @@ export class WorkingBackend extends ChangingBackend {
     json.deferredFailure = "job stalled more than allowable limit";
   }
 
-  /** The leader returns the jobs of lost workers. These are those that have come here since. */
+  /** Jobs that have come here from lost workers, and jobs of this process whose lock has expired. */
   async moveStalledJobsToWait(): Promise<string[]> {
-    return this.stalled.splice(0);
+    const expired = [...this.queue.active].filter(([, job]) => hasExpired(job));
+    for (const [id, job] of expired) this.stall(id, job).catch((error) => this.report(error));
+    return [...this.stalled.splice(0), ...expired.map(([id]) => id)];
   }
 
-  async extendLock(jobId: string, token: string): Promise<number> {
+  /** The leader sees a worker that lives, so the job's note counts this stall. */
+  private async stall(jobId: string, { note }: Active): Promise<void> {
+    note.stalledCounter = (note.stalledCounter ?? 0) + 1;
+    await this.moveJobFromActiveToWait(jobId);
+    // The job has stalled even where the event is refused, by an older node or for lack of a right.
+    await this.publishEvent({ event: "stalled", jobId }).catch(() => {});
+  }
+
+  override async remove(jobId: string, removeChildren: boolean): Promise<number> {
+    if (hasExpired(this.queue.active.get(jobId))) await this.moveJobFromActiveToWait(jobId);
+    return super.remove(jobId, removeChildren);
+  }
+
+  async extendLock(jobId: string, token: string, duration = LOCK_MS): Promise<number> {
     const job = this.queue.active.get(jobId);
-    return Number(job?.token === token && job.run.session.trusts(job.run));
+    if (job?.token !== token || hasExpired(job) || !job.run.session.trusts(job.run)) return 0;
+    job.lockedUntilMs &&= now() + duration;
+    return 1;
   }
 
   /** Heartbeats keep the leases. This only tells which are lost. */
-  async extendLocks(jobIds: string[], tokens: string[]): Promise<string[]> {
-    const kept = await Promise.all(jobIds.map((id, at) => this.extendLock(id, `${tokens[at]}`)));
+  async extendLocks(jobIds: string[], tokens: string[], duration?: number): Promise<string[]> {
+    const kept = await Promise.all(
+      jobIds.map((id, at) => this.extendLock(id, `${tokens[at]}`, duration)),
+    );
     return jobIds.filter((_, at) => !kept[at]);
   }
 

@@ -32,6 +32,8 @@ export interface Active {
   logs?: number;
   run: Run;
   token: string;
+  /** When its lock expires, if the program and not the worker has to extend it. */
+  lockedUntilMs?: number;
   leases: Leases;
 }
 
