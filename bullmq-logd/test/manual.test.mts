@@ -49,14 +49,17 @@ test("a job stalls when its lock expires, unless the program has extended it", a
   await kept.moveToCompleted("done", "first", false);
 });
 
-test("with skipLockRenewal, a job that hangs fails beyond maxStalledCount", async (t) => {
+test("with skipLockRenewal, a job that hangs fails beyond maxStalledCount, and runs after a retry", async (t) => {
   const { queue, worker } = scene(t);
   await queue.add("job", {});
   const hanging = worker(null, { lockDuration: 1, skipLockRenewal: true });
   await hanging.getNextJob(`${hanging.id}:0`);
   const other = worker(async () => {}, { stalledInterval: 20, maxStalledCount: 0 });
-  const [, error] = await once(other, "failed", { signal: AbortSignal.timeout(60_000) });
+  const [job, error] = await once(other, "failed", { signal: AbortSignal.timeout(60_000) });
   assert.equal(error.message, "job stalled more than allowable limit");
+  await job.retry();
+  await until(() => job.isCompleted());
+  assert.equal((await queue.getJob(job.id))?.stalledCounter, 1);
 });
 
 test("an active job can be removed once its lock has expired", async (t) => {

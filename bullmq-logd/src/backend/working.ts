@@ -149,7 +149,8 @@ export class WorkingBackend extends ChangingBackend {
     queue.active.set(id, job);
     if (run.failedChild?.length) json.deferredFailure = `child ${run.failedChild} failed`;
     const next: Next = [json, id, 0, 0];
-    return json.stalledCounter ? this.recover(job, json).then(() => next) : next;
+    // `retry()` keeps the count of stalls, and only a further stall may fail the job again.
+    return run.losses || note.hasLostLock ? this.recover(job, json).then(() => next) : next;
   }
 
   /** A worker that dies leaves no note, so its last progress is only in the job's history. */
@@ -181,6 +182,7 @@ export class WorkingBackend extends ChangingBackend {
   /** The leader sees a worker that lives, so the job's note counts this stall. */
   private async stall(jobId: string, { note }: Active): Promise<void> {
     note.stalledCounter = (note.stalledCounter ?? 0) + 1;
+    note.hasLostLock = true;
     await this.moveJobFromActiveToWait(jobId);
     // The job has stalled even where the event is refused, by an older node or for lack of a right.
     await this.publishEvent({ event: "stalled", jobId }).catch(() => {});

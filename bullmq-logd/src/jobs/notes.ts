@@ -15,6 +15,8 @@ export interface Note {
   stalledCounter?: number;
   /** The node's count of losses when a worker last told of a stall. */
   lossesSeen?: number;
+  /** Whether a lock has expired since the job was added, or retried after its end. */
+  hasLostLock?: boolean;
   progress?: JobProgress;
   failedReason?: string;
   stacktrace?: string[];
