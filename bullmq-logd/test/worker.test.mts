@@ -157,7 +157,7 @@ test("a job whose workers end fails after maxStalledCount", async (t) => {
 test("only the holder of a job can answer", async (t) => {
   const { queue, worker } = scene(t);
   const added = await queue.add("job", {});
-  await assert.rejects(added.moveToCompleted(1, "token"), /is not in the active state/);
+  await assert.rejects(added.moveToCompleted(1, "token"), /Missing lock/);
   const job = (await worker(null, { name: "ann" }).getNextJob("token")) as Job;
   assert.deepEqual(
     (await queue.getWorkers()).map(({ rawname }) => rawname?.split(":w:")[1]),
