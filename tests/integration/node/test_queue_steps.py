@@ -11,7 +11,7 @@ from logd.queues import checkpoint
 from logd.queues.queue import BULK_MAX, EXPIRED_MAX
 from logd.queues.sessions import EXCUSE_MS
 from logd.runtime.messages.forwarder import TICKS_AT_ONCE
-from logd.runtime.queues import flows, schedules
+from logd.runtime.queues import cron, flows, schedules
 from logd.runtime.queues.link import PART_WEIGHT
 from logd.runtime.queues.roles import MOVED_AT_ONCE, SCHEDULES_AT_ONCE
 from tests.integration.jobs.scenes import in_memory
@@ -123,7 +123,7 @@ async def test_cron_lines_are_searched_in_steps_and_later_batches_keep_their_pla
         return raw.node.broker.produce(*where, leader_epoch=-1, acks=-1, admit=lambda *_: None)
 
     def searches():
-        return sum(schedules._cron_tick.cache_info()[:2])
+        return sum(cron.tick_after.cache_info()[:2])
 
     declared = produce([schedule(line, cron=line) for line in lines])
     job = produce([WireRecord(0, 1, None, b"later")])
@@ -144,10 +144,10 @@ async def test_cron_lines_are_searched_in_steps_and_later_batches_keep_their_pla
 async def test_a_schedule_that_is_removed_between_the_steps_does_not_tick(cluster, monkeypatch):
     queues, next_tick = await Queues(cluster).create("q"), schedules.next_tick
 
-    def remove_soon(offset, known, *terms):
+    def remove_soon(offset, known, *terms, **options):
         if known.name == b"0":
             asyncio.get_running_loop().call_soon(dispatcher_of(cluster).queue.unschedule, b"0")
-        return next_tick(offset, known, *terms)
+        return next_tick(offset, known, *terms, **options)
 
     monkeypatch.setattr(schedules, "next_tick", remove_soon)
     await queues.add("q", *(schedule(n, every=5_000, limit=1) for n in range(2 * TICKS_AT_ONCE)))

@@ -57,6 +57,7 @@ DETAILS = {
     "follow",
     "own_denials",
     "bindings_of",
+    "quick_counts",
     "trace",
     "new_owner",
     "release",

@@ -108,7 +108,7 @@ BUGS = (
     Bug(
         "a retried parent starts at once",
         STATE,
-        "if not self.flows.hold_again(offset)",
+        "if not self.flows.hold_again(at)",
         "if True",
         "started-early",
     ),

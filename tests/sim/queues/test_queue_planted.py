@@ -111,8 +111,8 @@ BUGS = (
     Bug(
         "the rate counts from before the commit",
         QUEUE,
-        "self._limiter.occupied(now_ms)",
-        "self._limiter.occupied(self._limiter.committed(state.lease, now_ms) or now_ms)",
+        "- self._limiter.occupied(now_ms)",
+        "- self._limiter.occupied(self._limiter.committed(state.lease, now_ms) or now_ms)",
         "rate",
         "slow_commits,slow_disk",
     ),

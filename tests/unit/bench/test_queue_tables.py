@@ -29,7 +29,7 @@ def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):
         "redis-sync": [one_round(bulk, 10) for bulk in (20, 50, 300)],
     }
     verdicts, page = published("bullmq", runs, tmp_path)
-    assert verdicts == ["met", "MISSED", "met"]
+    assert verdicts == ["met", "MISSED", "met", "met"]
     assert "| `addBulk` | 200 | 50 |  | 3.00 | 0.50 | 4.00 |  |" in page
 
 
