@@ -8,8 +8,8 @@ queue       decides: arrivals, frames and time in, turns and replies out. Start 
 changes     its part that callers use: retry, cancel, pause and so on
 decisions   its base: the open turn and the replies
 state       what the log says; only steps change it
-jobs        its base: the data
-steps       the decisions as they are logged
+jobs        its base: the data, and the moves between its containers
+steps       the decisions as they are logged; `step_sizes` keeps each within a record
 work        what a session is told; the frames are in `logd.model.work`
 arrivals    how a batch becomes jobs
 schedules   names and next ticks

@@ -10,7 +10,7 @@ from logd_wire.limits import KIB
 from logd.model.queue_config import QueueConfig
 from logd.model.removal import RemovalRule
 from logd.model.work import JobFailure, JobNote
-from logd.queues import steps
+from logd.queues import step_sizes, steps
 from logd.queues.removal import removed_by
 from logd.queues.sessions import Session, Sessions
 from logd.queues.state import State
@@ -43,7 +43,7 @@ class Decisions:
 
     def _do(self, step: Step, *, urgent: bool = True, wall_ms: int = 0) -> None:
         """`wall_ms` is the time of a step that has none of its own."""
-        for part, size in steps.split(step, TURN_BYTES):
+        for part, size in step_sizes.split(step, TURN_BYTES):
             self.state.apply(part)
             self._steps.append(part)
             self._urgent = self._urgent or urgent
@@ -81,7 +81,7 @@ class Decisions:
         for step in sequels:
             state.apply(step)
             self._steps.append(step)
-            self._bytes += steps.bytes_of(step)
+            self._bytes += step_sizes.bytes_of(step)
 
     def _end_turn(self) -> None:
         state = self.state

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress, islice, repeat, takewhile
 from typing import Final, NamedTuple
 
+from logd.model.queue_config import Keep
+
 _REMOVED: Final = -1
 
 
@@ -93,6 +95,11 @@ class Ended:
         """The jobs that had ended by that time, latest first."""
         rows = range(self._head, bisect_right(self._times, until_ms, self._head))
         return filter(_REMOVED.__ne__, map(self._offsets.__getitem__, reversed(rows)))
+
+    def surplus(self, keep: Keep, wall_ms: int, at_most: int) -> int:
+        """How many of the oldest jobs exceed `keep`. Those too old are counted up to `at_most`."""
+        too_old = self.count_until(wall_ms - keep.age_ms, at_most) if keep.age_ms >= 0 else 0
+        return max(too_old, len(self) - keep.jobs if keep.jobs >= 0 else 0)
 
     def count_until(self, until_ms: int, at_most: int) -> int:
         rows = takewhile(lambda row: self._times[row] <= until_ms, self._rows())

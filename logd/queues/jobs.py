@@ -1,4 +1,4 @@
-"""The data of a queue's state, and the questions that it answers.
+"""The data of a queue's state, and how jobs move between its containers.
 
 It holds offsets, never records. Each job that is not gone lies in exactly one of `flows.held`,
 `timers`, `waiting`, `holders`, `done` and `failed`:
@@ -13,12 +13,13 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from typing import Any, Final
 
 from logd.model.work import Placement
 from logd.queues import steps
 from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies
-from logd.queues.ended import Ended
+from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows
 from logd.queues.forwards import Forwards
 from logd.queues.minutes import Minutes
@@ -30,7 +31,12 @@ from logd.queues.steps import JobState
 from logd.queues.timers import Timers
 from logd.queues.totals import Totals
 from logd.queues.waiting import Waiting
-from logd.queues.work import Tries
+from logd.queues.work import NO_TRIES, Tries
+
+#: Duplicates that are remembered at least, for a producer that repeats its batch.
+DUPLICATES_KEPT: Final = 100_000
+#: Passing so many timers counts 1 in `Jobs.work`.
+TIMERS_PER_WORK: Final = 32
 
 
 @dataclass(slots=True)
@@ -126,3 +132,91 @@ class Jobs:
             for at in (offsets if amendments or notes or self.priorities else ())
             if at in amendments or at in notes or at in self.priorities
         }
+
+    # --- moves, of which `State` makes its steps ---------------------------------------------
+
+    def _see(self, first: int, size: int) -> range:
+        if first < self.seen_end:
+            raise ValueError(f"offset {first} arrives twice")
+        self.seen_end = first + size
+        return range(first, self.seen_end)
+
+    def _claim_ids(self, offsets: Sequence[int], ids: Sequence[bytes]) -> list[bool]:
+        """Whether each record is a new job."""
+        distances = []
+        for offset, job_id in zip(offsets, ids, strict=True):
+            first = self.ids.setdefault(job_id, offset) if job_id else offset
+            if job_id and first == offset:
+                self.id_of[offset] = job_id
+            distances.append(offset - first)
+        self.totals.deduplicated += len(ids) - distances.count(0)
+        self._note_duplicates(offsets, distances)
+        return [not distance for distance in distances]
+
+    def _note_duplicates(self, offsets: Sequence[int], distances: Sequence[int]) -> None:
+        known = self.duplicates
+        known.extend(offsets, distances)
+        if len(known) > 2 * DUPLICATES_KEPT:
+            del known.offsets[:-DUPLICATES_KEPT], known.values[:-DUPLICATES_KEPT]
+
+    def _wait(self, offsets: Sequence[int], at_ms: int, delays: Sequence[int]) -> None:
+        if delays:
+            self.work += 2 * len(delays)
+            for offset, delay_ms in zip(offsets, delays, strict=True):
+                if delay_ms:
+                    self.timers.add(at_ms + delay_ms, offset)
+            offsets = [offset for offset, ms in zip(offsets, delays, strict=True) if not ms]
+        self.waiting.add(self._place(offsets) if self.placements else offsets)
+
+    def _place(self, offsets: Sequence[int]) -> list[int]:
+        """Let those of the jobs wait that have a placement, in this order; returns the others."""
+        others, newest = [], self.alive.last() if offsets else 0
+        for offset in offsets:
+            placement = self.placements.pop(offset, None)
+            if placement is None:
+                others.append(offset)
+            elif placement is Placement.FRONT:
+                self.waiting.add_to_front(offset)
+            else:
+                self.waiting.add_to_back(offset, newest)
+            if placement is Placement.LATER:
+                self.woken.append(offset)
+        self.work += 5 * (len(offsets) - len(others))
+        return others
+
+    def _release(self, session: int, offsets: Sequence[int]) -> None:
+        jobs = self.holders[session].jobs
+        for offset in offsets:
+            del jobs[offset]
+        if not jobs:
+            del self.holders[session]
+        self.leased -= len(offsets)
+        discard_keys(self.progress, offsets)
+        if self.cancelled:
+            self.cancelled.difference_update(offsets)
+
+    def _count(self, offsets: Sequence[int], at_ms: int, *, lost: bool) -> None:
+        for offset in offsets:
+            failures, losses, first_ms = self.tries.get(offset, NO_TRIES)
+            self.tries[offset] = Tries(failures + (not lost), losses + lost, first_ms or at_ms)
+        self.totals.lost += lost * len(offsets)
+        self.work += 3 * len(offsets)
+
+    def _ending(self, at_ms: int) -> Ending:
+        return Ending(at_ms, -(self.turn + 1))
+
+    def _withdraw(self, offsets: Sequence[int]) -> None:
+        """Take jobs that are neither leased nor ended from where they are."""
+        waiting = [offset for offset in offsets if offset in self.waiting]
+        self.waiting.remove(waiting)
+        if delayed := set(offsets).difference(waiting, self.flows.release(offsets)):
+            before = len(self.timers)
+            self.work += before // TIMERS_PER_WORK
+            self.timers.discard(delayed)
+            if before - len(self.timers) != len(delayed):
+                raise ValueError("a job is leased, has ended or is gone")
+
+
+def discard_keys(by_offset: dict[int, Any], offsets: Sequence[int]) -> None:
+    for offset in offsets if by_offset else ():
+        by_offset.pop(offset, None)

@@ -371,7 +371,7 @@ class Queue(Changes):
     def _drop_surplus(self, wall_ms: int) -> None:
         self._has_surplus = False
         for which, ended, keep in self._kept():
-            surplus = _surplus(ended, keep, wall_ms)
+            surplus = ended.surplus(keep, wall_ms, BULK_MAX)
             if surplus and self.state.forwards:
                 surplus = self._reported(ended, min(surplus, BULK_MAX + 1))
             if surplus:
@@ -552,8 +552,3 @@ def _for_jobs(jobs: Sequence[int], named: Sequence[int], column: tuple[T, ...]) 
 
 def _too_many(offsets: Iterable[int]) -> list[JobFailure]:
     return [JobFailure(offset, "maxlen", "the queue is full") for offset in offsets]
-
-
-def _surplus(ended: Ended, keep: Keep, wall_ms: int) -> int:
-    too_old = ended.count_until(wall_ms - keep.age_ms, BULK_MAX) if keep.age_ms >= 0 else 0
-    return max(too_old, len(ended) - keep.jobs if keep.jobs >= 0 else 0)

@@ -15,20 +15,15 @@ from logd.model.work import Placement
 from logd.queues import chains, open_flows, steps
 from logd.queues.deduplication import Holding
 from logd.queues.dependencies import Terms
-from logd.queues.ended import Ending
 from logd.queues.flows import Parent
 from logd.queues.forwards import DUPLICATE, Owed
-from logd.queues.jobs import Holder, Jobs
+from logd.queues.jobs import TIMERS_PER_WORK, Holder, Jobs, discard_keys
 from logd.queues.rate import START_MS
 from logd.queues.schedules import CHAIN, Schedule
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
-from logd.queues.work import NO_TRIES, Tries
 
-#: Duplicates that are remembered at least, for a producer that repeats its batch.
-DUPLICATES_KEPT: Final = 100_000
 #: In `State.work`, where handling one job counts 1.
 _STEP_WORK: Final = 15
-_TIMERS_PER_WORK: Final = 32
 
 
 class State(Jobs):
@@ -60,12 +55,6 @@ class State(Jobs):
         _APPLY[type(step)](self, step)
 
     # --- new jobs ----------------------------------------------------------------------------
-
-    def _see(self, first: int, size: int) -> range:
-        if first < self.seen_end:
-            raise ValueError(f"offset {first} arrives twice")
-        self.seen_end = first + size
-        return range(first, self.seen_end)
 
     def _arrived(self, step: steps.Arrived) -> None:
         self._add_jobs(step, self._see(step.first, step.size))
@@ -104,49 +93,6 @@ class State(Jobs):
                 due_ms = step.at_ms + (step.delays[offset - step.first] if step.delays else 0)
                 self.deduplication.id_of[offset] = dedup_id
                 self.deduplication.hold(dedup_id, Holding(offset, until_ms, due_ms))
-
-    def _claim_ids(self, offsets: Sequence[int], ids: Sequence[bytes]) -> list[bool]:
-        """Whether each record is a new job."""
-        distances = []
-        for offset, job_id in zip(offsets, ids, strict=True):
-            first = self.ids.setdefault(job_id, offset) if job_id else offset
-            if job_id and first == offset:
-                self.id_of[offset] = job_id
-            distances.append(offset - first)
-        self.totals.deduplicated += len(ids) - distances.count(0)
-        self._note_duplicates(offsets, distances)
-        return [not distance for distance in distances]
-
-    def _note_duplicates(self, offsets: Sequence[int], distances: Sequence[int]) -> None:
-        known = self.duplicates
-        known.extend(offsets, distances)
-        if len(known) > 2 * DUPLICATES_KEPT:
-            del known.offsets[:-DUPLICATES_KEPT], known.values[:-DUPLICATES_KEPT]
-
-    def _wait(self, offsets: Sequence[int], at_ms: int, delays: Sequence[int]) -> None:
-        if delays:
-            self.work += 2 * len(delays)
-            for offset, delay_ms in zip(offsets, delays, strict=True):
-                if delay_ms:
-                    self.timers.add(at_ms + delay_ms, offset)
-            offsets = [offset for offset, ms in zip(offsets, delays, strict=True) if not ms]
-        self.waiting.add(self._place(offsets) if self.placements else offsets)
-
-    def _place(self, offsets: Sequence[int]) -> list[int]:
-        """Let those of the jobs wait that have a placement, in this order; returns the others."""
-        others, newest = [], self.alive.last() if offsets else 0
-        for offset in offsets:
-            placement = self.placements.pop(offset, None)
-            if placement is None:
-                others.append(offset)
-            elif placement is Placement.FRONT:
-                self.waiting.add_to_front(offset)
-            else:
-                self.waiting.add_to_back(offset, newest)
-            if placement is Placement.LATER:
-                self.woken.append(offset)
-        self.work += 5 * (len(offsets) - len(others))
-        return others
 
     def _due(self, step: steps.Due) -> None:
         self.work += 2 * step.size
@@ -285,11 +231,11 @@ class State(Jobs):
         self.waiting.end(step.offsets)
         self.flows.held.update(sorted(step.offsets))
         self.expiries.discard(step.offsets)
-        _discard(self.dependencies.starting, step.offsets)
+        discard_keys(self.dependencies.starting, step.offsets)
 
     def _released(self, step: steps.Released) -> None:
         known = self.dependencies
-        _discard(known.starting, list(islice(known.starting, step.size)))
+        discard_keys(known.starting, list(islice(known.starting, step.size)))
         self._withdraw(step.offsets)
         for offset, delay_ms in zip(step.offsets, step.delays, strict=True):
             if life_ms := known.terms.pop(offset, Terms()).life_ms:
@@ -340,17 +286,6 @@ class State(Jobs):
             self.starts.popleft()
         if step.period_ms:
             self.starts.append((step.at_ms + step.period_ms, len(offsets)))
-
-    def _release(self, session: int, offsets: Sequence[int]) -> None:
-        jobs = self.holders[session].jobs
-        for offset in offsets:
-            del jobs[offset]
-        if not jobs:
-            del self.holders[session]
-        self.leased -= len(offsets)
-        _discard(self.progress, offsets)
-        if self.cancelled:
-            self.cancelled.difference_update(offsets)
 
     def _progressed(self, step: steps.Progressed) -> None:
         self.progress.update({at: value for at, value, is_log in step.jobs if not is_log})
@@ -407,29 +342,19 @@ class State(Jobs):
     def _moved(self, step: steps.Moved) -> None:
         if self.move is None:
             raise ValueError("no move is under way")
-        _discard(self.pending_dead_letters, self.move.offsets)
+        discard_keys(self.pending_dead_letters, self.move.offsets)
         self.move = None
         self.failed.remove(step.offsets)
         self._forget(step.offsets)
         self.totals.moved += len(step.offsets)
-
-    def _count(self, offsets: Sequence[int], at_ms: int, *, lost: bool) -> None:
-        for offset in offsets:
-            failures, losses, first_ms = self.tries.get(offset, NO_TRIES)
-            self.tries[offset] = Tries(failures + (not lost), losses + lost, first_ms or at_ms)
-        self.totals.lost += lost * len(offsets)
-        self.work += 3 * len(offsets)
-
-    def _ending(self, at_ms: int) -> Ending:
-        return Ending(at_ms, -(self.turn + 1))
 
     # --- operators and limits ----------------------------------------------------------------
 
     def _revived(self, step: steps.Revived) -> None:
         self.done.remove([offset for offset in step.offsets if offset not in self.failed])
         self.failed.remove([offset for offset in step.offsets if offset in self.failed])
-        _discard(self.tries, step.offsets)
-        _discard(self.pending_dead_letters, step.offsets)
+        discard_keys(self.tries, step.offsets)
+        discard_keys(self.pending_dead_letters, step.offsets)
         open_flows.revive(self, step.offsets)
         self.expiries.discard(step.offsets)
         self._wait([at for at in step.offsets if not self.flows.hold_again(at)], step.at_ms, ())
@@ -447,23 +372,12 @@ class State(Jobs):
         self.waiting.end(step.offsets)
         self._forget(step.offsets)
 
-    def _withdraw(self, offsets: Sequence[int]) -> None:
-        """Take jobs that are neither leased nor ended from where they are."""
-        waiting = [offset for offset in offsets if offset in self.waiting]
-        self.waiting.remove(waiting)
-        if delayed := set(offsets).difference(waiting, self.flows.release(offsets)):
-            before = len(self.timers)
-            self.work += before // _TIMERS_PER_WORK
-            self.timers.discard(delayed)
-            if before - len(self.timers) != len(delayed):
-                raise ValueError("a job is leased, has ended or is gone")
-
     def _cancelled(self, step: steps.Cancelled) -> None:
         self.cancelled.update(step.offsets)
 
     def _rescheduled(self, step: steps.Rescheduled) -> None:
         at_ms, offsets, delay_ms, priority = step
-        self.work += len(self.timers) // _TIMERS_PER_WORK + 3 * len(offsets)
+        self.work += len(self.timers) // TIMERS_PER_WORK + 3 * len(offsets)
         # The job behind which others of its key are parked may not be next any more.
         self.waiting.unpark_all()
         dues = self.timers.dues_of(set(offsets))
@@ -511,22 +425,17 @@ class State(Jobs):
                 column.discard(offsets)
         for by_offset in (self.tries, self.priorities, self.progress, self.pending_dead_letters):
             if by_offset:
-                _discard(by_offset, offsets)
-        _discard(self.placements, offsets)
+                discard_keys(by_offset, offsets)
+        discard_keys(self.placements, offsets)
         self.revisions.forget(offsets)
         self._leave_flows(offsets)
-        _discard(self.removals, offsets)
-        _discard(self.deduplication.id_of, offsets)
+        discard_keys(self.removals, offsets)
+        discard_keys(self.deduplication.id_of, offsets)
         if self.on_gone is not None:
             self.on_gone(offsets)
         for offset in offsets if self.id_of else ():
             if job_id := self.id_of.pop(offset, b""):
                 del self.ids[job_id]
-
-
-def _discard(by_offset: dict[int, Any], offsets: Sequence[int]) -> None:
-    for offset in offsets if by_offset else ():
-        by_offset.pop(offset, None)
 
 
 _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {

@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 from logd_wire.errors import LogdError
 
-from logd.queues import decisions, steps
+from logd.queues import decisions, step_sizes
 from logd.runtime.messages import forwarder
 from logd.runtime.queues import driver
 from logd.runtime.queues.coordinator import QueueCoordinator
@@ -44,9 +44,9 @@ _SETTLE_S = 30.0
 @contextlib.contextmanager
 def _small_limits(rng):
     """Moves take several rounds, checkpoints are frequent, and turns may end inside a flow."""
-    split, step_bytes = steps.split, decisions.TURN_BYTES
+    split, step_bytes = step_sizes.split, decisions.TURN_BYTES
     with (
-        patch.object(steps, "split", lambda step, _: split(step, step_bytes)),
+        patch.object(step_sizes, "split", lambda step, _: split(step, step_bytes)),
         patch.object(decisions, "TURN_BYTES", rng.choice((step_bytes, step_bytes, 100))),
         patch.object(forwarder, "FORWARDS_MAX", rng.choice((2, forwarder.FORWARDS_MAX))),
         patch.object(driver, "CHECKPOINT_WORK", rng.choice((400, 2_000))),

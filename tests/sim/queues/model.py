@@ -19,7 +19,7 @@ from logd_wire.errors import LogdError
 
 from logd.model.node_config import load_node_config
 from logd.model.queue_config import parse_queue_config
-from logd.queues import decisions, offsets, state
+from logd.queues import decisions, jobs, offsets
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
 from logd.runtime.machines.driver import LeaderContext
@@ -82,7 +82,7 @@ def small_limits(rng):
     """A few dozen jobs cross the borders of chunks, pages, turns, frames and checkpoints."""
     parts = partial(driver.encode_checkpoint, part_bytes=rng.choice((300, 10_000)))
     with (
-        patch.object(state, "Timers", partial(state.Timers, rng.choice((2, 3)))),
+        patch.object(jobs, "Timers", partial(jobs.Timers, rng.choice((2, 3)))),
         patch.multiple(offsets, PAGE_BITS=4, PAGE=16, _PAGE_BYTES=2),
         patch.object(decisions, "TURN_BYTES", rng.choice((decisions.TURN_BYTES, 500))),
         patch.object(link, "FRAME_JOBS_MAX", rng.choice((2, 100))),
