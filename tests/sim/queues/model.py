@@ -17,6 +17,7 @@ from unittest.mock import patch
 from logd_wire import encode_batch, read_header
 from logd_wire.errors import LogdError
 
+from logd.metadata.records import CONTROLS_VERSION
 from logd.model.node_config import load_node_config
 from logd.model.queue_config import parse_queue_config
 from logd.queues import decisions, jobs, offsets
@@ -117,7 +118,9 @@ class World:
             self, SimpleNamespace(uses_append_time=False, queue=config, retention_ms=-1)
         )
         context = LeaderContext("queue", lambda: True, log, self.clock, self.clock)
-        image = SimpleNamespace(topics={log.id.topic_id}, topic_ids={log.topic})
+        image = SimpleNamespace(
+            topics={log.id.topic_id}, topic_ids={log.topic}, level=CONTROLS_VERSION
+        )
         self._queues = coordinator.QueueCoordinator(context, lambda: image, self.spawn, _METRICS)
         self._workers, self._led_ms, self._pending = [], [], []
         #: By turn; and by dispatcher, when handlers started.
