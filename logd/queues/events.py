@@ -62,6 +62,8 @@ class Event(NamedTuple):
     #: With a deduplication id: the job that holds it afterwards.
     holder: int = 0
     holder_id: bytes = b""
+    #: The job is added as a parent that waits for its children.
+    held: bool = False
 
 
 def offsets_of(step: Step) -> Sequence[int]:
@@ -114,7 +116,7 @@ def _event_outside_runs(step: Step, index: int, offset: int, at_ms: int) -> Even
         case steps.Arrived() | steps.Released():
             kind = "added" if isinstance(step, steps.Arrived) else "released"
             delay_ms = step.delays[index] if step.delays else 0
-            return Event(at_ms, kind, offset, b"", "held" * _is_held(step, offset), delay_ms)
+            return Event(at_ms, kind, offset, delay_ms=delay_ms, held=_is_held(step, offset))
         case steps.Rescheduled():
             return Event(at_ms, "rescheduled", offset, delay_ms=max(step.delay_ms, 0))
         case steps.Revived() | steps.Discarded() if step.states:

@@ -129,6 +129,7 @@ export interface QueueEvent {
   deduplicationId: Buffer;
   holder: number;
   holderId: Buffer;
+  held: boolean;
   delayMs: number;
   cursor: number[];
 }

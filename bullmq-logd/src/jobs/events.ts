@@ -40,7 +40,7 @@ function translate(event: QueueEvent, partition: number, attemptsMade?: number):
       : { event: "waiting", jobId, ...(prev && { prev }) };
   switch (event.kind) {
     case "added": {
-      const state = event.reason === "held" ? { event: "waiting-children", jobId } : waits();
+      const state = event.held ? { event: "waiting-children", jobId } : waits();
       return [{ event: "added", jobId, name: event.name.toString() }, state];
     }
     case "held":

@@ -222,8 +222,7 @@ def _event(queue: str, partition: int, event: Any, cursor: str) -> QueueEvent:
         id=_job_id(event.id, partition, event.offset) if is_of_a_job else None,
         name=event.name.decode(errors="replace"),
         at_ms=event.at_ms,
-        # That a parent is added as held is said for BullMQ; here a reason means a failure.
-        reason="" if (event.kind, event.reason) == ("added", "held") else event.reason,
+        reason=event.reason,
         delay_ms=event.delay_ms,
         raw_data=event.data,
         queue=queue,

@@ -526,7 +526,7 @@ class EventsResponse(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[QueueEvent, _Mapping]]] = ..., cursor: _Optional[_Iterable[int]] = ..., at_end: bool = ..., now_ms: _Optional[int] = ...) -> None: ...
 
 class QueueEvent(_message.Message):
-    __slots__ = ("at_ms", "kind", "offset", "id", "name", "data", "reason", "delay_ms", "cursor", "deduplication_id", "holder", "holder_id")
+    __slots__ = ("at_ms", "kind", "offset", "id", "name", "data", "reason", "delay_ms", "cursor", "deduplication_id", "holder", "holder_id", "held")
     AT_MS_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -539,6 +539,7 @@ class QueueEvent(_message.Message):
     DEDUPLICATION_ID_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     HOLDER_ID_FIELD_NUMBER: _ClassVar[int]
+    HELD_FIELD_NUMBER: _ClassVar[int]
     at_ms: int
     kind: str
     offset: int
@@ -551,4 +552,5 @@ class QueueEvent(_message.Message):
     deduplication_id: bytes
     holder: int
     holder_id: bytes
-    def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., name: _Optional[bytes] = ..., data: _Optional[bytes] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ..., deduplication_id: _Optional[bytes] = ..., holder: _Optional[int] = ..., holder_id: _Optional[bytes] = ...) -> None: ...
+    held: bool
+    def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., offset: _Optional[int] = ..., id: _Optional[bytes] = ..., name: _Optional[bytes] = ..., data: _Optional[bytes] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ..., deduplication_id: _Optional[bytes] = ..., holder: _Optional[int] = ..., holder_id: _Optional[bytes] = ..., held: bool = ...) -> None: ...

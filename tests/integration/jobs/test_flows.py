@@ -80,6 +80,7 @@ async def test_s43_a_parent_runs_after_both_children_and_reads_their_results(clu
             ("done", {"number": 42}),
         ]
         assert held.children[1].id == users.get("u").id
+        assert {each.reason for each in documents.events("start", timeout=0)} == {""}
         assert added.result() == f"{added.id} o1 02.01. {{'number': 42}}"
 
 
