@@ -1,4 +1,4 @@
-"""Writes a session's results into docs/performance.md, its chart, and the README.
+"""Writes a session's results into docs/operating/performance.md, its chart, and the README.
 
     python -m bench.publish [--jobs | --flows | --bullmq | --amqp | ...] [FOLDER ...]
 
@@ -54,7 +54,7 @@ def publish(documents: Sequence[Document], root: Path) -> None:
         headline = markdown.headline(documents)
     except KeyError as lane:
         raise ValueError(f"no results of {lane}: run python -m bench --only everyday") from None
-    readme, manual = root / "README.md", root / "docs" / "performance.md"
+    readme, manual = root / "README.md", root / "docs/operating/performance.md"
     current = [each for each in documents if each["lane"]["system"] != "baseline"]
     page = filled(manual.read_text(), "results", markdown.results(current))
     page = filled(page, "faster peers", markdown.faster_peers(current))
@@ -69,7 +69,7 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
     if not (folder / tables.FILE).exists():
         raise ValueError(f"{folder} holds no results of python -m bench.{name}")
     document = json.loads((folder / tables.FILE).read_text())
-    manual = root / "docs" / "performance.md"
+    manual = root / "docs/operating/performance.md"
     manual.write_text(filled(manual.read_text(), name, tables.results(document)))
     return str(tables.goals(document))
 

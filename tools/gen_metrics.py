@@ -1,4 +1,4 @@
-"""Write docs/metrics.md from the catalogue of metrics; with `--check` only compare."""
+"""Write docs/reference/metrics.md from the catalogue of metrics; with `--check` only compare."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from logd.observe import METRICS, Metric
 
-TARGET = Path(__file__).resolve().parent.parent / "docs" / "metrics.md"
+TARGET = Path(__file__).resolve().parent.parent / "docs/reference/metrics.md"
 
 _HEAD = """# Health and metrics
 
@@ -34,8 +34,8 @@ If `listeners.admin` is not set and the default port is taken, the node uses a f
 it. A configured address that is taken fails the start. Port 0 picks a free port, and an empty
 address disables the server. To scrape several nodes on one machine, configure each port.
 
-[`logd cluster health`](operations.md#health-checks-and-logs) checks a node or a cluster from a
-shell.
+[`logd cluster health`](../operating/operations.md#health-checks-and-logs) checks a node or
+a cluster from a shell.
 
 ## Reasons not to be ready
 
@@ -49,7 +49,7 @@ shell.
 | `not_registered` | The cluster does not list this node. |
 | `fenced` | The controller has fenced this node: it leads and acknowledges nothing. |
 | `no_session` | The controller does not answer this node, which has fenced itself. |
-| `disk_full` | The disk is full, so [writes are refused](operations.md#when-writes-are-refused). |
+| `disk_full` | The disk is full, so writes are refused. |
 | `disk_stalled` | A write or sync has been under way for more than five seconds. |
 | `disk_silent` | The disk did not report its free space within two seconds. |
 | `failed` | A storage error ended the node; it is about to exit. |
@@ -62,8 +62,8 @@ shell.
 under `topic=""`, so the sum over all topics is the node's total. A topic's series end when its last
 replica leaves the node. No label names a client. Counters restart at 0 with the node.
 
-The series of a [queue](queues.md) cover the partitions that the node leads: use `sum by (queue)`.
-The same two settings bound them, and the other queues count under `queue=""`.
+The series of a [queue](../jobs/queues.md) cover the partitions that the node leads: use
+`sum by (queue)`. The same two settings bound them, and the other queues count under `queue=""`.
 
 | Name | Type | Labels | Meaning |
 | --- | --- | --- | --- |
@@ -75,10 +75,10 @@ prometheus-client adds `process_*` and `python_gc_*`.
 ## Alerts
 
 List the three rule files under `rule_files`, and scrape each cluster as one job whose name begins
-with `logd` ([example](deploying.md#monitor)). The rules for queues and transactions add up all
-clusters that a Prometheus scrapes.
+with `logd` ([example](../operating/deploying.md#monitor)). The rules for queues and transactions
+add up all clusters that a Prometheus scrapes.
 
-[cluster-alerts.yml](../cluster/cluster-alerts.yml):
+[cluster-alerts.yml](../../cluster/cluster-alerts.yml):
 
 | Alert | Severity | When | For |
 | --- | --- | --- | --- |
@@ -99,8 +99,8 @@ clusters that a Prometheus scrapes.
 The first alert finds a node that service discovery has dropped by its series of the last hour. It
 therefore fires for an hour after a node is removed on purpose, or is scraped at a new address.
 
-[queue-alerts.yml](../cluster/queue-alerts.yml) and
-[transaction-alerts.yml](../cluster/transaction-alerts.yml):
+[queue-alerts.yml](../../cluster/queue-alerts.yml) and
+[transaction-alerts.yml](../../cluster/transaction-alerts.yml):
 
 | Alert | Severity | When | For |
 | --- | --- | --- | --- |
@@ -108,7 +108,8 @@ therefore fires for an hour after a node is removed on purpose, or is scraped at
 | `LogdQueueHasManyFailedJobs` | critical | a queue keeps more than ten | |
 | `LogdQueueHasNoWorkers` | warning | jobs wait, and no worker is connected | 10m |
 | `LogdTransactionHoldsReadersBack` | warning | a transaction \
-[holds readers back](operations.md#when-a-transaction-holds-readers-back) for over two minutes | |
+[holds readers back](../operating/operations.md#when-a-transaction-holds-readers-back)\
+ for over two minutes | |
 """
 
 
@@ -129,7 +130,7 @@ def main() -> None:
     text = render()
     if parser.parse_args().check:
         if not TARGET.exists() or TARGET.read_text() != text:
-            sys.exit("docs/metrics.md is stale: run 'python -m tools.gen_metrics'")
+            sys.exit("docs/reference/metrics.md is stale: run 'python -m tools.gen_metrics'")
         return
     TARGET.write_text(text)
 

@@ -1,4 +1,4 @@
-"""Write docs/settings.md from the tables of settings; with `--check` only compare."""
+"""Write docs/reference/settings.md from the tables of settings; with `--check` only compare."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
 
-TARGET = Path(__file__).resolve().parent.parent / "docs" / "settings.md"
+TARGET = Path(__file__).resolve().parent.parent / "docs/reference/settings.md"
 
 _HEAD = """# Settings
 
@@ -98,7 +98,7 @@ def main() -> None:
     text = render()
     if parser.parse_args().check:
         if not TARGET.exists() or TARGET.read_text() != text:
-            sys.exit("docs/settings.md is stale: run 'python -m tools.gen_settings'")
+            sys.exit("docs/reference/settings.md is stale: run 'python -m tools.gen_settings'")
         return
     TARGET.write_text(text)
 

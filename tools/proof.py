@@ -29,7 +29,7 @@ from tools.proof_table import PROOFS
 
 ROOT = Path(__file__).resolve().parent.parent
 RESULTS = ROOT / "docs" / "proof.json"
-PAGE = ROOT / "docs" / "proof.md"
+PAGE = ROOT / "docs/proof.md"
 NO_TESTS = 5
 
 _PASSED = "run in full, and passed"

@@ -314,7 +314,8 @@ PROOFS: tuple[Proof, ...] = (
     Proof(
         "secured-clients",
         "Kafka's clients, grpcurl and openssl with the right login and with each mistake; the "
-        "commands of docs/securing.md on the secured compose file's services, as plain processes",
+        "commands of docs/operating/securing.md on the secured compose file's services, "
+        "as plain processes",
         tests("tests/security/test_real_clients.py", "tests/security/test_secure_compose.py"),
     ),
     of_nodes(
@@ -426,7 +427,7 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "proxies",
-        "clients work through nginx and HAProxy with the settings of docs/proxies.md",
+        "clients work through nginx and HAProxy with the settings of docs/operating/proxies.md",
         tests("tests/integration/deploy/test_proxies.py"),
     ),
     Proof(

@@ -1,7 +1,7 @@
 """pika and aio-pika on logd and on a quorum queue of RabbitMQ; a part of `make bench`.
 
 Writes amqp.json to bench/results and prints its tables. `python -m bench.publish --amqp` puts them
-into docs/performance.md.
+into docs/operating/performance.md.
 """
 
 from __future__ import annotations

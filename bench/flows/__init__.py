@@ -1,1 +1,1 @@
-"""What idle schedules cost, and how long flows take. The method is in docs/performance.md."""
+"""What idle schedules cost, and how long flows take."""

@@ -7,7 +7,7 @@
     command           the CPU time of commands that connect, on one node
 
 Writes single.json to bench/results and prints its tables. `python -m bench.publish --single` puts
-them into docs/performance.md.
+them into docs/operating/performance.md.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@
         tx.execute("INSERT INTO orders VALUES (%s)", (7,))
         outbox.add(tx, "order-events", {"order": 7}, key="7")
 
-`logd_client.aio.sql` has the same names for asyncio. docs/databases.md is the manual.
+`logd_client.aio.sql` has the same names for asyncio. docs/streams/databases.md is the manual.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The edge for RabbitMQ's clients: it translates AMQP 0-9-1 into calls of `logd.node`.
 
 A method runs inside the socket's read callback, and gets a task only if it has to wait.
-docs/amqp-internals.md follows one message.
+docs/internals/amqp.md follows one message.
 
 server        accepts, watches and closes connections
 wire          the bytes of one connection

@@ -96,7 +96,7 @@ def warn_of_exposure(config: NodeConfig, name: str, listen: str) -> None:
         # The listener binds a dual-stack socket for either wildcard.
         listen += " (every IPv4 and IPv6 address of this machine)"
     _logger.warning(
-        "listening on %s without encryption or authentication: %s; see docs/security.md."
+        "listening on %s without encryption or authentication: %s; see docs/reference/security.md."
         " On a trusted network, security.insecure silences this",
         listen,
         how_to_secure(name, config.tls),
@@ -111,7 +111,8 @@ def warn_of_open_mode(config: NodeConfig, mode: Mode) -> None:
     if reachable and not is_closed and not config.security.insecure:
         _logger.warning(
             "the cluster is open to whoever can connect to %s (mode %s): run `logd user add admin"
-            " --super --local DATA_DIR`, then `logd security enforce`; see docs/security.md",
+            " --super --local DATA_DIR`, then `logd security enforce`;"
+            " see docs/reference/security.md",
             ", ".join(reachable),
             mode,
         )
@@ -125,7 +126,7 @@ async def warn_of_open_peer_port(node: Node) -> None:
         if is_enforced:
             _logger.error(
                 "NOT SECURE: logins are enforced, but whoever reaches the plaintext peer port %s"
-                " controls the cluster: %s; see docs/security.md",
+                " controls the cluster: %s; see docs/reference/security.md",
                 config.listeners.peer,
                 how_to_secure("peer", config.tls),
             )
@@ -143,7 +144,7 @@ async def warn_of_refused_writes(node: Node, watch: NodeWatch) -> None:
             of_replicas = _too_few_in_sync(image, node.config.node.id)
         problems = dict([*await watch.disk_problems(), *of_replicas])
         for name in sorted(problems.keys() - logged):
-            _logger.error("%s: %s; see docs/operations.md", name, problems[name])
+            _logger.error("%s: %s; see docs/operating/operations.md", name, problems[name])
         for name in sorted(logged - problems.keys()):
             _logger.info("%s is over", name)
         logged = set(problems)

@@ -176,7 +176,7 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     close = difflib.get_close_matches(name, sorted(known), n=1, cutoff=0.6)
     if close:
         return f"did you mean {close[0]}?"
-    return "docs/settings.md lists every setting"
+    return "docs/reference/settings.md lists every setting"
 
 
 def _parse_boolean(text: str) -> bool:

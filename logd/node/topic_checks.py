@@ -53,7 +53,8 @@ def check_config(config: Mapping[str, str]) -> None:
     for name, value in config.items():
         if len(name) > limits.CONFIG_KEY_CHARACTERS_MAX or not name.isprintable():
             raise InvalidConfigError(
-                f"{name[:64]!a} is no setting", hint="docs/settings.md lists every setting"
+                f"{name[:64]!a} is no setting",
+                hint="docs/reference/settings.md lists every setting",
             )
         if len(value) > limits.CONFIG_VALUE_CHARACTERS_MAX:
             raise InvalidConfigError(f"{name}: {len(value)} characters are too many")

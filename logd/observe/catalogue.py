@@ -1,6 +1,6 @@
 """Every metric there is: its name, what it counts, and what its labels mean.
 
-The exposition takes names and texts from here, and so does docs/metrics.md.
+The exposition takes names and texts from here, and so does docs/reference/metrics.md.
 """
 
 from __future__ import annotations

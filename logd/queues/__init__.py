@@ -1,4 +1,4 @@
-"""One partition of a queue, as a machine without I/O. See docs/queues-internals.md.
+"""One partition of a queue, as a machine without I/O. See docs/internals/queues.md.
 
 A job is a record, and its offset identifies it. Whatever happens to a job afterwards is a step,
 such as `Leased` or `Settled`. The steps that are decided together form a turn, which is appended to

@@ -99,7 +99,7 @@ def node_problems(node: QuorumInfo) -> Problems:
         return problems
     words = (
         f"a transaction has held readers back for {node.oldest_transaction_ms // 60_000} min; see"
-        " `logd transaction list --open`, and docs/operations.md if that lacks it"
+        " `logd transaction list --open`, and docs/operating/operations.md if that lacks it"
     )
     return (*problems, (TRANSACTION_OPEN, words))
 

@@ -1,7 +1,7 @@
 """The storage engine: partition logs, ledger and data directory over a small file protocol.
 
 Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
-docs/on-disk-format.md describes the bytes.
+docs/reference/on-disk-format.md describes the bytes.
 
 appending       `writing`, `copying`, `inside`, `sync`, `epochs`, `producers`, `recent`
 transactions    `open_transactions`, `aborted`

@@ -1,4 +1,4 @@
-"""Nodes for the tests of applications; docs/testing.md is the manual.
+"""Nodes for the tests of applications; docs/jobs/testing.md is the manual.
 
 `serve` starts a real node for any client. `MemoryCluster` and `run` hold whole nodes inside one
 test, with memory files, an in-memory network and a virtual clock.

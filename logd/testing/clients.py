@@ -1,6 +1,6 @@
 """The clients of `logd_client.aio` on a simulated network and clock.
 
-`MemoryConsumer` and `MemoryAdmin` also take the shorthands that docs/testing.md lists.
+`MemoryConsumer` and `MemoryAdmin` also take the shorthands that docs/jobs/testing.md lists.
 """
 
 from __future__ import annotations

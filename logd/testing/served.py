@@ -59,8 +59,10 @@ class ServedNode:
 def serve(settings: Settings | None = None, *, timeout_s: float = 60.0) -> Iterator[ServedNode]:
     """Run a node on free loopback ports and a temporary directory inside the block.
 
-    `settings` are those of docs/settings.md, such as `{"num.partitions": 3}`. Topics are created
-    on first use. Raises ConfigError for a wrong setting, and LogdError with the node's log if it
+    `settings` are those of docs/reference/settings.md, such as `{"num.partitions": 3}`.
+    Topics are created on first use.
+
+    Raises ConfigError for a wrong setting, and LogdError with the node's log if it
     does not serve within `timeout_s` or ends before the block does.
     """
     texts = _texts({} if settings is None else settings)

@@ -4,7 +4,7 @@ entries   what is stored for an id
 machine   the decisions
 refusals  the errors that it raises
 
-See docs/transactions-internals.md.
+See docs/internals/transactions.md.
 """
 
 from __future__ import annotations

@@ -51,7 +51,7 @@ def _consume(node: RealNode, topic: str, count: int) -> list[Record[bytes, bytes
     return found
 
 
-def test_s01_a_producer_needs_no_consumer(node: RealNode) -> None:
+def test_a_producer_needs_no_consumer(node: RealNode) -> None:
     _create(node, "decoupled")
     with Producer(node.address) as producer:
         producer.send_many("decoupled", [b"%d" % number for number in range(1_000)]).result(30)
@@ -59,7 +59,7 @@ def test_s01_a_producer_needs_no_consumer(node: RealNode) -> None:
     assert values == [b"%d" % number for number in range(1_000)]
 
 
-def test_s05_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
+def test_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
     tmp_path: Path,
 ) -> None:
     pieces, is_sending = {"up": 0}, True
@@ -90,7 +90,7 @@ def test_s05_without_acknowledgement_a_record_may_be_lost_but_is_never_doubled(
     assert len(values) == len(set(values))
 
 
-def test_s06_what_was_not_committed_is_read_again(node: RealNode) -> None:
+def test_what_was_not_committed_is_read_again(node: RealNode) -> None:
     _create(node, "again")
     with Producer(node.address) as producer:
         producer.send_many("again", [b"a", b"b", b"c"]).result(30)
@@ -98,7 +98,7 @@ def test_s06_what_was_not_committed_is_read_again(node: RealNode) -> None:
     assert _consume(node, "again", 1)[0] == first, "reading takes nothing away"
 
 
-def test_s47_a_topic_is_described_with_its_replicas(node: RealNode) -> None:
+def test_a_topic_is_described_with_its_replicas(node: RealNode) -> None:
     _create(node, "order-events", 3)
     with Admin(node.address) as admin:
         topic = admin.describe_topic("order-events")
@@ -109,7 +109,7 @@ def test_s47_a_topic_is_described_with_its_replicas(node: RealNode) -> None:
     assert "power loss" in topic.durability
 
 
-def test_s48_the_order_of_each_key_is_kept(node: RealNode) -> None:
+def test_the_order_of_each_key_is_kept(node: RealNode) -> None:
     _create(node, "keyed", 4)
     keys, each, producers = 50, 500, 4
 
@@ -136,7 +136,7 @@ def test_s48_the_order_of_each_key_is_kept(node: RealNode) -> None:
     assert all(counts == list(range(each)) for counts in by_key.values())
 
 
-def test_s50_offsets_are_dense_and_seeking_replays_the_same_bytes(node: RealNode) -> None:
+def test_offsets_are_dense_and_seeking_replays_the_same_bytes(node: RealNode) -> None:
     _create(node, "replay")
     place = TopicPartition("replay", 0)
     with Producer(node.address, compression_type="zstd") as producer:
@@ -160,7 +160,7 @@ def test_s50_offsets_are_dense_and_seeking_replays_the_same_bytes(node: RealNode
     assert runs[2] == runs[0][123:]
 
 
-def test_s50_seeking_by_time_finds_the_first_record_that_late(node: RealNode) -> None:
+def test_seeking_by_time_finds_the_first_record_that_late(node: RealNode) -> None:
     _create(node, "by-time")
     place = TopicPartition("by-time", 0)
     start_ms = int(time.time() * 1_000) - 100_000
@@ -177,13 +177,13 @@ def test_s50_seeking_by_time_finds_the_first_record_that_late(node: RealNode) ->
         assert found is not None and found.offset == 41
 
 
-def test_s53_records_are_kept_for_seven_days_unless_told_otherwise(node: RealNode) -> None:
+def test_records_are_kept_for_seven_days_unless_told_otherwise(node: RealNode) -> None:
     _create(node, "kept")
     with Admin(node.address) as admin:
         assert admin.describe_topic("kept").config["retention.ms"] == "604800000"
 
 
-def test_s56_lost_answers_double_nothing(tmp_path: Path) -> None:
+def test_lost_answers_double_nothing(tmp_path: Path) -> None:
     rng = random.Random(7)
     seen = {"down": 0}
 
@@ -212,7 +212,7 @@ def test_s56_lost_answers_double_nothing(tmp_path: Path) -> None:
             assert values == [b"%d" % number for number in range(2_000)]
 
 
-async def test_s57_the_snippet_of_the_field_runs(node: RealNode) -> None:
+async def test_the_snippet_of_the_field_runs(node: RealNode) -> None:
     _create(node, "order-events-2", 3)
     async with aio.Producer(
         node.address,
@@ -240,7 +240,7 @@ async def test_s57_the_snippet_of_the_field_runs(node: RealNode) -> None:
     assert record.headers == (("event-type", b"OrderCreated"),)
 
 
-def test_s59_a_reader_begins_where_it_says_and_nowhere_by_accident(node: RealNode) -> None:
+def test_a_reader_begins_where_it_says_and_nowhere_by_accident(node: RealNode) -> None:
     _create(node, "begin")
     with Producer(node.address) as producer:
         producer.send_many("begin", [ProducerRecord(b"old")]).result(30)

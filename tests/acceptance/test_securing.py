@@ -1,4 +1,4 @@
-"""An open cluster is secured under load, by the steps of docs/securing.md."""
+"""An open cluster is secured under load, by the steps of docs/operating/securing.md."""
 
 from __future__ import annotations
 

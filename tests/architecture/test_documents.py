@@ -132,7 +132,7 @@ def test_both_distributions_carry_the_licence() -> None:
 
 def test_the_page_of_limits_is_true() -> None:
     mib, kib = limits.MIB, limits.KIB
-    page = (ROOT / "docs/limits.md").read_text()
+    page = (ROOT / "docs/reference/limits.md").read_text()
     for row in (
         f"headers of one record together | {limits.RECORD_BYTES_MAX // mib} MiB;",
         f"key of a record | {limits.KEY_BYTES_MAX // kib} KiB |",

@@ -55,13 +55,13 @@ def test_a_metric_against_the_rules_is_seen() -> None:
 
 
 def test_the_page_of_metrics_is_up_to_date() -> None:
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     assert page == gen_metrics.render(), "run 'python -m tools.gen_metrics'"
     assert set(re.findall(r"^\| `(logd_\w+)` \|", page, re.MULTILINE)) == set(METRICS)
 
 
 def test_expressions_on_the_page_name_metrics_that_there_are() -> None:
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     for found in re.findall(r"\blogd_[a-z_]+", page):
         assert found.removesuffix("_bucket") in METRICS, found
 
@@ -73,7 +73,7 @@ def test_every_metric_is_given_a_value_somewhere() -> None:
 
 
 def test_every_reason_is_on_the_page() -> None:
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     told = {reason.name for phase in Phase for reason in find_reasons(NodeFacts(phase))}
     told |= {
         reason.name

@@ -1,4 +1,4 @@
-"""The commands of docs/securing.md, with the services of the compose file as plain processes.
+"""The commands of docs/operating/securing.md, with the compose file's services as plain processes.
 
 Compose resolves the file. Mounts become folders, and hosts and ports become ports on loopback.
 """
@@ -32,7 +32,9 @@ NODES = ("node1", "node2", "node3")
 
 
 def blocks(heading):
-    section = (ROOT / "docs/securing.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+    section = (
+        (ROOT / "docs/operating/securing.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+    )
     return re.findall(r"```\w+\n(.*?)```", section.replace("\\\n", ""), re.DOTALL)
 
 

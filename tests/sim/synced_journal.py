@@ -1,6 +1,6 @@
 """What the synced part of a journal would put back into a segment.
 
-It reads the bytes as docs/on-disk-format.md describes them, and shares no code with the replay.
+It reads the bytes by docs/reference/on-disk-format.md, and shares no code with the replay.
 Each byte of a journal file is read once, because every acknowledgement asks.
 """
 

@@ -1,6 +1,6 @@
 // The generator. A step follows from the seed and from the jobs that Redis has at that moment.
 //
-// It avoids two differences that docs/bullmq.md lists:
+// It avoids two differences that docs/migrating/bullmq.md lists:
 // - logd refuses `changePriority` for a job that is neither waiting nor delayed.
 // - A killed worker's job keeps its place on logd, and goes to the head on Redis. So no worker is
 //   killed while its job has a priority, or while a released parent is at the head.

@@ -51,7 +51,9 @@ class Deduplication:
             (keep_last and ttl is not None, "has both keep_last and a ttl"),
         ):
             if is_wrong:
-                raise ConfigError(f"the deduplication {problem}", hint="see docs/deduplication.md")
+                raise ConfigError(
+                    f"the deduplication {problem}", hint="see docs/jobs/deduplication.md"
+                )
         chosen = {b"extend": extend, b"replace": replace, b"reschedule": reschedule}
         modes = [name for name, is_on in (chosen | {b"keep-last": keep_last}).items() if is_on]
         self._headers: Headers = ((_MODE, b",".join(modes)),) if modes else ()

@@ -17,7 +17,7 @@ from logd_client._engine.probes import Probed
 
 #: A restored cluster gives out producer ids from here on, and its restored batches have none.
 RESTORED_PRODUCER_IDS: Final = 2**32
-_PAGE: Final = "docs/restoring-together.md"
+_PAGE: Final = "docs/operating/restoring-together.md"
 
 
 class HistoryError(LogdError):

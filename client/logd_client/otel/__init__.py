@@ -1,4 +1,4 @@
-"""OpenTelemetry for jobs and records. It needs the extra `otel`; see docs/tracing.md.
+"""OpenTelemetry for jobs and records. It needs the extra `otel`; see docs/jobs/tracing.md.
 
 from logd_client import otel
 

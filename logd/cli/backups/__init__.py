@@ -1,4 +1,4 @@
-"""What `logd backup` does. docs/backups.md has the format, and decision 42 the reasons.
+"""What `logd backup` does. docs/operating/backups.md has the format, and decision 42 the reasons.
 
 creating, restoring   the two commands, as coroutines
 calls                 their calls, each sent to the node that can answer it

@@ -1,7 +1,7 @@
 """Lets any node use any queue, for clients that cannot be sent to a queue's leader.
 
 An AMQP client stays with the node to which it has connected. That node acts for it, as a producer
-and as a worker, towards the node that has the queue. docs/amqp-internals.md follows one message.
+and as a worker, towards the node that has the queue. docs/internals/amqp.md follows one message.
 
 messages      the facade. Start here
 

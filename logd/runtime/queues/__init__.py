@@ -1,4 +1,4 @@
-"""Runs the queues whose partitions this node leads. See docs/queues-internals.md.
+"""Runs the queues whose partitions this node leads. See docs/internals/queues.md.
 
 `logd.queues` decides without I/O. This package gives it batches, frames and time, appends its turns
 to the partition, and sends its replies when those are committed. Four protocols join the parts:

@@ -15,7 +15,7 @@ from logd.testing import serve
 from tests.support.nodes import ROOT, environment
 from tests.support.quorum import PATIENCE_S
 
-GUIDE = (ROOT / "docs/coming-from-kafka.md").read_text()
+GUIDE = (ROOT / "docs/migrating/kafka.md").read_text()
 
 
 def blocks(text):

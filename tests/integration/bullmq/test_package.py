@@ -20,7 +20,7 @@ from tests.support.quorum import RealCluster, wait_for
 from tests.support.secured_by_commands import PASSWORD, secured_node
 from tools import npm
 
-PAGE = (ROOT / "docs/bullmq.md").read_text()
+PAGE = (ROOT / "docs/migrating/bullmq.md").read_text()
 REGISTER = "--import=bullmq-logd/register"
 
 
@@ -124,7 +124,7 @@ def test_the_node_lists_the_package_by_its_client_id(node):
         output_of(process)
 
 
-def test_s46_a_checkout_in_node_loses_no_email_in_an_outage(node, application, record_figure):
+def test_a_checkout_in_node_loses_no_email_in_an_outage(node, application, record_figure):
     program = shutil.copy(PACKAGE / "examples/checkout.mjs", application)
     out = json.loads(run(REGISTER, program, "100", cwd=application, LOGD_BOOTSTRAP=node.address))
     assert (out["sent"], out["failed"]) == (100, 0)

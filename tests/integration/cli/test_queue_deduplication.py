@@ -24,6 +24,6 @@ def test_a_deduplication_id_is_held_shown_and_released(queue, cli):
 
 
 def test_the_examples_of_the_page_run(node):
-    page = (ROOT / "docs/deduplication.md").read_text()
+    page = (ROOT / "docs/jobs/deduplication.md").read_text()
     program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
     subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)

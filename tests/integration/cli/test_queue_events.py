@@ -37,7 +37,7 @@ def is_asleep(process):
     return False
 
 
-def test_s34_a_second_process_follows_progress(node, queue):
+def test_a_second_process_follows_progress(node, queue):
     queue.add("first", delay=3600)
     with node.start("queue", "events", queue.name, "-J", "--kind", "added,progress") as process:
         try:
@@ -53,7 +53,7 @@ def test_s34_a_second_process_follows_progress(node, queue):
     assert process.returncode == 130
 
 
-def test_s42_events_are_replayed_filtered_and_continued(queue, cli):
+def test_events_are_replayed_filtered_and_continued(queue, cli):
     work_off(queue, a="", b="why")
     rows = [line.split("\t") for line in cli("events Q -e --job b -F wide").splitlines()]
     assert [row[1:5] for row in rows[-2:]] == [
@@ -104,7 +104,7 @@ def test_a_synchronous_stream_begins_at_its_call(queue):
 def test_every_example_of_the_manual_runs(node, monkeypatch):
     # A job that went back unstarted would have more events than the page lists.
     monkeypatch.setattr(worker, "UNSTARTED_MS_MAX", 60_000)
-    page = (ROOT / "docs/job-events.md").read_text()
+    page = (ROOT / "docs/jobs/events.md").read_text()
     page, names = page.replace("localhost:7171", node.environ["LOGD_BOOTSTRAP"]), {}
     for language, text in re.findall(r"(?s)```(\w*)\n(.*?)```", page):
         if language == "python":

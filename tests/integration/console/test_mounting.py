@@ -1,4 +1,4 @@
-"""The examples of docs/console.md: inside FastAPI and beside Django, without lifespan events."""
+"""docs/operating/console.md: inside FastAPI and beside Django, without lifespan events."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starlette.responses import PlainTextResponse
 
 from tests.support.console import Visitor, tags_of
 
-PAGE = (Path(__file__).parents[3] / "docs" / "console.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/operating/console.md").read_text()
 FASTAPI, DJANGO = re.findall(r"(?ms)^```python\n(.*?)^```", PAGE)
 
 

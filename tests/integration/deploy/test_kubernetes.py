@@ -30,7 +30,7 @@ from tests.integration.deploy.manifests import (
 from tests.support.nodes import ROOT
 from tests.support.quorum import wait_for
 
-PAGE = (ROOT / "docs/deploying.md").read_text()
+PAGE = (ROOT / "docs/operating/deploying.md").read_text()
 PROBES = ("startup", "liveness", "readiness")
 
 

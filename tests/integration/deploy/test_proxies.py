@@ -1,4 +1,4 @@
-"""The settings of docs/proxies.md, in Debian's nginx and HAProxy."""
+"""The settings of docs/operating/proxies.md, in Debian's nginx and HAProxy."""
 
 import re
 import shutil
@@ -17,7 +17,7 @@ from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.proof
 
-PAGE = (ROOT / "docs/proxies.md").read_text()
+PAGE = (ROOT / "docs/operating/proxies.md").read_text()
 NGINX = "daemon off; master_process off; pid pid; events {} http { access_log off; %s }"
 
 

@@ -14,7 +14,7 @@ def rows(text):
     return {row[0]: dict(zip(cells[0], row, strict=True)) for row in cells[2:]}
 
 
-def test_s71_each_of_ten_rows_has_evidence_for_logd():
+def test_each_of_ten_rows_has_evidence_for_logd():
     table = rows(TABLE)
     assert ", ".join(table) == (
         "Use, Throughput, Replay, Routing, Ordering, Retention, Setup, Several consumers, "
@@ -23,7 +23,7 @@ def test_s71_each_of_ten_rows_has_evidence_for_logd():
     for name, row in table.items():
         assert all(row[peer] for peer in ("Kafka", "RabbitMQ", "BullMQ"))
         tests = re.findall(r'\]\((\.\./tests/\S+) "(\w+)"\)', row["logd"])
-        assert tests or "](performance.md#" in row["logd"], name
+        assert tests or "](operating/performance.md#" in row["logd"], name
         for path, test in tests:
             assert f"def {test}(" in (DOCS / path).read_text(), name
     assert "streams" in table["Replay"]["RabbitMQ"]
@@ -32,8 +32,8 @@ def test_s71_each_of_ten_rows_has_evidence_for_logd():
     assert "no ZooKeeper" in table["Setup"]["Kafka"]
 
 
-def test_s71_the_benchmarks_bear_the_throughput_out():
-    page = (DOCS / "performance.md").read_text()
+def test_the_benchmarks_bear_the_throughput_out():
+    page = (DOCS / "operating/performance.md").read_text()
 
     def first_figure(row):
         return int(re.search(rf"\| {row} \| \**([\d ]+)", page)[1].replace(" ", ""))
@@ -43,7 +43,7 @@ def test_s71_the_benchmarks_bear_the_throughput_out():
     assert first_figure("logd, blocking `send` in a loop, function") >= 200
 
 
-def test_s72_the_page_says_when_to_use_neither_a_queue_nor_logd():
+def test_the_page_says_when_to_use_neither_a_queue_nor_logd():
     cases = rows(NO_QUEUE)
     for case in ("quick", "single process", "may be lost", "PostgreSQL", "Nobody has time"):
         (row,) = (row for name, row in cases.items() if case in name)

@@ -21,13 +21,13 @@ from tests.integration.jobs.scenes import in_memory, now
 
 __all__ = ["node"]
 
-MANUAL = (ROOT / "docs/queues.md").read_text()
+MANUAL = (ROOT / "docs/jobs/queues.md").read_text()
 README = (ROOT / "README.md").read_text().split("## Background jobs")[1].split("\n## ")[0]
 PAGES = {
     "manual": (MANUAL, "emails"),
     "readme": (README, "emails"),
-    "schedules": ((ROOT / "docs/schedules.md").read_text(), "reports"),
-    "flows": ((ROOT / "docs/flows.md").read_text(), "documents"),
+    "schedules": ((ROOT / "docs/jobs/schedules.md").read_text(), "reports"),
+    "flows": ((ROOT / "docs/jobs/flows.md").read_text(), "documents"),
 }
 CHECKOUT = ROOT / "examples/checkout"
 
@@ -114,7 +114,7 @@ def test_checkouts_are_answered_during_an_outage_and_each_order_gets_one_email(n
     assert queue["config"]["queue.rate"] == "50/s"
 
 
-def test_s46_the_p99_of_the_handler_is_reported(node, tmp_path, record_figure, request):
+def test_the_p99_of_the_handler_is_reported(node, tmp_path, record_figure, request):
     request.addfinalizer(lambda: node.out("queue", "delete", "transactional-emails", "-y"))
     with python(node, tmp_path, CHECKOUT / "shop.py", "--port=0") as shop:
         url = shop.stdout.readline().strip()
@@ -128,7 +128,7 @@ def test_s46_the_p99_of_the_handler_is_reported(node, tmp_path, record_figure, r
 
 
 @in_memory
-async def test_s46_an_outage_of_ten_seconds_loses_no_email(cluster, tmp_path, monkeypatch, capsys):
+async def test_an_outage_of_ten_seconds_loses_no_email(cluster, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PROVIDER_SECONDS", "0.1")
     emails = runpy.run_path(CHECKOUT / "emails.py")

@@ -17,7 +17,7 @@ from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.nodes import ROOT
 from tests.support.quorum import PATIENCE_S, wait_for
 
-PAGE = (ROOT / "docs/coming-from-rabbitmq.md").read_text()
+PAGE = (ROOT / "docs/migrating/rabbitmq.md").read_text()
 PROGRAM, COMMANDS, CELERY, RIGHTS = (code for _, code in blocks(PAGE))
 
 

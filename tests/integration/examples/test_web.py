@@ -1,4 +1,4 @@
-"""docs/fastapi.md, docs/tracing.md and examples/documents, on a real node."""
+"""docs/jobs/fastapi.md, docs/jobs/tracing.md and examples/documents, on a real node."""
 
 import asyncio
 import contextlib
@@ -32,7 +32,7 @@ README = (DOCUMENTS / "README.md").read_text()
 
 
 def examples_of(page, node):
-    text = (ROOT / "docs" / page).read_text()
+    text = (ROOT / "docs/jobs" / page).read_text()
     text = text.replace("localhost:7171", node.environ["LOGD_BOOTSTRAP"])
     return re.findall(r"(?s)```python\n(.*?)```", text)
 
@@ -154,7 +154,7 @@ def pushed(job):
         yield from (tuple(json.loads(message).values()) for message in websocket)
 
 
-def test_s76_a_document_goes_through_its_three_steps(node, tmp_path, monkeypatch):
+def test_a_document_goes_through_its_three_steps(node, tmp_path, monkeypatch):
     monkeypatch.setenv("LOGD_BOOTSTRAP", node.environ["LOGD_BOOTSTRAP"])
     monkeypatch.setenv("DOCUMENTS_FOLDER", str(tmp_path))
     monkeypatch.syspath_prepend(DOCUMENTS)
@@ -206,7 +206,7 @@ def test_s76_a_document_goes_through_its_three_steps(node, tmp_path, monkeypatch
 
 
 @in_memory
-async def test_s76_the_status_has_the_current_step_and_its_progress(cluster, monkeypatch):
+async def test_the_status_has_the_current_step_and_its_progress(cluster, monkeypatch):
     monkeypatch.syspath_prepend(DOCUMENTS)
     with imported("server", "pipeline", "sentiment") as server:
         cluster.connect(server.app)

@@ -230,7 +230,7 @@ def test_busy_processes_hold_no_leases_and_finish_although_all_get_a_signal(
 
 @pytest.fixture
 def code(node, queue):
-    page = (Path(__file__).parents[3] / "docs/workers.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/jobs/workers.md").read_text()
     code = re.search(r"(?s)## Child processes.*?```python\n(.*?)```", page)[1]
     return code.replace("localhost:7171", node.grpc).replace('"numbers"', repr(queue.name))
 

@@ -23,7 +23,7 @@ def told(events):
 
 
 @in_memory
-async def test_s34_another_client_sees_quick_reports_and_lines_in_order(cluster):
+async def test_another_client_sees_quick_reports_and_lines_in_order(cluster):
     app = cluster.app()
 
     @app.queue("q").task
@@ -69,7 +69,7 @@ async def test_a_flood_keeps_the_latest_reports_and_lines_of_every_job(cluster):
 
 
 @in_memory
-async def test_s42_a_late_reader_replays_from_the_start_and_from_every_cursor(cluster):
+async def test_a_late_reader_replays_from_the_start_and_from_every_cursor(cluster):
     app = cluster.app()
     queue = app.queue("q", partitions=3, keep_done=0)
 

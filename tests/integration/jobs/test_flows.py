@@ -50,7 +50,7 @@ class Tasks:
 
 
 @in_memory
-async def test_s43_a_parent_runs_after_both_children_and_reads_their_results(cluster):
+async def test_a_parent_runs_after_both_children_and_reads_their_results(cluster):
     app = App("nowhere:1")
     documents, users = app.queue("documents"), app.queue("users", partitions=3)
 
@@ -94,7 +94,7 @@ async def test_s43_a_parent_runs_after_both_children_and_reads_their_results(clu
     ],
 )
 @in_memory
-async def test_s43_a_failed_child_follows_its_policy(cluster, policy, outcome, seconds):
+async def test_a_failed_child_follows_its_policy(cluster, policy, outcome, seconds):
     tasks = Tasks(cluster.app())
     failing = tasks.part.options(id="bad", on_failure=policy).job(1, fails=True)
     async with cluster.worker(tasks.app, concurrency=3):
@@ -114,7 +114,7 @@ async def test_s43_a_failed_child_follows_its_policy(cluster, policy, outcome, s
 
 
 @in_memory
-async def test_s43_a_flow_that_is_refused_adds_nothing(cluster):
+async def test_a_flow_that_is_refused_adds_nothing(cluster):
     tasks = Tasks(cluster.app())
     gather, part = tasks.gather, tasks.part
     deep = part.job(0)
@@ -162,7 +162,7 @@ async def test_a_flow_is_not_divided_when_the_node_refuses_its_size(cluster):
 
 
 @in_memory(nodes=3)
-async def test_s43_a_flow_is_added_once_though_its_leader_dies_before_the_answer(cluster):
+async def test_a_flow_is_added_once_though_its_leader_dies_before_the_answer(cluster):
     tasks = Tasks(cluster.app())
     async with cluster.worker(tasks.app, concurrency=5):
         leader, loop = await leader_of(cluster), asyncio.get_running_loop()

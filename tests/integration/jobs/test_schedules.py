@@ -32,7 +32,7 @@ async def sleep_until(cluster, moment):
 
 @pytest.mark.parametrize("after_ms", [-1, 1, 3])
 @in_memory(nodes=3, limit_s=DAY)
-async def test_s31_a_tick_makes_one_job_though_its_leader_dies_at_it(cluster, after_ms):
+async def test_a_tick_makes_one_job_though_its_leader_dies_at_it(cluster, after_ms):
     ticks, apps = [], [cluster.app(), cluster.app()]
     for app in apps:
         queue = ticking(app, ticks, cron="0 8 * * *", tz="Europe/Berlin").queue
@@ -49,7 +49,7 @@ async def test_s31_a_tick_makes_one_job_though_its_leader_dies_at_it(cluster, af
 
 
 @in_memory(limit_s=DAY)
-async def test_s31_missed_ticks_make_one_job_or_none(cluster):
+async def test_missed_ticks_make_one_job_or_none(cluster):
     app, once, skip = cluster.app(), [], []
     ticking(app, once, "once", every=HOUR)
     ticking(app, skip, "skip", every=HOUR, missed="skip")

@@ -124,7 +124,7 @@ class Provider:
 
 @pytest.mark.parametrize("partitions", [1, 3])
 @in_memory
-async def test_s75_a_breaker_pauses_the_queue_and_uses_no_attempts_while_open(cluster, partitions):
+async def test_a_breaker_pauses_the_queue_and_uses_no_attempts_while_open(cluster, partitions):
     it = Provider(cluster, partitions=partitions)
     other = it.app.queue("other").task(now)
     added = [await it.task.options(key=str(n)).send() for n in range(60)]

@@ -25,7 +25,7 @@ async def outcomes(queues, address=P):
     return [(each.state, each.result or each.reason) for each in await queues.children(address)]
 
 
-def test_s43_a_parent_runs_after_its_children_in_other_partitions_with_their_results():
+def test_a_parent_runs_after_its_children_in_other_partitions_with_their_results():
     async def scenario(cluster):
         queues = await Queues(cluster).create("a", "b", partitions=2, queue__keep_done="0")
         middle = node("b/1/m", node("a/1/x"), node("b/1/y"), name="task")

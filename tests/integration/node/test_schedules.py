@@ -91,7 +91,7 @@ def test_a_bad_schedule_is_refused_with_its_batch(headers, text):
 
 
 @pytest.mark.parametrize("is_sent", [False, True])
-def test_s31_a_tick_makes_one_job_if_its_leader_dies_during_the_move(monkeypatch, is_sent):
+def test_a_tick_makes_one_job_if_its_leader_dies_during_the_move(monkeypatch, is_sent):
     async def scenario(cluster):
         queues = await Queues(cluster).create("q", queue__keep_done="0")
         stalled = stall_a_move(monkeypatch, Kind.TICK, is_sent=is_sent)

@@ -20,7 +20,7 @@ from tests.support.nodes import ROOT, environment
 from tests.support.quorum import wait_for
 from tools import dist
 
-MANUAL = (ROOT / "docs/testing.md").read_text().split("## A cluster in memory")[0]
+MANUAL = (ROOT / "docs/jobs/testing.md").read_text().split("## A cluster in memory")[0]
 EXAMPLES = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
 
 CONFTEST = """

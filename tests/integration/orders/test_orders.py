@@ -68,7 +68,7 @@ def test_the_demo_prints_what_its_page_says_also_a_second_time(demo):
     assert accepted(demo, "charge") == accepted(demo, "email") == ["ann"]
 
 
-def test_s67_a_saga_killed_at_every_step_completes_or_is_compensated(demo, logd_node):
+def test_a_saga_killed_at_every_step_completes_or_is_compensated(demo, logd_node):
     inputs = kill_at_every_step("saga")
     assert [len(names) - 1 for names in inputs.values()] == [10, 10, 4]
     demo.work()
@@ -92,7 +92,7 @@ def test_s67_a_saga_killed_at_every_step_completes_or_is_compensated(demo, logd_
     )
 
 
-def test_s73_each_recipe_killed_at_every_step_has_its_effect_once(demo, database_url):
+def test_each_recipe_killed_at_every_step_has_its_effect_once(demo, database_url):
     page = recipes(database_url, demo.providers)
     with page["db"] as db, ThreadPoolExecutor(3) as threads:
         with db.transaction() as tx:
@@ -128,7 +128,7 @@ def paying(demo, *messages):
     assert query(demo.db, "SELECT COUNT(*) FROM logd_outbox") == [(1,)]
 
 
-def test_s77_duplicates_at_the_same_time_and_later_charge_once(demo, monkeypatch):
+def test_duplicates_at_the_same_time_and_later_charge_once(demo, monkeypatch):
     demo.open_shop()
     charge, together = demo.providers.charge, threading.Barrier(3)
 
@@ -143,9 +143,7 @@ def test_s77_duplicates_at_the_same_time_and_later_charge_once(demo, monkeypatch
     assert errors == []
 
 
-def test_s77_a_database_that_is_down_delays_the_one_charge(
-    demo, database_url, request, monkeypatch
-):
+def test_a_database_that_is_down_delays_the_one_charge(demo, database_url, request, monkeypatch):
     demo.open_shop()
     with sql.Database(database_url, timeout=0.05) as impatient, contextlib.ExitStack() as outage:
         monkeypatch.setattr(demo.saga, "db", impatient)
@@ -162,7 +160,7 @@ def test_s77_a_database_that_is_down_delays_the_one_charge(
             outage.close()
 
 
-def test_s77_a_provider_that_is_down_delays_the_one_charge(demo):
+def test_a_provider_that_is_down_delays_the_one_charge(demo):
     demo.open_shop()
     Path("provider-down").touch()
     with paying(demo, MESSAGE) as errors:
@@ -171,7 +169,7 @@ def test_s77_a_provider_that_is_down_delays_the_one_charge(demo):
         Path("provider-down").unlink()
 
 
-def test_s77_a_redelivery_after_a_charge_that_is_not_recorded_charges_once(demo, monkeypatch):
+def test_a_redelivery_after_a_charge_that_is_not_recorded_charges_once(demo, monkeypatch):
     demo.open_shop()
     charge = demo.providers.charge
 

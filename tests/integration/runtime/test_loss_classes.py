@@ -64,7 +64,7 @@ async def acks_1(cluster: MemoryCluster, node: int, *values_: bytes) -> None:
 # --- logs that part ------------------------------------------------------------------------------
 
 
-def test_r01_followers_do_not_cut_to_a_high_watermark_that_lags() -> None:
+def test_followers_do_not_cut_to_a_high_watermark_that_lags() -> None:
     """KIP-101: acknowledged, but the followers have not heard so when they stop. Nobody else is
     there afterwards; whoever cuts to what it knows to be committed has lost it."""
 
@@ -85,7 +85,7 @@ def test_r01_followers_do_not_cut_to_a_high_watermark_that_lags() -> None:
     run(scenario, nodes=3)
 
 
-def test_r02_logs_are_alike_after_fast_double_failovers() -> None:
+def test_logs_are_alike_after_fast_double_failovers() -> None:
     """KIP-279: in turn a leader is cut off with records that nobody else has, and another one goes
     on at the same offsets; each comes back to a leader whose epochs it has never heard of."""
 
@@ -114,7 +114,7 @@ def test_r02_logs_are_alike_after_fast_double_failovers() -> None:
     run(scenario, nodes=3)
 
 
-def test_r03_nobody_is_served_in_an_epoch_that_is_not_the_leaders() -> None:
+def test_nobody_is_served_in_an_epoch_that_is_not_the_leaders() -> None:
     """KIP-320: a reader and a follower that know of the next leadership must notice where they are,
     and what only the last leader had is read by nobody."""
 
@@ -145,7 +145,7 @@ def test_r03_nobody_is_served_in_an_epoch_that_is_not_the_leaders() -> None:
 # --- who may lead, who may count -----------------------------------------------------------------
 
 
-def test_r04_the_last_replica_standing_is_waited_for() -> None:
+def test_the_last_replica_standing_is_waited_for() -> None:
     """KIP-966: alone in sync it acknowledges, then loses its power. The others, which lack that,
     are back first: nobody leads, nothing is cut, and all is there when it is back."""
 
@@ -177,7 +177,7 @@ def test_r04_the_last_replica_standing_is_waited_for() -> None:
     run(scenario, nodes=5)
 
 
-def test_r04_a_leader_with_other_defaults_acknowledges_nothing_alone() -> None:
+def test_a_leader_with_other_defaults_acknowledges_nothing_alone() -> None:
     """KIP-966: who leaves a set that is too small to acknowledge stays eligible. The leader has to
     go by the same number, while the settings of the nodes are being changed one after the other."""
 
@@ -214,7 +214,7 @@ def test_r04_a_leader_with_other_defaults_acknowledges_nothing_alone() -> None:
     run(scenario, nodes=3)
 
 
-def test_r05_what_a_process_had_before_brings_no_later_one_in_sync() -> None:
+def test_what_a_process_had_before_brings_no_later_one_in_sync() -> None:
     """KIP-903: a position and a proposal of before a replica lost its power arrive afterwards."""
 
     async def scenario(cluster: MemoryCluster) -> None:
@@ -271,7 +271,7 @@ def batches(count: int) -> list[bytes]:
 
 
 @pytest.mark.parametrize("power_loss", [False, True])
-def test_r08_a_full_window_that_is_sent_again_to_another_leader_is_known_there(
+def test_a_full_window_that_is_sent_again_to_another_leader_is_known_there(
     power_loss: bool,
 ) -> None:
     """Redpanda 3038, 3039, 5355: a window smaller than what may be in flight, another offset than
@@ -333,7 +333,7 @@ async def begun_without_the_last(cluster: MemoryCluster) -> tuple[Partition, int
     return await begun(cluster, *awake), last
 
 
-def test_r09_a_new_leader_names_no_end_before_it_knows_what_is_committed() -> None:
+def test_a_new_leader_names_no_end_before_it_knows_what_is_committed() -> None:
     """Redpanda 5090. Its own log may end behind what was committed, and before; until the others
     have spoken in its leadership it neither tells the latest offset nor acknowledges."""
 
@@ -352,7 +352,7 @@ def test_r09_a_new_leader_names_no_end_before_it_knows_what_is_committed() -> No
     run(scenario, nodes=3)
 
 
-def test_r09_a_new_leader_finds_a_time_or_does_not_know() -> None:
+def test_a_new_leader_finds_a_time_or_does_not_know() -> None:
     """Whoever seeks a time goes to the end when no record is that late: what was committed would be
     passed over."""
 
@@ -372,7 +372,7 @@ def test_r09_a_new_leader_finds_a_time_or_does_not_know() -> None:
     run(scenario, nodes=3)
 
 
-def test_r10_nothing_is_acknowledged_that_an_election_may_take_away() -> None:
+def test_nothing_is_acknowledged_that_an_election_may_take_away() -> None:
     """Redpanda 6018: acknowledged where it was written, before it was copied. Here a leader is cut
     off from its followers with batches in flight, and another one is elected."""
 
@@ -397,7 +397,7 @@ def test_r10_nothing_is_acknowledged_that_an_election_may_take_away() -> None:
     run(scenario, nodes=3)
 
 
-def test_r11_a_power_loss_and_a_node_that_is_silent_choose_no_quorum_that_forgot() -> None:
+def test_a_power_loss_and_a_node_that_is_silent_choose_no_quorum_that_forgot() -> None:
     """NATS 7567: those that answer are chosen by pauses so that the ones that lost their power are
     in the majority."""
 

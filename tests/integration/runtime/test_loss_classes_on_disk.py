@@ -62,7 +62,7 @@ def folder_of(cluster: MemoryCluster, node: int) -> str:
 # --- syncs ---------------------------------------------------------------------------------------
 
 
-def test_r06_after_a_failed_sync_no_stop_is_called_clean() -> None:
+def test_after_a_failed_sync_no_stop_is_called_clean() -> None:
     """KAFKA-13773: the marker of a clean stop was written after an I/O error, so that the next
     start did not look at what the error had left."""
 
@@ -99,7 +99,7 @@ def test_r06_after_a_failed_sync_no_stop_is_called_clean() -> None:
 
 
 @pytest.mark.parametrize("node", NODES)
-def test_r06_nor_after_a_sync_that_fails_while_the_node_stops(node: int) -> None:
+def test_nor_after_a_sync_that_fails_while_the_node_stops(node: int) -> None:
     """The node hands over and leaves before it closes anything: that is written down, too."""
 
     async def scenario(cluster: MemoryCluster) -> None:
@@ -146,7 +146,7 @@ def test_a_disk_that_fails_while_a_node_stops_fails_the_node_and_not_the_stop(fa
     run(scenario)
 
 
-def test_r11_all_lose_their_power_behind_an_acknowledgement() -> None:
+def test_all_lose_their_power_behind_an_acknowledgement() -> None:
     """NATS 7564. At the very moment in which it arrives; disks are slow, and nothing survives that
     was not synced."""
 
@@ -168,7 +168,7 @@ def test_r11_all_lose_their_power_behind_an_acknowledgement() -> None:
 # --- rot -----------------------------------------------------------------------------------------
 
 
-def test_r12_a_flipped_bit_of_one_replica_goes_nowhere() -> None:
+def test_a_flipped_bit_of_one_replica_goes_nowhere() -> None:
     """NATS 7549, 7556: damage on a minority cost half of all records. The one that is damaged led
     before, and its segments are cut up further when it comes back."""
 
@@ -199,7 +199,7 @@ def test_r12_a_flipped_bit_of_one_replica_goes_nowhere() -> None:
     run(scenario, nodes=3, config=WITHOUT_JOURNAL)
 
 
-def test_r12_damage_that_a_follower_meets_is_mended_at_once() -> None:
+def test_damage_that_a_follower_meets_is_mended_at_once() -> None:
     """Not only once its leader changes: until then it would count as a copy of what it lacks."""
 
     async def scenario(cluster: MemoryCluster) -> None:
@@ -224,7 +224,7 @@ def test_r12_damage_that_a_follower_meets_is_mended_at_once() -> None:
     run(scenario, nodes=3, config=WITHOUT_JOURNAL)
 
 
-def test_r12_what_the_metadata_does_not_know_is_kept() -> None:
+def test_what_the_metadata_does_not_know_is_kept() -> None:
     """NATS deleted the data of streams that damaged metadata did not name any more."""
 
     async def scenario(cluster: MemoryCluster) -> None:
@@ -248,7 +248,7 @@ def test_r12_what_the_metadata_does_not_know_is_kept() -> None:
 
 
 @pytest.mark.parametrize("how", ["truncated", "empty", "gone", "all gone"])
-def test_r13_who_lost_its_raft_log_votes_for_nobody(how: str) -> None:
+def test_who_lost_its_raft_log_votes_for_nobody(how: str) -> None:
     """NATS 7587: a node with an emptied log voted, and a majority that knew nothing deleted what
     the third one had."""
 
@@ -277,7 +277,7 @@ def test_r13_who_lost_its_raft_log_votes_for_nobody(how: str) -> None:
     run(scenario, nodes=3)
 
 
-def test_r13_nor_does_a_founder_begin_its_cluster_again() -> None:
+def test_nor_does_a_founder_begin_its_cluster_again() -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         await formed(cluster, 1, 2, 3)
         await create(cluster, "kept", 1)
@@ -293,7 +293,7 @@ def test_r13_nor_does_a_founder_begin_its_cluster_again() -> None:
     run(scenario, nodes=3)
 
 
-def test_r13_who_lost_its_logs_with_the_ledger_leads_nothing() -> None:
+def test_who_lost_its_logs_with_the_ledger_leads_nothing() -> None:
     """It was in sync last, and what it still has says that it is a member of the cluster."""
 
     async def scenario(cluster: MemoryCluster) -> None:
@@ -337,7 +337,7 @@ def damage_raft_log(files: MemoryFiles, how: str) -> None:
     files.sync_dir(folder)
 
 
-def test_r14_what_is_applied_and_how_far_are_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_is_applied_and_how_far_are_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """etcd 13766: the applied index was saved apart from the state. Here a node is killed at one
     file operation after the other while snapshots are taken, one every few entries."""
     monkeypatch.setattr("logd.runtime.quorum.snapshot_taker.SNAPSHOT_ENTRIES", 4)
@@ -374,7 +374,7 @@ def test_r14_what_is_applied_and_how_far_are_one(monkeypatch: pytest.MonkeyPatch
 # --- clocks --------------------------------------------------------------------------------------
 
 
-def test_r15_record_times_delete_nothing_early_and_keep_nothing_for_ever() -> None:
+def test_record_times_delete_nothing_early_and_keep_nothing_for_ever() -> None:
     """KIP-937: a time in the past had a record deleted at once, one in the future kept it for ever.
     What counts is when a record came."""
 
@@ -399,7 +399,7 @@ def test_r15_record_times_delete_nothing_early_and_keep_nothing_for_ever() -> No
 # --- full disks ----------------------------------------------------------------------------------
 
 
-def test_r18_a_disk_that_is_full_in_mid_batch_costs_nothing_that_was_acknowledged() -> None:
+def test_a_disk_that_is_full_in_mid_batch_costs_nothing_that_was_acknowledged() -> None:
     """A write stops in the middle of a batch, a start has no room, and only deleting makes some."""
 
     async def scenario(cluster: MemoryCluster) -> None:

@@ -40,7 +40,7 @@ def run_until(offset, consumer, db, handler=apply, **options):
         until(lambda: run.done() or next_offset(db) == offset)
 
 
-def test_s07_a_second_delivery_has_no_effect_with_a_database(db, address, topic, producer):
+def test_a_second_delivery_has_no_effect_with_a_database(db, address, topic, producer):
     producer.send_and_wait(topic, "a")
     for _ in range(2):
         with member(address, topic) as consumer, db.transaction() as tx:
@@ -51,7 +51,7 @@ def test_s07_a_second_delivery_has_no_effect_with_a_database(db, address, topic,
     assert effects(db) == ["a", "b", "naive a", "naive a"]
 
 
-def test_s07_a_member_that_another_has_overtaken_changes_nothing(db, address, topic, producer):
+def test_a_member_that_another_has_overtaken_changes_nothing(db, address, topic, producer):
     def assigned():
         consumer = Consumer(bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest")
         consumer.assign([TopicPartition(topic, 0)])
@@ -112,7 +112,7 @@ def test_a_consumer_waits_for_a_database_that_is_down(postgres, address, topic, 
         assert effects(db) == ["before", "during"]
 
 
-async def test_s07_with_asyncio(db, database_url, address, topic, producer):
+async def test_with_asyncio(db, database_url, address, topic, producer):
     async def handle(tx, batch):
         rows = [(record.value.decode(),) for record in batch]
         await tx.executemany("INSERT INTO effects VALUES (%s)", rows)

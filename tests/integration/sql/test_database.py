@@ -101,7 +101,7 @@ def test_a_refused_login_is_typed_and_hides_the_password(postgres):
     assert "hunter2" not in "".join(traceback.format_exception(refused.value)) + repr(db)
 
 
-def test_s68_a_credit_that_is_delivered_twice_is_20_without_the_helper_and_10_with_it(db):
+def test_a_credit_that_is_delivered_twice_is_20_without_the_helper_and_10_with_it(db):
     query(db, "CREATE TABLE accounts AS SELECT 0 AS naive, 0 AS helped")
 
     @idempotent(db)
@@ -129,16 +129,16 @@ def run_concurrent_duplicates(db):
     return calls
 
 
-def test_s11_concurrent_duplicates_run_the_body_once(db):
+def test_concurrent_duplicates_run_the_body_once(db):
     assert run_concurrent_duplicates(db) == [RECORD]
 
 
-def test_s11_a_database_in_memory_serves_too():
+def test_a_database_in_memory_serves_too():
     with Database("sqlite://") as db:
         assert run_concurrent_duplicates(db) == [RECORD]
 
 
-def test_s11_a_failed_call_frees_its_key_also_in_a_transaction_that_commits(db):
+def test_a_failed_call_frees_its_key_also_in_a_transaction_that_commits(db):
     @idempotent(db, key=lambda what, fails: what)
     def apply(tx, what, fails):
         effect(tx, what)
@@ -173,7 +173,7 @@ def test_expired_keys_are_deleted(db):
     assert query(db, old, (b"a",)) == [("kept",)]
 
 
-async def test_s11_with_asyncio(db, database_url):
+async def test_with_asyncio(db, database_url):
     async with aio.Database(database_url) as other:
 
         @aio.idempotent(other)

@@ -29,7 +29,7 @@ def path_of(url):
     return url.removeprefix("sqlite:///") if url.startswith("sqlite") else None
 
 
-def test_s65_in_a_transaction_of_the_driver(database_url):
+def test_in_a_transaction_of_the_driver(database_url):
     path = path_of(database_url)
     made = sqlite3.connect(path) if path else psycopg.connect(database_url, autocommit=True)
     with contextlib.closing(made) as connection, Database(database_url) as db:
@@ -44,7 +44,7 @@ def test_s65_in_a_transaction_of_the_driver(database_url):
     assert stored(database_url) == [b'"kept"', b"kept"]
 
 
-def test_s65_in_a_transaction_of_sqlalchemy(database_url):
+def test_in_a_transaction_of_sqlalchemy(database_url):
     engine = sqlalchemy.create_engine(database_url.replace("postgresql:", "postgresql+psycopg:"))
     with Database(database_url) as db:
         outbox = Outbox(db)
@@ -65,7 +65,7 @@ def test_s65_in_a_transaction_of_sqlalchemy(database_url):
     assert stored(database_url) == [b"session", b"connection"]
 
 
-def test_s11_a_failed_call_takes_only_its_own_objects_from_a_session(db, database_url):
+def test_a_failed_call_takes_only_its_own_objects_from_a_session(db, database_url):
     class Base(DeclarativeBase):
         pass
 
@@ -90,7 +90,7 @@ def test_s11_a_failed_call_takes_only_its_own_objects_from_a_session(db, databas
     assert effects(db) == ["before", "once"]
 
 
-async def test_s65_in_transactions_of_asyncio(database_url):
+async def test_in_transactions_of_asyncio(database_url):
     path = path_of(database_url)
     url = database_url.replace("postgresql:", "postgresql+psycopg:")
     engine = create_async_engine(url.replace("sqlite:", "sqlite+aiosqlite:"))
@@ -143,7 +143,7 @@ with transaction.atomic() as nothing:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("database_url", ["postgres", in_proof("sqlite")], indirect=True)
-def test_s65_in_a_transaction_of_django(database_url):
+def test_in_a_transaction_of_django(database_url):
     if path := path_of(database_url):
         database = {"ENGINE": "django.db.backends.sqlite3", "NAME": path}
     else:

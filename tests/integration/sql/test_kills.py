@@ -25,28 +25,26 @@ def survive(scene, url, address, topic):
 
 
 @on("sqlite", in_proof("postgres"))
-def test_s07_a_consumer_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
+def test_a_consumer_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("run", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
 @on(in_proof("sqlite"), in_proof("postgres"))
-def test_s11_a_function_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
+def test_a_function_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("idempotent", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
 @on("postgres", in_proof("sqlite"))
-def test_s66_a_relay_killed_at_every_step_sends_once_in_order(db, database_url, address, topic):
+def test_a_relay_killed_at_every_step_sends_once_in_order(db, database_url, address, topic):
     inputs = survive("records", database_url, address, topic)
     assert values(address, topic) == inputs
     assert query(db, "SELECT * FROM logd_outbox") == []
 
 
 @on("sqlite", in_proof("postgres"))
-def test_s66_a_relay_killed_at_every_step_adds_each_job_once(
-    db, database_url, address, logd_prefix
-):
+def test_a_relay_killed_at_every_step_adds_each_job_once(db, database_url, address, logd_prefix):
     name = f"{logd_prefix}q"
     inputs = survive("jobs", database_url, address, name)
     # The log shows a second copy even where the queue has dropped it for its id.

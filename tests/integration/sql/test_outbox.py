@@ -46,7 +46,7 @@ def add(db, outbox, topic, *texts):
         return [outbox.add(tx, topic, text) for text in texts]
 
 
-def test_s65_a_commit_delivers_the_record_and_a_rollback_does_not(db, address, topic):
+def test_a_commit_delivers_the_record_and_a_rollback_does_not(db, address, topic):
     outbox = Outbox(db, "o'); DROP TABLE effects; --%s")
     with pytest.raises(KeyError), db.transaction() as tx:
         outbox.add(tx, topic, "lost")
@@ -65,7 +65,7 @@ def test_s65_a_commit_delivers_the_record_and_a_rollback_does_not(db, address, t
     assert query(db, "SELECT * FROM logd_outbox") == []
 
 
-def test_s66_a_row_that_commits_after_later_ones_is_sent(postgres, address, topic):
+def test_a_row_that_commits_after_later_ones_is_sent(postgres, address, topic):
     with Database(postgres.new_schema()) as db:
         outbox = Outbox(db)
         add(db, outbox, topic, "first")
@@ -81,7 +81,7 @@ def test_s66_a_row_that_commits_after_later_ones_is_sent(postgres, address, topi
     assert values(address, topic) == ["slow"]
 
 
-def test_s66_a_second_relay_fences_the_first_and_nothing_is_sent_twice(db, address, topic):
+def test_a_second_relay_fences_the_first_and_nothing_is_sent_twice(db, address, topic):
     outbox, texts = Outbox(db), [str(number) for number in range(60)]
     with relaying(outbox, address) as first:
         first.expects_error = True
@@ -95,7 +95,7 @@ def test_s66_a_second_relay_fences_the_first_and_nothing_is_sent_twice(db, addre
     assert values(address, topic) == texts
 
 
-def test_s66_a_relay_that_was_frozen_changes_nothing(db):
+def test_a_relay_that_was_frozen_changes_nothing(db):
     store = Store(db._pool)
     add(db, Outbox(db), "t", "a")
     finish(store.take("default", "frozen", "id"))
@@ -312,7 +312,7 @@ def test_a_relay_that_was_frozen_sends_no_part_of_a_refused_batch(
     assert values(address, queue.name) == ["7"]
 
 
-async def test_s65_with_asyncio(db, database_url, address, topic):
+async def test_with_asyncio(db, database_url, address, topic):
     async with aio_sql.Database(database_url) as other, aio.Producer(address) as producer:
         outbox, queue = aio_sql.Outbox(other), aio.App(address).queue(f"{topic}-q")
         relay = asyncio.create_task(outbox.relay(producer))

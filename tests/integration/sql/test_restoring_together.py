@@ -1,4 +1,4 @@
-"""docs/restoring-together.md: both sides are saved under load, and restored in either order."""
+"""docs/operating/restoring-together.md: saving under load, and restoring in either order."""
 
 import contextlib
 import itertools

@@ -34,7 +34,7 @@ def values(address, topic):
 def test_the_examples_run_as_printed(address, monkeypatch, capsys):
     monkeypatch.setenv("LOGD_BOOTSTRAP", address)
     first, copying, own_loop, last = (
-        code for _, code in blocks((ROOT / "docs/transactions.md").read_text())
+        code for _, code in blocks((ROOT / "docs/streams/transactions.md").read_text())
     )
     # They end at their record, and not after a time without one.
     patient = "consumer_timeout_ms=1_000", f"consumer_timeout_ms={PATIENCE_S * 1000}"

@@ -1,4 +1,4 @@
-"""The clients that `MemoryCluster` hands out, and the examples of docs/testing.md."""
+"""The clients that `MemoryCluster` hands out, and the examples of docs/jobs/testing.md."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from logd.testing.clients import MemoryDelivery
 from tests.architecture.sources import ROOT
 
 TP = TopicPartition("t", 0)
-MANUAL = (ROOT / "docs/testing.md").read_text().split("## A cluster in memory")[1]
+MANUAL = (ROOT / "docs/jobs/testing.md").read_text().split("## A cluster in memory")[1]
 EXAMPLES = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
 
 

@@ -14,8 +14,8 @@ def one_round(rate_in, rate_out, p99):
 
 
 def test_goals_compare_the_medians_of_lanes_that_both_servers_ran(tmp_path):
-    (tmp_path / "docs").mkdir()
-    shutil.copy(ROOT / "docs/performance.md", tmp_path / "docs")
+    (tmp_path / "docs/operating").mkdir(parents=True)
+    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
     runs = {
         "one pika logd-amqp": [one_round(rate, 50, 3) for rate in (10, 200, 900)],
         "one pika rabbitmq": [one_round(100, 100, 2)],
@@ -27,4 +27,4 @@ def test_goals_compare_the_medians_of_lanes_that_both_servers_ran(tmp_path):
     goals = publish_part("amqp", tmp_path, tmp_path)
     assert [row.split()[-2] for row in goals.splitlines()[2:]] == ["met", "MISSED", "MISSED"]
     row = "| pika, one node | **200** (1 + 2) | **100** (1 + 2) | 2.00 | **50** (1 + 2) |"
-    assert row in (tmp_path / "docs/performance.md").read_text()
+    assert row in (tmp_path / "docs/operating/performance.md").read_text()

@@ -125,8 +125,8 @@ def test_a_failure_in_one_round_misses_the_goal():
 
 
 def test_the_page_gets_the_medians_and_says_when_the_load_was_busy(tmp_path):
-    (page := tmp_path / "docs" / "performance.md").parent.mkdir()
-    shutil.copy(ROOT / "docs" / page.name, page)
+    (page := tmp_path / "docs/operating/performance.md").parent.mkdir(parents=True)
+    shutil.copy(ROOT / "docs/operating" / page.name, page)
     runs = {"lone grpc 1 logd": [{"rate": rate, "load": 0.9} for rate in (1, 1_234, 9_000)]}
     (tmp_path / tables.FILE).write_text(json.dumps(document_of(runs)))
     publish_part("crowd", tmp_path, tmp_path)

@@ -14,9 +14,9 @@ def rounds(*rates):
 
 
 def test_medians_are_compared_with_the_fastest_peer_and_replace_only_their_section(tmp_path):
-    before = (ROOT / "docs/performance.md").read_text()
-    manual = tmp_path / "docs/performance.md"
-    manual.parent.mkdir()
+    before = (ROOT / "docs/operating/performance.md").read_text()
+    manual = tmp_path / "docs/operating/performance.md"
+    manual.parent.mkdir(parents=True)
     manual.write_text(before)
     document = {
         "machine": {"cores": 2, "processor": "x", "load_1m": 0},

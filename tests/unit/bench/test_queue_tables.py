@@ -10,13 +10,13 @@ from bench.publish import publish_part
 
 def published(name, runs, folder):
     """The verdicts and the page."""
-    (folder / "docs").mkdir()
-    shutil.copy(ROOT / "docs/performance.md", folder / "docs")
+    (folder / "docs/operating").mkdir(parents=True)
+    shutil.copy(ROOT / "docs/operating/performance.md", folder / "docs/operating")
     machine = {"cores": 2, "processor": "x", "load_1m": 0}
     document = {"machine": machine, "versions": {}, "skipped": {}, "runs": runs, "jobs": 1}
     (folder / f"{name}.json").write_text(json.dumps(document))
     verdicts = [row.split()[-2] for row in publish_part(name, folder, folder).splitlines()[2:]]
-    return verdicts, (folder / "docs/performance.md").read_text()
+    return verdicts, (folder / "docs/operating/performance.md").read_text()
 
 
 def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):

@@ -166,18 +166,20 @@ def test_like_is_compared_with_like() -> None:
 
 
 def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
-    (tmp_path / "docs").mkdir()
-    for name in ("README.md", "docs/performance.md"):
+    (tmp_path / "docs/operating").mkdir(parents=True)
+    for name in ("README.md", "docs/operating/performance.md"):
         shutil.copy(ROOT / name, tmp_path / name)
     with pytest.raises(ValueError, match="no results of 'confluent-each'"):
         publish(everyday()[:2], tmp_path)
     publish(everyday(), tmp_path)
-    readme, manual = ((tmp_path / n).read_text() for n in ("README.md", "docs/performance.md"))
+    readme, manual = (
+        (tmp_path / n).read_text() for n in ("README.md", "docs/operating/performance.md")
+    )
     assert "reaches 250 000 and 600 000" in readme
     assert readme.count("**Speed:**") == manual.count("| Writing |") == 1
     assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in manual
     assert "## Method" in manual
-    assert (tmp_path / "docs/performance.svg").read_text().count("<rect") == 7
+    assert (tmp_path / "docs/operating/performance.svg").read_text().count("<rect") == 7
 
 
 def test_plots_are_well_formed() -> None:

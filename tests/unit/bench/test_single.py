@@ -81,8 +81,8 @@ def rounds_of(*medians, **more):
 
 
 def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
-    (tmp_path / "docs").mkdir()
-    shutil.copy(ROOT / "docs/performance.md", tmp_path / "docs")
+    (tmp_path / "docs/operating").mkdir(parents=True)
+    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
     runs = {
         "1 send": rounds_of(0.1, 0.75, 90),
         "1 send baseline": rounds_of(2, 2, 2),
@@ -104,6 +104,6 @@ def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
         ["3", "≤ 1.5", "1.00 ‡", "met"],
         ["3", "≤ 6", "5.00", "met"],
     ]
-    page = (tmp_path / "docs/performance.md").read_text()
+    page = (tmp_path / "docs/operating/performance.md").read_text()
     assert "| `send_and_wait`, baseline | **2.00** | 9.00 | 1 200 | 80 | 0.0 |" in page
     assert "| `logd topic list` | 80 |" in page

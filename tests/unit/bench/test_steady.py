@@ -99,8 +99,8 @@ def one_round(p50, p99, server=0.3, **more):
 
 
 def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
-    (tmp_path / "docs").mkdir()
-    shutil.copy(ROOT / "docs/performance.md", tmp_path / "docs")
+    (tmp_path / "docs/operating").mkdir(parents=True)
+    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
     runs = {
         "ack 1 10 logd": [one_round(5, 9, server=0.2)] * 3,
         "ack 1 1000 logd": [one_round(p50, 40, server=0.5) for p50 in (1, 8, 900)],
@@ -122,7 +122,7 @@ def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
         ["≤ 2", "2.50", "MISSED"],
         ["≤ 2", "2.50", "MISSED"],
     ]
-    page = (tmp_path / "docs/performance.md").read_text()
+    page = (tmp_path / "docs/operating/performance.md").read_text()
     assert (
         "| 1 node, 1 000 partitions | **8.0**; 40.0 | **5.0**; 10.0 ‡ | **20.0**; 50.0 § |" in page
     )

@@ -104,7 +104,7 @@ def test_flush(text: str, policy: FlushPolicy) -> None:
     [
         ("retention.mss", "1", "did you mean retention.ms"),
         ("segment", "1", "did you mean segment.ms"),
-        ("xyzzy", "1", "docs/settings.md"),
+        ("xyzzy", "1", "docs/reference/settings.md"),
         ("", "1", "unknown topic setting"),
         ("retention.ms", "soon", "retention.ms: 'soon' is not a duration"),
         ("retention.ms", "-2", "too small .*the least is -1"),
