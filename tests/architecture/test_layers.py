@@ -15,8 +15,6 @@ import pytest
 
 from tests.architecture.sources import ROOT
 
-pytestmark = pytest.mark.slow
-
 PACKAGES = [
     "logd/cli",
     "logd/console",

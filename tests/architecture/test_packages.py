@@ -21,7 +21,6 @@ ENTRIES += ["logd_client.django.management.commands.logd_worker"]
 ENTRIES += ["logd_client.django.migrations.0001_initial"]
 
 
-@pytest.mark.slow
 def test_every_module_is_used() -> None:
     entries = list(ENTRIES)
     # A double that a test uses is in use.

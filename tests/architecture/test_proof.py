@@ -49,12 +49,10 @@ def idle(ids: list[str], rows: Iterable[Proof]) -> list[str]:
     return [each for each in asked(rows) if not any(selects(each, test) for test in ids)]
 
 
-@pytest.mark.slow
 def test_every_proof_is_run_by_a_row(marked) -> None:
     assert forgotten(marked, PROOFS) == []
 
 
-@pytest.mark.slow
 def test_every_row_runs_something(marked) -> None:
     assert idle(marked, PROOFS) == []
     for row in PROOFS:
@@ -95,7 +93,6 @@ open(os.environ["PROOF_FIGURES"], "a").write(line + os.linesep)
         ("import threading; threading.Event().wait(60)", 1, "FAILED: over its time limit"),
     ],
 )
-@pytest.mark.slow
 def test_a_result_says_what_happened(script: str, limit_s: int, outcome: str) -> None:
     row = Proof("row", "shows it", (sys.executable, "-c", script), limit_s=limit_s)
     result = proof.run(row)
@@ -123,7 +120,6 @@ def test_parts_of_seeds_are_one_row(tmp_path: Path) -> None:
     assert "| failed | 1 |" in page
 
 
-@pytest.mark.slow
 def test_figures_are_kept(tmp_path: Path) -> None:
     inner = tmp_path / "test_inner.py"
     inner.write_text("def test(record_figure):\n    record_figure('answer', 42)\n")

@@ -97,7 +97,6 @@ def test_yielding_to_other_tasks_is_no_waiting() -> None:
     assert not list(purity.waiting_tests(Source("tests/unit/test_x.py", text)))
 
 
-@pytest.mark.slow
 def test_nothing_is_skipped_in_silence() -> None:
     found = [v for source in python_files("tests") for v in purity.silent_skips(source)]
     assert not found, report(found)

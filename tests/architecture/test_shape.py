@@ -119,7 +119,6 @@ def test_a_dumping_ground_is_seen(path: str) -> None:
     assert not list(shape.banned_name("logd/storage/common_prefix.py"))
 
 
-@pytest.mark.slow
 def test_imports_are_at_the_top() -> None:
     found = [
         violation
@@ -136,7 +135,6 @@ def test_a_late_import_is_seen() -> None:
     assert sorted(violation.line for violation in found) == [3, 4]
 
 
-@pytest.mark.slow
 def test_only_dispatch_is_excused_from_complexity() -> None:
     found = [v for source in python_files() for v in shape.undeserved_complexity(source)]
     assert not found, report(found)

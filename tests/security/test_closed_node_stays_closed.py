@@ -15,7 +15,6 @@ from tests.support.logins import EXPOSED, basic, node_at, set_mode, set_user, wh
 SETTING = "security.admin_password_file"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["open", "report"])
 async def test_every_port_requires_a_login_after_a_restart_with_the_setting(tmp_path, mode):
     async with node_at(tmp_path, enforced=False) as node:

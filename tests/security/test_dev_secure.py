@@ -25,8 +25,6 @@ from tests.integration.node.test_amqp_listener import connect
 from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
 
-pytestmark = pytest.mark.slow
-
 
 class Dev:
     """A home directory with a local cluster. `said` collects the output of all commands."""

@@ -58,7 +58,6 @@ def test_a_client_refuses_a_certificate_that_is_cut_off(texts, tmp_path, cut):
         TlsFiles(str(tmp_path / "ca.pem"))
 
 
-@pytest.mark.slow
 async def test_node_client_and_check_work_with_such_files(texts, tmp_path):
     other, own, cert, key = texts
     trusted = own.replace(" CERTIFICATE", " TRUSTED CERTIFICATE")

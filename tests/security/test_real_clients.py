@@ -19,7 +19,7 @@ from tests.support.certificates import Authority
 from tests.support.nodes import RealNode
 from tests.support.quorum import PATIENCE_S, wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("real-clients")]
+pytestmark = pytest.mark.xdist_group("real-clients")
 proof = pytest.mark.proof
 
 PASSWORD = "correct-horse-battery"

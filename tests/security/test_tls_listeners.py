@@ -25,8 +25,6 @@ from tests.support.kafka import RawClient, batch, fetching, frame, kafka_node, p
 from tests.support.loops import until
 from tests.support.nodes import RealNode, free_port
 
-pytestmark = pytest.mark.slow
-
 HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 GREETINGS = {
     **dict.fromkeys(("grpc", "outside", "peer"), HTTP2),

@@ -26,8 +26,6 @@ from tests.integration.rpc.test_peer_nodes import Cluster, loaded
 from tests.support.certificates import Authority, served
 from tests.support.loops import until
 
-pytestmark = pytest.mark.slow
-
 Status = grpc.StatusCode
 METHODS = build_peer_methods(None, None)
 RPCS = [*METHODS.unary, *METHODS.streams]

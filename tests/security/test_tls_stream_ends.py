@@ -21,7 +21,6 @@ from tests.support.kafka import batch, frame, kafka_node, producing
 from tests.support.loops import until
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"]),
 ]
 

@@ -12,8 +12,6 @@ import pytest
 from tests.sim.seeds import parse_seeds
 from tests.support.samples import in_proof
 
-pytestmark = pytest.mark.slow
-
 ROOT = Path(__file__).parents[2]
 
 

@@ -15,8 +15,6 @@ from tests.support.sim_planting import Bug, check_found, plant_in_copy
 
 COPIED = ("tests/sim", "tests/__init__.py")
 
-pytestmark = pytest.mark.slow
-
 
 BUGS = (
     Bug(

@@ -66,8 +66,6 @@ SAMPLE = {
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
 }
 
-pytestmark = pytest.mark.slow
-
 
 @cache
 def outcome_of(name: str, seed: int) -> Result:

@@ -87,7 +87,6 @@ def test_names_differ(table: Table) -> None:
     assert len({mutant.name for mutant in table.mutants}) == len(table.mutants)
 
 
-@pytest.mark.slow
 @bugs_of(QUICK, sample=True)
 def test_its_test_sees_a_bug(table: Table, mutant: Mutant) -> None:
     assert table.seen_by(mutant).startswith(table.test_of(mutant))

@@ -15,7 +15,7 @@ from tests.compat.kafka_clients.python.commands import parse
 from tests.support.nodes import environment
 from tests.support.quorum import PATIENCE_S, wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
+pytestmark = pytest.mark.xdist_group("kafka-clients")
 
 
 def cli(node, words):

@@ -7,7 +7,7 @@ import pytest
 from tests.compat.kafka_clients import scenario
 from tests.compat.kafka_clients.programs import HEAVY, HERE, LIGHT, running
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
+pytestmark = pytest.mark.xdist_group("kafka-clients")
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,6 @@ import re
 import subprocess
 import sys
 
-import pytest
-
 from logd.kafka.apis import APIS
 from logd.kafka.schema import SCHEMAS
 from logd.testing import serve
@@ -22,7 +20,6 @@ def blocks(text):
     return re.findall(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
-@pytest.mark.slow
 def test_the_examples(tmp_path):
     def run(language, code):
         path = os.pathsep.join((os.path.dirname(sys.executable), os.environ["PATH"]))

@@ -14,7 +14,7 @@ from tests.compat.kafka_clients.programs import running
 from tests.compat.kafka_clients.python.commands import parse
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kafka-clients")]
+pytestmark = pytest.mark.xdist_group("kafka-clients")
 
 PYTHON = ("confluent-classic", "aiokafka")
 OTHERS = ("kafka-python", "kafkajs", "java-3.9", "java-classic")

@@ -13,7 +13,7 @@ from playwright.async_api import expect
 
 from tests.integration.browser.test_tasks import button, link
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 _ERRORS = ("timeout", "refused")
 _PACE_S = 0.02

@@ -11,7 +11,7 @@ from playwright.async_api import expect
 from tests.integration.browser.hostile import MARKUP, NAME, PRINTABLE, hostile_data
 from tools.browser import overflow_px
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 QUOTED = quote(NAME, safe="")
 #: Each page, and whether it shows hostile text.

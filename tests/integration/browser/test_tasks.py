@@ -13,7 +13,7 @@ from tests.integration.browser.hostile import BYTES, MARKUP
 from tests.support.nodes import free_port
 from tests.support.quorum import RealCluster
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 async def create(site, topic, values, **login):

@@ -15,8 +15,6 @@ import pytest
 from bench.figures import load
 from tests.integration.cli.conftest import Shell
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize(
     ("arguments", "partitions"),

@@ -41,7 +41,6 @@ def log_until(process, wanted):
     return lines
 
 
-@pytest.mark.slow
 def test_the_console_of_a_node_starts_with_its_first_visitor_and_ends_with_sigkill(shell):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
@@ -59,7 +58,6 @@ def test_the_console_of_a_node_starts_with_its_first_visitor_and_ends_with_sigki
             wait_for("the console ends", lambda: not runs(console))
 
 
-@pytest.mark.slow
 def test_a_flag_turns_the_console_off(shell):
     process, _ = start_node(shell, "--dev", "--no-console")
     process.terminate()
@@ -68,7 +66,6 @@ def test_a_flag_turns_the_console_off(shell):
     assert refused.returncode == 2 and "--console-port needs --dev" in said(refused)
 
 
-@pytest.mark.slow
 def test_dev_up_keeps_one_console_until_its_last_node_ends(dev):  # noqa: F811
     def console():
         return json.loads(dev.out("dev", "status", "-F", "json")).get("console")
@@ -82,7 +79,6 @@ def test_dev_up_keeps_one_console_until_its_last_node_ends(dev):  # noqa: F811
     wait_for("the console ends", lambda: console() is None)
 
 
-@pytest.mark.slow
 def test_logd_console_serves_https_read_only_and_stops_with_a_page_open(node, tmp_path):
     Folder(tmp_path / "tls").init(["web"], days=1, replace=True)
     tls = ("--tls-cert", f"{tmp_path}/tls/web.pem", "--tls-key", f"{tmp_path}/tls/web.key")
@@ -139,7 +135,6 @@ def test_what_cannot_be_served_is_refused(node, flags, refusal):
     assert done.returncode == 2 and refusal in said(done)
 
 
-@pytest.mark.slow
 def test_no_command_imports_the_web_libraries_before_it_needs_them(shell):
     program = (
         "import sys, logd.app, logd.console, logd.cli.console_process\n"

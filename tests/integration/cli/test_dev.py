@@ -62,7 +62,6 @@ def runs(pid: int) -> bool:
         return False
 
 
-@pytest.mark.slow
 def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
     base = free_ports(9)
     made = up(dev, "--base-port", str(base))
@@ -109,7 +108,6 @@ def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "logd" / "dev").iterdir()] == ["lock"]
 
 
-@pytest.mark.slow
 def test_other_things_than_it_was_made_with_are_refused(dev: Shell) -> None:
     base = free_ports(3)
     (only,) = up(dev, "--nodes", "1", "--base-port", str(base))
@@ -136,7 +134,6 @@ def test_no_node_takes_a_port_of_another(count: int) -> None:
     assert ports == list(range(made.base_port, made.last_port + 1))
 
 
-@pytest.mark.slow
 def test_a_cluster_of_an_earlier_release_gets_free_kafka_and_amqp_ports(dev: Shell) -> None:
     base, folder = free_ports(3), layout.state_folder(dev.environ)
     folder.mkdir(parents=True)

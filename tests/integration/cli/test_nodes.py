@@ -132,7 +132,6 @@ def test_dump_and_verify(shell: Shell, tmp_path: Path) -> None:
     assert shell.run("log", "verify", str(tmp_path / "none")).returncode != 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -179,7 +178,6 @@ class TestRefusedRecords:
         assert b"records/s" not in done.stdout
 
 
-@pytest.mark.slow
 def test_the_demo(shell: Shell) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "tools.demo"],

@@ -26,7 +26,6 @@ async def health(*words):
     return child.returncode, {each["name"]: each["message"] for each in json.loads(out)["problems"]}
 
 
-@pytest.mark.slow
 async def test_a_full_disk_is_unhealthy_and_logged(tmp_path, caplog):
     async with node_at(tmp_path, {"disk.free_bytes_min": str(2**60 + 1)}, enforced=False) as node:
         address = node.config.listeners.advertised
@@ -41,7 +40,6 @@ async def test_a_full_disk_is_unhealthy_and_logged(tmp_path, caplog):
         await until(lambda: "disk_full: the disk is nearly full" in caplog.text)
 
 
-@pytest.mark.slow
 async def test_commands_that_run_out_of_time_name_the_full_disk(tmp_path):
     async def complaint(*words):
         command = (sys.executable, "-m", "logd", "-b", address, "--timeout", "1h", "-vv", *words)

@@ -42,7 +42,6 @@ def run(
 
 
 @needs_both
-@pytest.mark.slow
 @pytest.mark.timeout(320)
 @pytest.mark.parametrize("selection", SELECTIONS, ids=lambda selection: selection[0])
 def test_the_tests_pass_on_the_other_codec(selection: tuple[str, ...]) -> None:

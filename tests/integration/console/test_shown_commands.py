@@ -119,7 +119,6 @@ async def fill(console):
         await app.queue("idle").add("t")
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 async def test_every_shown_command_runs(console, tmp_path):
     (tmp_path / "tasks.py").write_text(

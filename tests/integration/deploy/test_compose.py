@@ -34,7 +34,6 @@ def test_the_secured_console_has_tls_and_no_login_of_its_own():
     assert console["volumes"] == ["console-keys:/etc/logd:ro"]
 
 
-@pytest.mark.slow
 def test_the_open_console_is_healthy_only_while_it_runs(tmp_path):
     service, port = services("docker-compose.yml")["console"], str(free_port())
 

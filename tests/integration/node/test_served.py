@@ -79,12 +79,10 @@ def run_pytest(folder, *arguments, **modules):
     ).stdout
 
 
-@pytest.mark.slow
 def test_the_plugin_is_found_and_imports_nothing_else(tmp_path):
     assert " 1 passed in " in run_pytest(tmp_path, test_light=LIGHT)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", pytest.param("2", marks=pytest.mark.proof)])
 def test_the_manual_and_the_fixtures(tmp_path, workers):
     modules = {"conftest": CONFTEST, "test_manual": "\n".join(EXAMPLES), "test_more": FIXTURES}

@@ -19,7 +19,6 @@ from tests.integration.sql.scenes import query, records, until
 from tests.support.databases import database_url, postgres
 
 __all__ = ["database_url", "postgres"]
-pytestmark = pytest.mark.slow
 
 MESSAGE = {"order_id": "o-1", "user_id": "ann", "amount": 450, "message_id": "m-1"}
 

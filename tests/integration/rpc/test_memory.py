@@ -37,7 +37,6 @@ async def hello(port: int) -> None:
         await call(channel, LOG + "Hello", b"", log_pb2.HelloResponse)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
 async def test_a_node_answers_the_hostile_corpus_and_keeps_its_memory(
     tmp_path: Path, record_figure: Record
@@ -91,7 +90,6 @@ async def settle(server: ServerProcess) -> int:
     return last
 
 
-@pytest.mark.slow
 async def test_stalled_producers_stay_within_the_budget(record_figure: Record) -> None:
     """Batches that are never answered: reading stops, and what is held is bounded."""
     batch = encode_batch([WireRecord(i, 1, None, bytes(100_000), ()) for i in range(10)])
@@ -113,7 +111,6 @@ async def test_stalled_producers_stay_within_the_budget(record_figure: Record) -
     assert grown <= BUDGET_BYTES + STALLED * (len(batch) + PER_CLIENT_BYTES)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("size", [200_000, 1_000_000])
 async def test_producers_that_come_all_at_once_stay_within_the_budget(
     size: int, record_figure: Record
@@ -178,7 +175,6 @@ async def _keep_sending(stream: ClientStream, wanted: bytes, batch: bytes) -> No
         entry.id += 1
 
 
-@pytest.mark.slow
 async def test_stalled_readers_stay_within_the_budget(
     tmp_path: Path, record_figure: Record
 ) -> None:

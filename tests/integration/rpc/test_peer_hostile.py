@@ -39,7 +39,6 @@ async def outcome(case: Case, port: int) -> str:
     return ""
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
 async def test_the_peer_service_answers_the_hostile_corpus_and_keeps_its_memory(
     tmp_path: Path, record_figure: Record

@@ -85,7 +85,6 @@ async def cluster(folder: Path) -> AsyncIterator[Cluster]:
         await made.stop(*made.nodes)
 
 
-@pytest.mark.slow
 async def test_three_nodes_form_a_cluster_and_survive_their_leader(tmp_path: Path) -> None:
     async with cluster(tmp_path) as running:
         nodes = running.nodes

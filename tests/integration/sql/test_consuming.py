@@ -95,7 +95,6 @@ def test_a_failure_of_the_offsets_is_not_blamed_on_a_record(db, address, topic, 
         )
 
 
-@pytest.mark.slow
 def test_a_consumer_waits_for_a_database_that_is_down(postgres, address, topic, producer, caplog):
     with Database(postgres.new_schema()) as db:
         query(db, "CREATE TABLE effects (what TEXT)")

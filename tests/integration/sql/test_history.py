@@ -34,7 +34,6 @@ def as_an_older_client_left_it(db):
 # ---- the cluster goes back -----------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_a_restored_cluster_stops_a_database_that_is_ahead_until_it_is_rewound(
     db, database_url, tmp_path
 ):
@@ -62,7 +61,6 @@ def test_a_restored_cluster_stops_a_database_that_is_ahead_until_it_is_rewound(
 
 
 @only_sqlite
-@pytest.mark.slow
 def test_rows_of_an_older_client_go_on_unless_they_are_beyond_the_backup(db, tmp_path):
     with serve() as old:
         send(old.grpc, "t", "a", 2)
@@ -87,7 +85,6 @@ def test_rows_of_an_older_client_go_on_unless_they_are_beyond_the_backup(db, tmp
 
 
 @only_sqlite
-@pytest.mark.slow
 def test_records_in_the_place_of_lost_markers_arrive_after_a_restore_of_a_restore(db, tmp_path):
     with serve() as old, Producer(old.grpc, transactional_id="p") as producer:
         send(old.grpc, "t", "a", 1)
@@ -113,7 +110,6 @@ def test_records_in_the_place_of_lost_markers_arrive_after_a_restore_of_a_restor
 
 @only_sqlite
 @pytest.mark.parametrize("others", [0, 4])
-@pytest.mark.slow
 def test_a_running_consumer_notices_an_older_data_directory(db, tmp_path, others):
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"

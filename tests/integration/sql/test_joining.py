@@ -141,7 +141,6 @@ with transaction.atomic() as nothing:
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("database_url", ["postgres", in_proof("sqlite")], indirect=True)
 def test_in_a_transaction_of_django(database_url):
     if path := path_of(database_url):

@@ -9,8 +9,6 @@ import pytest
 from tests.integration.sql.scenes import effects, query, values
 from tests.support.samples import in_proof
 
-pytestmark = pytest.mark.slow
-
 
 def on(*databases):
     return pytest.mark.parametrize("database_url", databases, indirect=True)

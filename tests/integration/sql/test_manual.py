@@ -1,6 +1,5 @@
 """The examples of docs/streams/databases.md."""
 
-import pytest
 from logd_client import Admin
 
 from tests.compat.kafka_clients.test_pages import blocks
@@ -8,7 +7,6 @@ from tests.integration.sql.scenes import drain, query
 from tests.support.nodes import ROOT
 
 
-@pytest.mark.slow
 def test_the_examples_run_as_printed(address, monkeypatch, tmp_path):
     monkeypatch.setenv("LOGD_BOOTSTRAP", address)
     monkeypatch.chdir(tmp_path)

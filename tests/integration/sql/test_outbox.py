@@ -144,7 +144,6 @@ def test_the_rows_of_a_missing_topic_wait_in_order_while_others_go(
     assert values(address, missing) == ["a", "b", "d"]
 
 
-@pytest.mark.slow
 def test_a_topic_that_is_deleted_under_the_relay_holds_only_its_own_rows(address, admin, topic):
     hasty = {"transaction_timeout_ms": 1_000}
     with Database("sqlite://") as db, relaying(outbox := Outbox(db), address, **hasty):
@@ -160,7 +159,6 @@ def test_a_topic_that_is_deleted_under_the_relay_holds_only_its_own_rows(address
     assert values(address, gone) + values(address, topic) == ["b", "c"]
 
 
-@pytest.mark.slow
 def test_a_relay_waits_for_a_database_that_is_down(postgres, address, topic, caplog):
     with Database(postgres.new_schema()) as db:
         outbox = Outbox(db)
@@ -325,7 +323,6 @@ async def test_with_asyncio(db, database_url, address, topic):
     assert values(address, topic) + values(address, queue.name) == ["record", '"job"']
 
 
-@pytest.mark.slow
 def test_the_command_relays_every_outbox_and_stops_at_a_signal(db, database_url, address, topic):
     def command(name, *more):
         return [sys.executable, "-m", "logd", "outbox", name, database_url, "-b", address, *more]

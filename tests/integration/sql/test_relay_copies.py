@@ -188,7 +188,6 @@ def test_a_topic_that_cannot_tell_stops_the_relay_until_it_is_resumed(
     assert values(address, topic) == list("abc")
 
 
-@pytest.mark.slow
 @on_sqlite
 def test_a_restored_cluster_stops_only_a_database_that_is_newer(db, copy, address, topic, tmp_path):
     with serve() as old, serve() as new:

@@ -118,7 +118,6 @@ def test_of_two_standbys_one_takes_over(db):
     assert state(db).relay == "first"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("frozen_at", ['"rows"', "DELETE"])
 def test_a_standby_behind_a_pooler_replaces_a_relay_frozen_in_a_transaction(
     postgres, pooler, address, topic, monkeypatch, *, caplog, frozen_at
@@ -178,7 +177,6 @@ def command(url, address):
     assert process.returncode == 0, printed
 
 
-@pytest.mark.slow
 def test_both_relays_show_health_and_metrics(postgres, address, topic):
     def shows(get, name, value):
         return f'logd_{name}{{outbox="a\\"b"}} {value}.0\n' in get("/metrics")[1]

@@ -71,7 +71,6 @@ def logd_outbox(*arguments):
     return python("-m", "logd", "outbox", *arguments)
 
 
-@pytest.mark.slow
 def test_a_role_without_create_does_everything_in_a_named_schema(postgres, url, address, topic):
     role, limited = new_role(postgres, url)
     with pytest.raises(DatabaseError, match=r"(?s)may not create.*logd outbox sql"):
@@ -140,7 +139,6 @@ def test_a_job_does_not_guess_between_schemas(url, address, monkeypatch):
     assert sql(url, "SELECT topic FROM second.logd_outbox") == ["q"]
 
 
-@pytest.mark.slow
 def test_relay_and_status_tell_of_a_set_that_appears_later(url, address, topic, caplog):
     empty = logd_outbox("status", url)
     assert (empty.returncode, "lacks tables" in empty.stderr, schemas(url)) == (0, True, [])
@@ -235,7 +233,6 @@ for _ in range(2):
 """
 
 
-@pytest.mark.slow
 def test_django_creates_the_tables_and_then_proposes_nothing(unmigrated):
     done = python("-c", DJANGO, unmigrated, "")
     assert done.returncode == 0, done.stderr
@@ -244,7 +241,6 @@ def test_django_creates_the_tables_and_then_proposes_nothing(unmigrated):
     assert done.stderr.count('"transaction_mode"') == unmigrated.startswith("sqlite")
 
 
-@pytest.mark.slow
 def test_django_with_immediate_transactions_gets_no_warning(tmp_path):
     done = python("-c", DJANGO, f"sqlite:///{tmp_path}/a.db", recipe("transaction_mode"))
     assert (done.returncode, done.stderr) == (0, "")

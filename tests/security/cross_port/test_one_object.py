@@ -19,8 +19,6 @@ from tests.security.cross_port.clients import DENIED, DONE, PASSWORD, Target, Us
 from tests.security.cross_port.operations import KEEPING, READS, REMOVING, WRITES
 from tests.security.test_every_call_needs_its_right import GRPC, KAFKA
 
-pytestmark = pytest.mark.slow
-
 OPERATIONS = KEEPING | REMOVING
 CONFIGS = {"topic": {}, "compacted": {"cleanup.policy": "compact"}, "queue": {"queue": "true"}}
 KINDS = [*CONFIGS, "amqp queue"]

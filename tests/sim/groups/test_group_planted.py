@@ -18,8 +18,6 @@ from tests.support.sim_planting import check_found, plant_in_copy
 
 COPIED = ("tests", "pyproject.toml")
 
-pytestmark = pytest.mark.slow
-
 
 @dataclass(frozen=True, slots=True)
 class Bug:

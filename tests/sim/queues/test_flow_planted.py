@@ -8,8 +8,6 @@ from tests.sim.queues.test_queue_planted import CHECKPOINT, COPIED, QUEUE, STATE
 from tests.support.samples import sampled
 from tests.support.sim_planting import check_found, plant_in_copy
 
-pytestmark = pytest.mark.slow
-
 ARRIVALS, EVENTS, FLOWS = (f"logd/queues/{name}.py" for name in ("arrivals", "events", "flows"))
 FORWARDER = "logd/runtime/messages/forwarder.py"
 SCHEDULES = "logd/runtime/queues/schedules.py"

@@ -11,8 +11,6 @@ from tests.support.sim_planting import check_found, plant_in_copy
 
 COPIED = ("tests/__init__.py", "tests/sim", "tests/support", "tests/unit/queues")
 
-pytestmark = pytest.mark.slow
-
 
 class Bug(NamedTuple):
     """`found_as`: a pattern of the broken rule. `faults`: the only ones; empty: those drawn."""

@@ -16,8 +16,6 @@ from tests.support.sim_planting import check_found, plant_in_copy
 
 COPIED = ("tests/sim", "tests/support", "tests/__init__.py")
 
-pytestmark = pytest.mark.slow
-
 
 @dataclass(frozen=True, slots=True)
 class Bug:

@@ -14,8 +14,6 @@ FRAMES = "logd/runtime/records/fetch_frames.py"
 ONCE = "logd/runtime/records/fetch_once.py"
 WAITING = "logd/runtime/records/waiting_readers.py"
 
-pytestmark = pytest.mark.slow
-
 
 BUGS = (
     Bug(

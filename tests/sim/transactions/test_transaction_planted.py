@@ -32,7 +32,6 @@ def test_every_bug_has_its_place() -> None:
     assert [it.name for it in BUGS if (ROOT / it.file).read_text().count(it.anchor) != 1] == []
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=1), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:

@@ -191,7 +191,6 @@ def planted(name: str) -> Iterator[ModuleType]:
 
 
 @pytest.mark.parametrize("name", PLANTED)
-@pytest.mark.slow
 def test_a_planted_bug_is_found(name: str) -> None:
     with planted(name) as module:
 

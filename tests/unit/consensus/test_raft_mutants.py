@@ -18,7 +18,6 @@ def test_there_are_enough_of_them() -> None:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-@pytest.mark.slow
 def test_a_planted_bug_is_found(mutant: Mutant) -> None:
     found = search(mutant, seeds_near(mutant, SEEDS))
     assert found.by, f"{mutant.name}: not found; python -m tests.support.raft_mutants finds seeds"

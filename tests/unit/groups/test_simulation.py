@@ -90,7 +90,6 @@ def run(seed: int, steps: int = STEPS) -> World:
 
 
 @pytest.mark.parametrize("block", range(SEEDS // 10))
-@pytest.mark.slow
 def test_seeds(block: int) -> None:
     for seed in range(block * 10, block * 10 + 10):
         try:

@@ -395,7 +395,6 @@ def _prepared() -> tuple[MemoryFiles, RaftStore]:
 
 @pytest.mark.parametrize("power_loss", [False, True])
 @pytest.mark.parametrize("step", [_append, _conflict, _compact, _install, _install_below])
-@pytest.mark.slow
 def test_every_crash_leaves_the_old_or_the_new(step: Step, power_loss: bool) -> None:
     """At every file operation of the step, then again at every one of the opening after it."""
     count = 0

@@ -145,7 +145,6 @@ def wanted_and_before() -> tuple[Rows, Rows]:
 
 
 @pytest.mark.parametrize("seed", range(-1, 6))
-@pytest.mark.slow
 def test_a_crash_at_each_operation(seed: int) -> None:
     wanted, before = wanted_and_before()
     operations = operations_of_a_pass()
@@ -158,7 +157,6 @@ def test_a_crash_at_each_operation(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(-1, 3))
-@pytest.mark.slow
 def test_a_second_crash_while_the_first_is_recovered(seed: int) -> None:
     """At each operation of the opening that follows a crash in the middle of a swap."""
     wanted, before = wanted_and_before()

@@ -87,7 +87,6 @@ def check(files: MemoryFiles, stored: list[Stored], clean: bool, hit: list[Store
 @pytest.mark.parametrize("clean", [True, False])
 @pytest.mark.parametrize("place", ["first", "middle", "last"])
 @pytest.mark.parametrize("at", [*range(BATCH_HEADER_BYTES), 70, -1])
-@pytest.mark.slow
 def test_one_damaged_byte_of_any_field(clean: bool, place: str, at: int) -> None:
     files, stored, last_base = prepared(clean)
     sealed = [batch for batch in stored if batch.base_offset < last_base]

@@ -18,7 +18,6 @@ def image() -> torn_tail.TailImage:
 
 
 @pytest.mark.parametrize("kind", torn_tail.KINDS)
-@pytest.mark.slow
 def test_a_torn_tail_opens_as_a_prefix(image: torn_tail.TailImage, kind: str) -> None:
     every = range(image.ledger_position, len(image.segment))
     borders = [position for position, _ in image.borders]

@@ -90,7 +90,6 @@ def flood(inputs: int, seed: int) -> int:
     return sum(same_reading(damaged(dice.choice(batches), dice)) for _ in range(inputs))
 
 
-@pytest.mark.slow
 def test_a_sample_of_damaged_batches() -> None:
     assert 0 < flood(3_000, SEED) < 2_500
 
@@ -323,7 +322,6 @@ def test_rows_of_every_kind_are_made_alike(arguments: tuple[Any, ...]) -> None:
         assert found[1] == expected
 
 
-@pytest.mark.slow
 def test_a_collection_in_the_middle_finds_no_holes() -> None:
     """A factory that walks every object must not meet the list that is being filled."""
     _, speed = both()

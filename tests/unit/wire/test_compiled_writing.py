@@ -180,7 +180,6 @@ def test_builders_are_full_at_the_same_byte() -> None:
             assert counts[0] == counts[1]
 
 
-@pytest.mark.slow
 def test_full_builders_build_alike() -> None:
     pure, speed = both()
     for key, value in ((None, b""), (b"key", b"v" * 100), (None, bytes(2**20))):

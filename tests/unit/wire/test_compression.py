@@ -112,7 +112,6 @@ def test_an_honest_batch_of_900_to_1_passes(codec: Compression) -> None:
     assert decode_batch(batch) == records
 
 
-@pytest.mark.slow
 def test_the_limit_is_exact_and_the_area_may_reach_it() -> None:
     blocks = DECOMPRESSED_BYTES_MAX // (128 * 1024)
     for declared in (None, DECOMPRESSED_BYTES_MAX):
@@ -143,7 +142,6 @@ BOMBS: dict[str, tuple[Compression, Callable[[], bytes]]] = {
 
 
 @pytest.mark.parametrize("name", BOMBS)
-@pytest.mark.slow
 def test_a_bomb_takes_little_memory(name: str) -> None:
     codec, make = BOMBS[name]
     area = make()
@@ -185,7 +183,6 @@ print(resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before)
 """
 
 
-@pytest.mark.slow
 def test_bombs_take_little_memory_of_the_libraries_too() -> None:
     """What zlib and zstd take themselves shows in a process of its own only."""
     run = subprocess.run(

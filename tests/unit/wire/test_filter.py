@@ -230,7 +230,6 @@ def test_filtering_is_filtering_the_records(
     assert [r.offset for r in decode_batch(moved)] == [r.offset - base_offset for r in left]
 
 
-@pytest.mark.slow
 def test_what_would_grow_over_the_limit_is_refused() -> None:
     """Packed well by its producer, survivors may not fit when they are packed in a hurry."""
     digits = random.Random(5).randbytes(BATCH_BYTES_MAX // 2 - 20).hex().encode()
