@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.chaos import NUMBERS, Chaos, why_not
+from tests.support.needs import lacking
 from tests.support.samples import in_proof
 
 pytestmark = [pytest.mark.acceptance]
@@ -38,7 +39,7 @@ FAULT_S = 3.0
 def chaos(tmp_path: Path) -> Iterator[Chaos]:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"nothing can be broken here: {reason}")
+        lacking(f"nothing can be broken here: {reason}")
     with Chaos(tmp_path) as made:
         yield made
 

@@ -12,6 +12,7 @@ import pytest
 from logd_client import Admin
 
 from tests.support.load import Load, find_losses, read_all
+from tests.support.needs import lacking
 from tests.support.network import HERE, Switch, why_not
 from tests.support.quorum import RealCluster, wait_for
 from tests.support.samples import in_proof
@@ -26,7 +27,7 @@ PARTITIONS = 6
 def switch() -> Iterator[Switch]:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no network can be made here: {reason}")
+        lacking(f"no network can be made here: {reason}")
     with Switch(NUMBERS) as made:
         yield made
 

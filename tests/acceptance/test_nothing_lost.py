@@ -16,6 +16,7 @@ from logd_client import Admin, OutcomeUnknownError, Producer, TimeoutError
 
 from logd.storage.inspect import verify_directory
 from tests.support.load import Load, find_losses, read_all
+from tests.support.needs import lacking
 from tests.support.nodes import RealNode
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
 from tests.support.samples import in_proof
@@ -38,7 +39,7 @@ def _create_topic(address: str, partitions: int = PARTITIONS) -> None:
 def disk(tmp_path: Path) -> Iterator[LoopDisk]:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no power can be lost here: {reason}")
+        lacking(f"no power can be lost here: {reason}")
     made = LoopDisk(tmp_path)
     yield made
     made.close()
@@ -167,7 +168,7 @@ def test_power_lost_in_a_checkpoint_of_many_partitions(disk: LoopDisk, rounds: i
 def test_a_sync_fails_and_then_the_power(tmp_path: Path) -> None:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no disk can fail here: {reason}")
+        lacking(f"no disk can fail here: {reason}")
     with (
         failing_disk(tmp_path, 96 * 1024 * 1024) as disk,
         RealNode(disk.path / "data", log_folder=tmp_path) as node,
@@ -204,7 +205,7 @@ def test_a_full_disk_refuses_reads_on_and_resumes(
 ) -> None:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no disk can be filled here: {reason}")
+        lacking(f"no disk can be filled here: {reason}")
     with small_tmpfs(tmp_path / "small", 128 * 1024 * 1024) as small:
         ballast = small / "ballast"
         settings = {"LOGD__DISK__FREE_BYTES_MIN": "1MiB"}

@@ -16,6 +16,7 @@ from logd_client import Admin
 
 from tests.support.flood import flooded, start_flood
 from tests.support.load import Load, find_losses, read_all
+from tests.support.needs import lacking
 from tests.support.nodes import RealNode, free_port
 from tests.support.power import fill, small_tmpfs, why_not
 from tests.support.quorum import (
@@ -141,7 +142,7 @@ def test_all_nodes_are_killed_at_once(cluster: RealCluster) -> None:
 def test_a_full_disk_stops_no_node(tmp_path: Path) -> None:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no disk can be filled here: {reason}")
+        lacking(f"no disk can be filled here: {reason}")
     with ExitStack() as stack:
         data_dirs = {}
         for number in (1, 2, 3):

@@ -24,6 +24,7 @@ from tests.acceptance.trials import (
     worst_of,
 )
 from tests.support.chaos import why_not
+from tests.support.needs import lacking
 
 pytestmark = [pytest.mark.acceptance]
 
@@ -40,7 +41,7 @@ def _check(
 ) -> Waited:
     """Run trials, and judge what is left; returns the worst waits."""
     if kind.isolated and (reason := why_not()) is not None:
-        pytest.skip(f"nothing can be broken here: {reason}")
+        lacking(f"nothing can be broken here: {reason}")
     with prepared(folder, partitions, isolated=kind.isolated) as chaos:
         waited = [run_trial(chaos, kind, turn) for turn in range(trials)]
         worst = worst_of(waited)

@@ -128,24 +128,29 @@ def _waits_or_patches(node: ast.AST) -> str:
     return ""
 
 
+_SKIPS = {"skip", "skipif", "importorskip", "xfail", "skipIf", "skipUnless", "SkipTest"}
+_USE_NEEDS = "would skip in CI too: use tests/support/needs.py"
+
+
 def silent_skips(source: Source) -> Iterator[Violation]:
-    """Tests that are skipped or expected to fail without saying why."""
-    if not source.mentions("skip", "xfail"):
+    """Tests that skip past `tests/support/needs.py`, or are expected to fail without a reason."""
+    if not source.mentions("skip", "Skip", "xfail"):
         return
     nodes = list(ast.walk(source.tree))
     called = {node.func: node for node in nodes if isinstance(node, ast.Call)}
     for node in nodes:
         if isinstance(node, ast.Attribute) and (what := _skips(node, called.get(node))):
             yield Violation(source.path, node.lineno, f"{ast.unparse(node)} {what}")
+        elif isinstance(node, ast.ImportFrom) and node.module in {"pytest", "unittest"}:
+            for name in _SKIPS.intersection(each.name for each in node.names):
+                yield Violation(source.path, node.lineno, f"{name} {_USE_NEEDS}")
 
 
 def _skips(node: ast.Attribute, call: ast.Call | None) -> str:
-    name = ast.unparse(node) if "skip" in node.attr or node.attr == "xfail" else ""
+    name = ast.unparse(node) if node.attr in _SKIPS else ""
     if name == "pytest.importorskip":
         return "skips in silence: the extra [dev] brings what tests need"
-    if name == "pytest.skip":
-        return "" if call and (call.args or call.keywords) else "without a reason"
-    if name in {"pytest.mark.skip", "pytest.mark.skipif", "pytest.mark.xfail"}:
+    if name == "pytest.mark.xfail":
         given = call is not None and any(keyword.arg == "reason" for keyword in call.keywords)
         return "" if given else "without a reason"
-    return ""
+    return _USE_NEEDS if name.startswith(("pytest.", "mark.", "unittest.")) else ""

@@ -98,7 +98,8 @@ def test_yielding_to_other_tasks_is_no_waiting() -> None:
 
 
 def test_nothing_is_skipped_in_silence() -> None:
-    found = [v for source in python_files("tests") for v in purity.silent_skips(source)]
+    sources = [each for each in python_files("tests") if each.path != "tests/support/needs.py"]
+    found = [violation for source in sources for violation in purity.silent_skips(source)]
     assert not found, report(found)
 
 
@@ -106,6 +107,11 @@ def test_nothing_is_skipped_in_silence() -> None:
     "text",
     [
         "pytest.skip()",
+        "pytest.skip('no root')",
+        "pytest.xfail('no root')",
+        "from pytest import skip",
+        "raise unittest.SkipTest('no root')",
+        "pytestmark = pytest.mark.skipif(True, reason='no root')",
         "@pytest.mark.skip\ndef test(): pass",
         "@pytest.mark.skipif(True)\ndef test(): pass",
         "@pytest.mark.xfail\ndef test(): pass",
@@ -114,4 +120,4 @@ def test_nothing_is_skipped_in_silence() -> None:
 )
 def test_a_silent_skip_is_seen(text: str) -> None:
     assert list(purity.silent_skips(Source("tests/test_x.py", text)))
-    assert not list(purity.silent_skips(Source("tests/test_x.py", "pytest.skip('no root')")))
+    assert not list(purity.silent_skips(Source("tests/test_x.py", "lacking('no root')")))

@@ -12,10 +12,11 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from tests.compat.kafka_clients.programs import need, running
+from tests.compat.kafka_clients.programs import running
 from tests.compat.kafka_clients.scenario import record
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.certificates import Authority
+from tests.support.needs import need_program
 from tests.support.nodes import RealNode
 from tests.support.quorum import PATIENCE_S, wait_for
 
@@ -199,7 +200,7 @@ def test_a_library_reports_the_mistake(request, tmp_path, name, mistake):
 
 
 def tool(*command):
-    need(command[0])
+    need_program(command[0])
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     return subprocess.run(
         command, text=True, errors="replace", timeout=PATIENCE_S, check=False, **pipes

@@ -21,6 +21,7 @@ import httpx
 import pytest
 
 from tests.integration.cli.conftest import clean_environ
+from tests.support.needs import lacking
 from tests.support.nodes import ROOT, free_port
 from tests.support.quorum import PATIENCE_S, wait_for
 
@@ -42,7 +43,7 @@ def compose():
     for command in (["docker", "compose"], ["docker-compose"]):
         if shutil.which(command[0]) and subprocess.call([*command, "version"]) == 0:
             return command
-    return pytest.skip("THE SECURED COMPOSE FILE IS NOT TESTED: install Docker Compose")
+    return lacking("THE SECURED COMPOSE FILE IS NOT TESTED: install Docker Compose")
 
 
 class Machine:

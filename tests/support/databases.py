@@ -1,19 +1,15 @@
 """Fixtures with real databases. Import them into a conftest.py."""
 
-import os
-
 import pytest
 
+from tests.support.needs import need
 from tools import postgres as launcher
 
 
 @pytest.fixture(scope="session")
 def postgres():
     """One server for the tests of a process. Who stops it must start it again."""
-    if launcher.find() is None:
-        if os.environ.get("CI"):
-            pytest.fail(launcher.MISSING)
-        pytest.skip(f"{launcher.MISSING}: ONLY SQLITE IS TESTED")
+    need(launcher.find(), f"{launcher.MISSING}: ONLY SQLITE IS TESTED")
     with launcher.serve() as server:
         yield server
 
@@ -21,10 +17,7 @@ def postgres():
 @pytest.fixture
 def pooler(postgres):
     """Turns a URL of `postgres.new_database()` into one through PgBouncer in transaction mode."""
-    if launcher.find_pooler() is None:
-        if os.environ.get("CI"):
-            pytest.fail(launcher.POOLER_MISSING)
-        pytest.skip(f"{launcher.POOLER_MISSING}: NO POOLER IS TESTED")
+    need(launcher.find_pooler(), f"{launcher.POOLER_MISSING}: NO POOLER IS TESTED")
     with postgres.pooler() as port:
         yield lambda url: url.replace(f":{postgres.port}/", f":{port}/")
 

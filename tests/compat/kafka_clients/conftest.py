@@ -9,7 +9,8 @@ from bench import install
 from bench.servers.peers import start_kafka
 from bench.servers.process import Processes
 from tests.compat.kafka_clients import scenario
-from tests.compat.kafka_clients.programs import need, running
+from tests.compat.kafka_clients.programs import running
+from tests.support.needs import need_program
 from tests.support.nodes import RealNode
 
 
@@ -33,7 +34,7 @@ def on_logd(node):
 
 @pytest.fixture(scope="package")
 def on_kafka(tmp_path_factory):
-    need("java")
+    need_program("java")
     install.ensure("kafka")
     processes = Processes(tmp_path_factory.mktemp("kafka"))
     try:

@@ -14,24 +14,18 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from bench import install
 from tests.compat.kafka_clients.scenario import CODECS
+from tests.support.needs import need_program
 from tests.support.nodes import ROOT, environment
 from tests.support.quorum import PATIENCE_S
 
 HERE = Path(__file__).parent
 
 
-def need(tool):
-    if shutil.which(tool) is None:
-        pytest.skip(f"A KAFKA CLIENT IS NOT TESTED: install {tool}")
-
-
 def built(source, *command):
     """A cached copy of a source directory in which `command` has run."""
-    need(command[0])
+    need_program(command[0])
     files = sorted(path for path in (HERE / source).iterdir() if path.is_file())
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in files)).hexdigest()[:16]
     target = install.cache() / "kafka-clients" / f"{source}-{digest}"
@@ -63,7 +57,7 @@ def jars_of(source):
 
 def java(*arguments, pom=None):
     """With Kafka's present jars, or with those that the folder `pom` names."""
-    need("java")
+    need_program("java")
     if pom is None:
         install.ensure("kafka")
     jars = jars_of(pom) if pom else install.kafka_libraries()

@@ -15,9 +15,10 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.compat.kafka_clients.programs import jars_of, need
+from tests.compat.kafka_clients.programs import jars_of
 from tests.compat.kafka_clients.test_pages import GUIDE, blocks
 from tests.compat.kafka_clients.test_topic_settings import outcome, own_settings
+from tests.support.needs import need_program
 from tests.support.quorum import PATIENCE_S, wait_for
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(600), pytest.mark.xdist_group("kafka-clients")]
@@ -40,7 +41,7 @@ LOGD_S_OWN = {"flush": "none", "retention.records": "1000", "segment.bytes": "65
 
 @contextmanager
 def mirroring(source, target, topics, folder):
-    need("java")
+    need_program("java")
     jars = jars_of("mirror")
     [text] = [code for language, code in blocks(GUIDE) if language == "properties"]
     text = text.replace("kafka:9092", source).replace("logd:9092", target)

@@ -10,7 +10,8 @@ import pytest
 
 from bench import install
 from tests.compat.kafka_clients import scenario
-from tests.compat.kafka_clients.programs import java, need, running
+from tests.compat.kafka_clients.programs import java, running
+from tests.support.needs import need_program
 from tests.support.quorum import PATIENCE_S
 
 pytestmark = [pytest.mark.proof, pytest.mark.xdist_group("kafka-clients")]
@@ -31,7 +32,7 @@ def output(command, words, text, env=None):
 
 
 def test_kcat(address):
-    need("apt-get")
+    need_program("apt-get")
     install.ensure("kcat")
     root = install.debian_root() / "usr"
     libraries = {"LD_LIBRARY_PATH": str(next(root.glob("lib/*-linux-gnu")))}

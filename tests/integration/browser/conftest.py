@@ -3,7 +3,6 @@
 The browser belongs to one event loop, so tests here run in that of their module.
 """
 
-import os
 from contextlib import contextmanager
 from types import SimpleNamespace
 
@@ -13,6 +12,7 @@ from playwright.async_api import expect
 
 from bench.console.served import console_of
 from logd.testing import serve
+from tests.support.needs import need
 from tests.support.nodes import free_port
 from tools import browser
 
@@ -21,10 +21,7 @@ PATIENCE_MS = 60_000
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def chromium():
-    if browser.find() is None:
-        if os.environ.get("CI"):
-            pytest.fail(browser.MISSING)
-        pytest.skip(f"{browser.MISSING}: THE CONSOLE IS NOT TESTED IN A BROWSER")
+    need(browser.find(), f"{browser.MISSING}: THE CONSOLE IS NOT TESTED IN A BROWSER")
     expect.set_options(timeout=PATIENCE_MS)
     async with browser.chromium() as running:
         yield running

@@ -12,8 +12,8 @@ import pytest
 from logd_wire import CODEC
 
 from tests.support import codec_build
+from tests.support.needs import needs_both
 from tests.support.samples import in_proof
-from tests.unit.wire.codecs import needs_both
 
 ROOT = Path(__file__).resolve().parents[3]
 OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -11,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import codec_build, codec_mutants
+from tests.support.needs import need_program
 from tests.support.planting import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -28,12 +28,12 @@ TESTS = (
 FLOOD = "from tests.unit.wire.test_compiled_memory import flood; print(flood({inputs}, {seed}))"
 
 
-pytestmark = [
-    pytest.mark.proof,
-    pytest.mark.skipif(
-        shutil.which("gcc") is None, reason="gcc has the sanitizers; it is not here"
-    ),
-]
+pytestmark = pytest.mark.proof
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _gcc_has_the_sanitizers():
+    need_program("gcc")
 
 
 def test_the_sanitizers_find_nothing(

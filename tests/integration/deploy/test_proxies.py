@@ -1,7 +1,6 @@
 """The settings of docs/operating/proxies.md, in Debian's nginx and HAProxy."""
 
 import re
-import shutil
 import socket
 import subprocess
 from contextlib import ExitStack
@@ -12,6 +11,7 @@ import pytest
 from logd_client import Admin, App, Consumer, Producer
 
 from tests.support import bullmq
+from tests.support.needs import need_program
 from tests.support.nodes import ROOT, RealNode, free_port
 from tests.support.quorum import wait_for
 
@@ -24,8 +24,7 @@ NGINX = "daemon off; master_process off; pid pid; events {} http { access_log of
 @pytest.fixture
 def ports(tmp_path, program):
     """The proxy's ports by those of the page."""
-    binary = shutil.which(program) or shutil.which(program, path="/usr/sbin")
-    assert binary, f"install Debian's package {program}"
+    binary = need_program(program)
     ports, admin = {port: free_port() for port in (17171, 19092, 15672)}, free_port()
     node = RealNode(tmp_path / "node").with_kafka().with_amqp()
     node.set("LOGD__LISTENERS__ADMIN", f"127.0.0.1:{admin}")

@@ -16,6 +16,7 @@ import pytest
 from tests.integration.dist.environments import Environment
 from tests.support import codec_build
 from tools import demo, dist
+from tests.support.needs import need
 
 pytestmark = [pytest.mark.dist, pytest.mark.timeout(400)]
 
@@ -94,8 +95,8 @@ print(w.CODEC, w.decode_batch(builder.build()))
 """
 
 
-@pytest.mark.skipif(codec_build.compiler() is None, reason="no C compiler: pure wheels only")
 def test_the_wheels_hold_the_compiled_codec(wheels: dist.Wheels, installed: Environment) -> None:
+    need(codec_build.compiler(), "without a C compiler the wheels are pure: install gcc")
     for wheel in wheels:
         assert len(speed_in(wheel)) == 1
         assert not wheel.name.endswith("-none-any.whl")

@@ -15,6 +15,7 @@ from logd.model.node_config import load_node_config
 from logd.node.sockets import reserved_ports
 from logd.observe.software import NAMES_MAX, SoftwareLabels
 from tests.support.kafka import RawClient
+from tests.support.needs import lacking
 from tests.support.nodes import free_port
 from tests.support.rpc_server import connect, hello
 
@@ -89,7 +90,7 @@ async def test_the_loopback_address_includes_ipv6(tmp_path):
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError:
-        pytest.skip("this machine has no IPv6 loopback address")
+        lacking("this machine has no IPv6 loopback address")
     async with running_node(configured(tmp_path, kafka=ANY)) as node:
         (await greeted(node.config.listeners.kafka.replace("127.0.0.1", "::1"))).close()
 

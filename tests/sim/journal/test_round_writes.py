@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-import pytest
-from logd_wire import CODEC
 from logd_wire.errors import StorageFullError
 
 from logd.runtime.records.disk_operations import RUN_BATCHES_MAX
 from tests.sim.journal.rig import A, B, Rig, on_virtual_time
+from tests.support.needs import compiled_only
 
-pytestmark = pytest.mark.skipif(CODEC == "pure", reason="the pure codec makes no runs")
+pytestmark = compiled_only
 
 
 async def watched():

@@ -6,7 +6,7 @@ import platform
 import subprocess
 import sys
 
-import pytest
+from tests.support.needs import need
 
 #: What the I/O thread allocates for each request, roughly; page faults of a hundred of them.
 ROUNDS = """
@@ -39,7 +39,7 @@ def faults(who: str) -> int:
     return int(subprocess.run(command, check=True, capture_output=True, text=True).stdout)
 
 
-@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="it is glibc that gives memory back")
 def test_what_a_request_frees_is_there_for_the_next_one() -> None:
+    need(platform.libc_ver()[0] == "glibc", "only glibc gives memory back in this way")
     assert faults("nobody") > 10_000, "the C library keeps what is freed by itself"
     assert faults("client") < 1_000

@@ -15,6 +15,7 @@ from logd.kafka.produce_codec import PRODUCE, Request
 from logd.model.transactions import Transactional
 from logd.runtime.records.outcomes import ProduceOutcome
 from tests.support.kafka import frame, producing
+from tests.support.needs import compiled_only
 
 
 def read_request(data):
@@ -129,7 +130,7 @@ def test_every_byte_around_a_lone_batch(version):
     assert write_success(request, [ProduceOutcome(7, 1, 2, True, 1, 3, False)]) == expected
 
 
-@pytest.mark.skipif(CODEC == "pure", reason="needs the compiled codec")
+@compiled_only
 @pytest.mark.parametrize("version", PRODUCE.versions)
 def test_small_requests_are_read_by_compiled_code(version):
     for name in ("t", "é" * 63, "n" * 127):

@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_proto.v1 import common_pb2
 from logd_proto.v1 import peer_pb2 as pb
-from logd_wire import CODEC
 from logd_wire.errors import (
     ErrorCode,
     InvalidRequestError,
@@ -28,6 +27,7 @@ from logd.rpc.peers import replica_codec as codec
 from logd.rpc.peers.codec import Route
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
+from tests.support.needs import compiled_only
 from tests.support.peer_values import INT32_MAX, INT64_MAX, ids, strategy_for
 
 ME = PeerIdentity(ClusterId(b"c" * 16), NodeId(1), DirectoryId(b"d" * 16))
@@ -288,7 +288,7 @@ def test_the_shortcut_refuses_frames_of_too_many() -> None:
         check_both_read_alike(frame.SerializeToString() * (codec.FRAME_PARTITIONS_MAX + 1))
 
 
-@pytest.mark.skipif(CODEC == "pure", reason="only the compiled codec has the shortcut")
+@compiled_only
 def test_only_ordinary_frames_take_the_shortcut() -> None:
     ordinary = ReplicaChunk(KEY, LeaderEpoch(1), b"abc")
     packed = codec.pack_chunks([ordinary])

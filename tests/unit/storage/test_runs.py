@@ -8,7 +8,7 @@ import random
 from dataclasses import replace
 
 import pytest
-from logd_wire import CODEC, iter_headers, read_header, stamp
+from logd_wire import iter_headers, read_header, stamp
 from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT, HEADER, TRANSACTIONAL_BIT
 from logd_wire.checksum import crc32c
 from logd_wire.control import encode_marker
@@ -18,6 +18,7 @@ from logd_wire.runs import pure_pwrite_each, pwrite_each
 from logd.storage import MemoryFiles, RealFiles, append_copied, create_log, write_runs
 from logd.storage.files import read_all
 from logd.storage.handles import HandleBudget, HandleCache
+from tests.support.needs import compiled_only
 from tests.unit.storage.kit import (
     CONFIG,
     DIRECTORY,
@@ -28,8 +29,6 @@ from tests.unit.storage.kit import (
     read_from,
     sync,
 )
-
-compiled = pytest.mark.skipif(CODEC == "pure", reason="the pure codec makes no runs")
 
 
 def changed(batch, **fields):
@@ -127,7 +126,7 @@ def test_a_copied_run_ends_before_a_batch_that_does_not_verify():
         assert log.written_end == 2
 
 
-@compiled
+@compiled_only
 def test_a_run_is_one_write():
     files, seen = MemoryFiles(), []
     log = create(files)
@@ -145,7 +144,7 @@ def planned_logs(files, batches):
     return logs, [log.plan_run(batches, 0, 0, NOW_MS) for log in logs]
 
 
-@compiled
+@compiled_only
 @pytest.mark.parametrize("room", [0, 150])
 def test_a_full_disk_refuses_a_whole_run_and_no_other(room):
     files, batches = MemoryFiles(), [make_batch(producer=(7, 0, at)) for at in range(2)]
@@ -159,7 +158,7 @@ def test_a_full_disk_refuses_a_whole_run_and_no_other(room):
     assert append_run(full, batches) == [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False)]
 
 
-@compiled
+@compiled_only
 def test_a_failed_write_names_its_file_and_ends_its_log(tmp_path):
     batches = [make_batch(fill=1)]
     (broken, sound), plans = planned_logs(RealFiles(tmp_path), batches)

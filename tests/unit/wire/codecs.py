@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import importlib
-import os
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-import pytest
 from logd_wire import (
     _pure_decode,
     _pure_encode,
@@ -70,12 +68,6 @@ try:
     SPEED: SimpleNamespace | None = _codec(importlib.import_module("logd_wire._speed"))
 except ImportError:
     SPEED = None
-
-#: For every test that needs the compiled codec. A checkout without it says so; CI does not pass.
-needs_both = pytest.mark.skipif(
-    SPEED is None and not os.environ.get("CI"),
-    reason="the compiled codec is not built: (cd client && python setup.py build_ext --inplace)",
-)
 
 
 def both() -> tuple[SimpleNamespace, SimpleNamespace]:

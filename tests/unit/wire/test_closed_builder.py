@@ -9,7 +9,8 @@ import pytest
 from logd_wire import Compression, decode_batch
 from logd_wire.batch import read_header
 
-from tests.unit.wire.codecs import both, needs_both, same
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import both, same
 
 pytestmark = needs_both
 

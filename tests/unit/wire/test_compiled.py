@@ -15,12 +15,12 @@ from logd_wire.limits import (
     HEADERS_MAX,
 )
 
+from tests.support.needs import needs_both
 from tests.unit.wire import twin
 from tests.unit.wire.codecs import (
     NAMES,
     both,
     fields,
-    needs_both,
     same,
     same_reading,
 )

@@ -15,13 +15,13 @@ from logd_wire import Compression, WireRecord, encode_batch, read_header
 from logd_wire.errors import LogdError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX, HEADERS_MAX
 
+from tests.support.needs import needs_both
 from tests.unit.wire import twin
 from tests.unit.wire.codecs import (
     Row,
     both,
     fields,
     keep_some,
-    needs_both,
     outcome,
     same,
     same_reading,

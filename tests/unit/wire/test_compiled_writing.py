@@ -16,10 +16,10 @@ from logd_wire.limits import (
     RECORD_BYTES_MAX,
 )
 
+from tests.support.needs import needs_both
 from tests.unit.wire import twin
 from tests.unit.wire.codecs import (
     both,
-    needs_both,
     outcome,
     same,
 )

@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 from logd_wire import Compression, decode_batch
 from logd_wire.limits import RECORD_BYTES_MAX
 
-from tests.unit.wire.codecs import both, needs_both
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import both
 
 pytestmark = needs_both
 

@@ -15,7 +15,8 @@ from logd_wire import decode_batch
 from logd_wire.limits import HEADER_BYTES_MAX, HEADERS_MAX, KEY_BYTES_MAX, RECORD_OVERHEAD_BYTES
 from logd_wire.partitioner import partition_for_key
 
-from tests.unit.wire.codecs import both, needs_both, same
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import both, same
 
 pytestmark = needs_both
 

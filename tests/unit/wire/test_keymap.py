@@ -12,7 +12,8 @@ from logd_wire.batch import verify_produced_batch
 from logd_wire.errors import CorruptBatchError
 from logd_wire.limits import BATCH_RECORDS_MAX
 
-from tests.unit.wire.codecs import PURE, both, needs_both
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import PURE, both
 
 MEMORY = 1 << 20
 puts = st.lists(st.tuples(st.binary(max_size=20), st.integers(0, 2**63 - 2)), max_size=60)

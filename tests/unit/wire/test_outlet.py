@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 from logd_wire import WireRecord, encode_batch
 from logd_wire.uptime import pure_uptime_ms, uptime_ms
 
-from tests.unit.wire.codecs import Row, both, needs_both, outcome, same
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import Row, both, outcome, same
 
 pytestmark = needs_both
 

@@ -1,12 +1,13 @@
 """The compiled check of a producer's batch agrees with the one in Python."""
 
 import pytest
-from logd_wire import CODEC, verify_produced_batch
+from logd_wire import verify_produced_batch
 from logd_wire.checksum import crc32c
 from logd_wire.errors import LogdError
 from logd_wire.produced import produced_header
 
 from tests.support.kafka import batch
+from tests.support.needs import compiled_only
 
 
 def by_python(data):
@@ -16,7 +17,7 @@ def by_python(data):
         return None
 
 
-@pytest.mark.skipif(CODEC == "pure", reason="needs the compiled codec")
+@compiled_only
 @pytest.mark.parametrize(
     "producer", [{}, {"producer_id": 7, "producer_epoch": 1, "base_sequence": 2}]
 )

@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.wire.codecs import both, needs_both
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import both
 
 pytestmark = needs_both
 

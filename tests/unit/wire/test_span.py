@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 from logd_wire import Compression, WireRecord, empty_batch, encode_batch, stamp
 from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT
 
-from tests.unit.wire.codecs import Row, both, needs_both, same, span_of
+from tests.support.needs import needs_both
+from tests.unit.wire.codecs import Row, both, same, span_of
 
 pytestmark = needs_both
 
