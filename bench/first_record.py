@@ -22,7 +22,7 @@ from aiokafka import AIOKafkaProducer
 
 from bench.interpreters import Interpreter, own
 from bench.interrupts import run_interruptibly
-from bench.markdown import table
+from bench.sheet import table
 from logd.testing import serve
 
 GOAL_MS = 800

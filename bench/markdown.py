@@ -8,6 +8,7 @@ from bench.figures import NOTES, Document, Figures, distinct, figures_of
 from bench.goals import GOAL_HEADS, GOALS
 from bench.grid import LANES
 from bench.plots import bars
+from bench.sheet import Comparison, lost_rows, spaced, table
 
 #: Phase -> lane -> the head of its column.
 _COLUMNS = {
@@ -35,35 +36,7 @@ _PAIRS = {
     ("logd-tls", "logd-bulk"): ("TLS and login", "secured", "plaintext"),
 }
 _NO_PEERS = ("logd", "logd-kafka", "logd-tls", "baseline", "sketch")
-
-
-def table(heads: Sequence[str], rows: Sequence[Sequence[str]], labels: int = 1) -> str:
-    """The first `labels` columns are text. Empty without rows."""
-    rule = ["---"] * labels + ["---:"] * (len(heads) - labels)
-    return "\n".join(f"| {' | '.join(row)} |" for row in (heads, rule, *rows)) if rows else ""
-
-
-def spaced(number: float) -> str:
-    return f"{number:,.0f}".replace(",", " ")
-
-
-def rounded(number: float) -> str:
-    """With one decimal below 100."""
-    return f"{number:.1f}" if number < 100 else spaced(number)
-
-
-def framed(document: Document, *tables: str) -> str:
-    """The tables of a document with several `runs`, between its conditions and what it lacks."""
-    machine, rounds = document["machine"], min(map(len, document["runs"].values()), default=0)
-    parts = [
-        f"{machine['cores']} cores of {machine['processor']}, shared by all processes; "
-        f"load {machine['load_1m']} at the start.\n"
-        + ", ".join(f"{name} {version}" for name, version in document["versions"].items())
-        + f". Medians of {rounds} round{'s' * (rounds != 1)}.",
-        *tables,
-        f"Failed or not installed: {', '.join(document['skipped'])}." * bool(document["skipped"]),
-    ]
-    return "\n\n".join(filter(None, parts))
+PEER_HEADS = ["Workload", "Faster peer", "Unit", "the peer", "logd"]
 
 
 def _cell(found: Figures | None) -> str:
@@ -78,11 +51,15 @@ def _titles(documents: Sequence[Document], *, paced: bool) -> dict[str, str]:
     }
 
 
-def _rates(documents: Sequence[Document], phase: str) -> str:
+def _is_for_users(group: str) -> bool:
+    return group.startswith("everyday") and group != "everyday-long"
+
+
+def _rates(documents: Sequence[Document], phase: str, *, for_users: bool) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         lanes = figures_of(documents, group, phase)
-        if set(lanes) in map(set, _PAIRS):
+        if set(lanes) in map(set, _PAIRS) or _is_for_users(group) != for_users:
             continue
         rounds = min(len(each.rounds) for each in lanes.values())
         rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
@@ -141,8 +118,8 @@ def _memory(documents: Sequence[Document]) -> str:
     return table(["Peak memory that the client adds, MiB", "everyday", "ten times as long"], rows)
 
 
-def results(documents: Sequence[Document]) -> str:
-    """The machine, and every rate and latency."""
+def _framed(documents: Sequence[Document], tables: Sequence[str]) -> str:
+    """The tables between their machine and the notes on their marks."""
     machine, versions = documents[0]["machine"], documents[0]["versions"]
     clients = {name: version for d in documents for name, version in d["send"]["client"].items()}
     parts = [
@@ -150,15 +127,32 @@ def results(documents: Sequence[Document]) -> str:
         f"{machine['memory_bytes'] / 2**30:.0f} GiB; load {machine['load_1m']} at the start.\n"
         f"CPython {versions['python']}, Kafka {versions['kafka']}, "
         + ", ".join(f"{name} {version}" for name, version in sorted(clients.items()))
-        + ".",
-        "Medians in **thousands of records a second** (client + server CPU, µs per record).",
-        _rates(documents, "send"),
-        _rates(documents, "read"),
+        + ".\nMedians in **thousands of records a second** (client + server CPU, µs per record).",
+        *tables,
+        *(note for mark, note in NOTES.items() if mark in "".join(tables)),
+    ]
+    return "\n\n".join(filter(None, parts))
+
+
+def for_users(documents: Sequence[Document]) -> str:
+    """The rates of the everyday workload."""
+    return _framed(documents, [_rates(documents, phase, for_users=True) for phase in _COLUMNS])
+
+
+def details(documents: Sequence[Document]) -> str:
+    """Every other rate, the latencies and the memory."""
+    tables = [
+        *(_rates(documents, phase, for_users=False) for phase in _COLUMNS),
         *(_pair(documents, pair) for pair in _PAIRS),
         _other_peers(documents),
+        *_latencies(documents),
+        _memory(documents),
     ]
-    parts += [note for mark, note in NOTES.items() if mark in "".join(parts)]
-    return "\n\n".join(filter(None, [*parts, *_latencies(documents), _memory(documents)]))
+    return _framed(documents, tables)
+
+
+def results(documents: Sequence[Document]) -> str:
+    return f"{for_users(documents)}\n\n{details(documents)}"
 
 
 def goals(documents: Sequence[Document]) -> str:
@@ -166,20 +160,39 @@ def goals(documents: Sequence[Document]) -> str:
     return table(GOAL_HEADS, [goal.row(documents) for goal in GOALS if goal.measure(documents)])
 
 
+def comparisons(documents: Sequence[Document]) -> list[Comparison]:
+    """Every call of a peer beside our call of the same kind, and beside the same call on logd."""
+    found = {}
+    for paced in (False, True):
+        for group, title in _titles(documents, paced=paced).items():
+            for phase in ("read",) if paced else _COLUMNS:
+                for ours, theirs in _rivals(
+                    figures_of(documents, group, phase), phase, paced=paced
+                ):
+                    mine, other = (
+                        it.latency_ms("p50") if paced else it.rate / 1e3 for it in (ours, theirs)
+                    )
+                    workload, unit = f"{title}: {ours.label}", "ms" if paced else "1 000 a second"
+                    found[workload, theirs.label] = Comparison(
+                        workload, unit, mine, theirs.label, other
+                    )
+    return list(found.values())
+
+
+def _rivals(
+    lanes: dict[str, Figures], phase: str, *, paced: bool
+) -> Iterator[tuple[Figures, Figures]]:
+    """The figures of logd and of a peer, for each pair of lanes that compare."""
+    for name, theirs in lanes.items():
+        if LANES[name].system not in _NO_PEERS:
+            is_bulk = getattr(LANES[name], phase) in _BULK_CALLS and not paced
+            like = "logd-aio" if name == "aiokafka" else "logd-bulk" if is_bulk else "logd-each"
+            yield from ((lanes[ours], theirs) for ours in (like, f"{name}-logd") if ours in lanes)
+
+
 def faster_peers(documents: Sequence[Document]) -> str:
-    """Every call of a peer with a higher rate than our call of the same kind."""
-    rows = {}
-    for group, title in _titles(documents, paced=False).items():
-        for phase in _COLUMNS:
-            lanes = figures_of(documents, group, phase)
-            for name, theirs in lanes.items():
-                like = "logd-bulk" if getattr(LANES[name], phase) in _BULK_CALLS else "logd-each"
-                ours = lanes.get("logd-aio" if name == "aiokafka" else like)
-                if LANES[name].system not in _NO_PEERS and ours and theirs.rate > ours.rate:
-                    rows[title, theirs.label, ours.label] = f"{theirs.rate / ours.rate:.2f}"
-    found = [[*names, ratio] for names, ratio in rows.items()]
-    text = table(["Workload", "peer", "is faster than", "times"], found, labels=3)
-    return text or "In the runs above, no peer has a higher rate than logd's own client."
+    text = table(PEER_HEADS, list(lost_rows(comparisons(documents))), labels=3)
+    return text or "In the runs above, no peer is faster than logd."
 
 
 def headline(documents: Sequence[Document]) -> str:

@@ -1,4 +1,4 @@
-"""Writes a session's results into docs/operating/performance.md, its chart, and the README.
+"""Writes a session's results into docs/operating/performance.md, bench/README.md and the README.
 
     python -m bench.publish [--jobs | --flows | --bullmq | --amqp | ...] [FOLDER ...]
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import argparse
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from bench import markdown
@@ -22,6 +22,7 @@ from bench.flows import tables as flows_tables
 from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
 from bench.links import tables as links_tables
+from bench.sheet import Comparison, lost_rows, table
 from bench.single import tables as single_tables
 from bench.steady import tables as steady_tables
 from bench.transactions import tables as transactions_tables
@@ -37,15 +38,64 @@ _PARTS = {
     "crowd": crowd_tables,
     "transactions": transactions_tables,
 }
+_MANUAL, _DETAILS = "docs/operating/performance.md", "bench/README.md"
+#: The first cell of a benchmark's rows under "Where a peer is faster", in the order of that table.
+#: It links to the section that names the machine.
+_SECTIONS = {
+    "results": "[rates](../../bench/README.md#rates)",
+    "steady": "[steady load](../../bench/README.md#a-steady-load-on-many-partitions)",
+    "single": "[one at a time](#one-message-at-a-time)",
+    "crowd": "[many clients](../../bench/README.md#many-clients)",
+    "jobs": "[jobs](#background-jobs)",
+    "flows": "[flows](../../bench/README.md#schedules-and-flows)",
+    "bullmq": "[BullMQ](#bullmq)",
+    "amqp": "[AMQP](../../bench/README.md#rabbitmqs-clients)",
+    "transactions": "[transactions](../../bench/README.md#transactions-and-the-outbox)",
+    "links": "[links](../../bench/README.md#slow-and-distant-links)",
+}
+
+
+def _split(page: str, name: str) -> tuple[str, str, str]:
+    """What is before, between and after the comments of this name. Raises ValueError."""
+    before, begin, rest = page.partition(f"<!-- bench: {name} -->\n")
+    between, end, after = rest.partition("<!-- /bench -->")
+    if not end:
+        raise ValueError(f"the comments <!-- bench: {name} --> and <!-- /bench --> are missing")
+    return before + begin, between, end + after
 
 
 def filled(page: str, name: str, text: str) -> str:
     """`page` with `text` between the comments of this name. Raises ValueError without them."""
-    before, begin, rest = page.partition(f"<!-- bench: {name} -->\n")
-    _, end, after = rest.partition("<!-- /bench -->")
-    if not end:
-        raise ValueError(f"the comments <!-- bench: {name} --> and <!-- /bench --> are missing")
-    return f"{before}{begin}{text}\n\n{end}{after}"
+    before, _, after = _split(page, name)
+    return f"{before}{text}\n\n{after}"
+
+
+def _with_faster_peers(page: str, name: str, comparisons: Iterable[Comparison]) -> str:
+    """All benchmarks share this table, so each replaces only its own rows."""
+    lines = _split(page, "faster peers")[1].splitlines()
+    old = [line[2:-2].split(" | ") for line in lines if line.startswith("| ")]
+    rows = []
+    for part, section in _SECTIONS.items():
+        if part == name:
+            rows += [[section, *row] for row in lost_rows(comparisons)]
+        else:
+            rows += [row for row in old if row[0] == section]
+    return filled(page, "faster peers", table(["Benchmark", *markdown.PEER_HEADS], rows, labels=4))
+
+
+def _pages(
+    root: Path, name: str, for_users: str, details: str, comparisons: Iterable[Comparison]
+) -> dict[str, str]:
+    """The new text of both pages. An empty part has no place on its page."""
+    pages = {}
+    for path, text in ((_MANUAL, for_users), (_DETAILS, details)):
+        page = (root / path).read_text()
+        pages[path] = filled(page, name, text) if text else page
+    return pages | {_MANUAL: _with_faster_peers(pages[_MANUAL], name, comparisons)}
+
+
+def _is_baseline(run: str) -> bool:
+    return "baseline" in run.split()
 
 
 def publish(documents: Sequence[Document], root: Path) -> None:
@@ -54,13 +104,13 @@ def publish(documents: Sequence[Document], root: Path) -> None:
         headline = markdown.headline(documents)
     except KeyError as lane:
         raise ValueError(f"no results of {lane}: run python -m bench --only everyday") from None
-    readme, manual = root / "README.md", root / "docs/operating/performance.md"
     current = [each for each in documents if each["lane"]["system"] != "baseline"]
-    page = filled(manual.read_text(), "results", markdown.results(current))
-    page = filled(page, "faster peers", markdown.faster_peers(current))
-    readme.write_text(filled(readme.read_text(), "headline", headline))
-    manual.write_text(page)
-    manual.with_suffix(".svg").write_text(markdown.chart(current))
+    texts = markdown.for_users(current), markdown.details(current)
+    pages = _pages(root, "results", *texts, markdown.comparisons(current))
+    pages["README.md"] = filled((root / "README.md").read_text(), "headline", headline)
+    pages["docs/operating/performance.svg"] = markdown.chart(current)
+    for path, text in pages.items():
+        (root / path).write_text(text)
 
 
 def publish_part(name: str, folder: Path, root: Path) -> str:
@@ -69,8 +119,14 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
     if not (folder / tables.FILE).exists():
         raise ValueError(f"{folder} holds no results of python -m bench.{name}")
     document = json.loads((folder / tables.FILE).read_text())
-    manual = root / "docs/operating/performance.md"
-    manual.write_text(filled(manual.read_text(), name, tables.results(document)))
+    current = {
+        part: {run: found for run, found in document[part].items() if not _is_baseline(run)}
+        for part in ("runs", "skipped")
+    }
+    sheet = tables.results(document | current)
+    for_users, details = (sheet.framed(it) if it else "" for it in (sheet.for_users, sheet.details))
+    for path, text in _pages(root, name, for_users, details, sheet.comparisons).items():
+        (root / path).write_text(text)
     return str(tables.goals(document))
 
 

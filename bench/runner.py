@@ -19,6 +19,7 @@ from bench.fleet import Fleet
 from bench.interpreters import ROOT, checkout_argument
 from bench.runs import Document, RunError
 from bench.servers.process import ServerError
+from bench.sheet import Sheet
 from logd.cli.process.platform_info import machine, versions
 
 Figures = dict[str, float]
@@ -31,7 +32,7 @@ class Tables(Protocol):
 
     FILE: str
 
-    def results(self, document: Document) -> str: ...
+    def results(self, document: Document) -> Sheet: ...
 
     def goals(self, document: Document) -> str: ...
 
@@ -157,6 +158,6 @@ def running(
     with closing(Fleet(arguments.data_dir, arguments.baseline)) as fleet:
         runner = Runner(document, arguments.out / tables.FILE, fleet, arguments.rounds)
         yield runner
-    parts = (write(document) for write in (tables.results, tables.goals, *more_tables))
+    parts = (str(write(document)) for write in (tables.results, tables.goals, *more_tables))
     print("", *filter(None, parts), sep="\n\n")
     raise SystemExit(int(runner.failed))

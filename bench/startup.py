@@ -23,10 +23,10 @@ from typing import NamedTuple
 from bench.fleet import Fleet, Setup
 from bench.interpreters import Interpreter, of_checkout, own
 from bench.interrupts import run_interruptibly
-from bench.markdown import table
 from bench.runner import (
     parser_of,
 )
+from bench.sheet import table
 from bench.single.lanes import LANES
 
 #: Processor time that a command may take beyond that of `python -c pass`.

@@ -1,7 +1,7 @@
 """pika and aio-pika on logd and on a quorum queue of RabbitMQ; a part of `make bench`.
 
 Writes amqp.json to bench/results and prints its tables. `python -m bench.publish --amqp` puts them
-into docs/operating/performance.md.
+into the docs.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""BullMQ on logd beside BullMQ on Redis. The method is in docs/operating/performance.md."""
+"""BullMQ on logd beside BullMQ on Redis. The method is in bench/README.md."""

@@ -1,7 +1,7 @@
 """BullMQ on logd beside BullMQ on Redis, as shipped and synced; a part of `make bench`.
 
 Writes bullmq.json to bench/results and prints its tables. `python -m bench.publish --bullmq` puts
-them into docs/operating/performance.md. One more round comes first, to warm up.
+them into the docs. One more round comes first, to warm up.
 """
 
 from __future__ import annotations

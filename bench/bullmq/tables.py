@@ -5,7 +5,7 @@ from __future__ import annotations
 from statistics import median
 
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table
 
 FILE = "bullmq.json"
 LANES = {"logd": "logd", "redis-sync": "Redis, synced", "redis": "Redis, as shipped"}
@@ -25,7 +25,7 @@ def _ratios(document: Document, phase: str, peer: str) -> list[float]:
     return [a[phase] / b[phase] for a, b in zip(ours, theirs, strict=False)]
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs, rates = medians(document), []
     for phase, title in _PHASES.items():
         synced, shipped = (_ratios(document, phase, peer) for peer in ("redis-sync", "redis"))
@@ -44,19 +44,25 @@ def results(document: Document) -> str:
         if name in runs
     ]
     ratios = ["ratio to synced", "lowest", "highest", "ratio to shipped"]
-    return framed(
+    return Sheet(
         document,
         f"Each phase has {spaced(document['jobs'])} jobs.",
-        table(["Jobs a second", *LANES.values(), *ratios], rates),
-        table(["CPU time of both at once, µs per job", *roles], costs),
+        for_users=[table(["Jobs a second", *LANES.values(), *ratios], rates)],
+        details=[table(["CPU time of both at once, µs per job", *roles], costs)],
+        comparisons=[
+            Comparison(title, "a second", runs["logd"][phase], LANES[peer], runs[peer][phase])
+            for phase, title in _PHASES.items()
+            for peer in ("redis-sync", "redis")
+            if {"logd", peer} <= runs.keys()
+        ],
     )
 
 
 def goals(document: Document) -> str:
     """Those that were measured."""
-    rows = []
-    for phase, bound in _GOALS.items():
-        if found := _ratios(document, phase, "redis-sync"):
-            verdict = "met" if median(found) >= bound else "MISSED"
-            rows.append([_PHASES[phase], f"≥ {bound:g}", f"{median(found):.2f}", verdict])
-    return table(["Goal, as a ratio to synced Redis", "bound", "measured", "verdict"], rows)
+    rows = [
+        [_PHASES[phase], *judged(median(found), "≥", bound)]
+        for phase, bound in _GOALS.items()
+        if (found := _ratios(document, phase, "redis-sync"))
+    ]
+    return goal_table(["Goal, as a ratio to synced Redis"], rows)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from bench.markdown import spaced, table
+from bench.sheet import spaced, table
 
 
 class Figure(NamedTuple):

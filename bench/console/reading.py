@@ -16,8 +16,8 @@ from logd_client import Admin, Producer
 from bench.console.figure import Figure
 from bench.console.served import Console, console_of
 from bench.interpreters import own
-from bench.markdown import spaced
 from bench.servers.process import HOST
+from bench.sheet import spaced
 
 _MIB: Final = 2**20
 _NEEDLE: Final = "needle"

@@ -12,7 +12,7 @@ One case of logd alone, in about ten seconds:
     python -m bench.crowd --only lone:kafka --system logd --nodes 1 --rounds 1
 
 Writes crowd.json to bench/results and prints its tables. `python -m bench.publish --crowd` puts
-them into docs/operating/performance.md.
+them into the docs.
 """
 
 from __future__ import annotations

@@ -20,12 +20,12 @@ from bench.crowd.search import highest
 from bench.crowd.tally import Tally
 from bench.crowd.topics import Topics
 from bench.crowd.writers import PORTS, add_writers
+from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet, Setup
 from bench.runner import Figures, Say
 from bench.runs import RunError, Worker
 from bench.session import still_rising
 from bench.steady.rig import watch
-from bench.steady.tables import COMPILING_CORES
 
 _WARM_S = 0.3
 _QUIET_GAP_S = 0.02

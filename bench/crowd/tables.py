@@ -11,8 +11,7 @@ from typing import NamedTuple
 
 from bench.crowd.plan import SYSTEMS, Run, order_of
 from bench.figures import Document, medians
-from bench.markdown import framed, rounded, spaced, table
-from bench.steady.tables import NOTES, mark
+from bench.sheet import NOTES, Comparison, Sheet, goal_table, judged, mark, rounded, spaced, table
 
 FILE = "crowd.json"
 _PORTS = {"kafka": "Kafka's port", "grpc": "gRPC", "amqp": "AMQP"}
@@ -31,6 +30,13 @@ _CASES = {
 _BUSY_CORES = 0.85
 _NOTES = NOTES | {"¶": f"¶ The load used more than {_BUSY_CORES} cores, and may be the bound."}
 _QUIET_MS, _QUIET_IN_A_CROWD_MS = 20, 50
+#: Of the rows that have a peer: the words before the case, the main figure, and its unit.
+_COMPARED = {
+    "lone": ("lone requests on", "rate", "a second"),
+    "readers": ("a record to", "p50", "ms"),
+    "fanout": ("a fanout to", "rate", "a second"),
+    "quiet": ("a quiet client's p95 beside", "kafka.p95", "ms"),
+}
 
 _Figures = dict[str, float]
 _Runs = dict[Run, _Figures]
@@ -96,7 +102,17 @@ def _titles(load: Document) -> dict[str, str]:
     }
 
 
-def results(document: Document) -> str:
+def _comparisons(runs: _Runs, document: Document) -> Iterator[Comparison]:
+    for run, theirs in runs.items():
+        ours = runs.get(run._replace(system="logd"), {})
+        if run.system in ("kafka", "rabbitmq") and run.row in _COMPARED:
+            about, figure, unit = _COMPARED[run.row]
+            if figure in ours and figure in theirs:
+                workload, peer = f"{about} {_label(run, document)}", SYSTEMS[run.system]
+                yield Comparison(workload, unit, ours[figure], peer, theirs[figure])
+
+
+def results(document: Document) -> Sheet:
     runs, load, tables = _runs(document), document["load"], []
     for row, title in _titles(load).items():
         columns, lines = _columns(row), []
@@ -106,10 +122,10 @@ def results(document: Document) -> str:
                 label = _label(run, document)
                 lines.append([label, SYSTEMS[run.system], f"**{first}**{mark(found)}", *rest])
         tables.append(table([title, "server", *columns], lines, labels=2))
-    notes = [note for sign, note in _NOTES.items() if sign in "".join(tables)]
     least, most = map(spaced, load["size"])
     about = f"Values of {least} to {most} B, in rounds of {load['seconds']:g} s."
-    return framed(document, about, *tables, *notes)
+    comparisons = list(_comparisons(runs, document))
+    return Sheet(document, about, details=tables, comparisons=comparisons, notes=_NOTES)
 
 
 class _Verdict(NamedTuple):
@@ -162,10 +178,9 @@ def goals(document: Document) -> str:
         if run.system != "logd":
             continue
         for goal in _verdicts(run, runs, has_searched=not document["load"]["rate"]):
-            holds = goal.value >= goal.bound if goal.is_lower_bound else goal.value <= goal.bound
-            verdict = "met" if holds and not ours["failed"] else "MISSED"
-            verdict += f", {spaced(ours['failed'])} failed" * bool(ours["failed"])
-            bound = f"{'≥' if goal.is_lower_bound else '≤'} {round(goal.bound, 2):g}"
-            measured = f"{goal.value:.2f}{mark(ours, goal.other)}"
-            rows.append([goal.title, _label(run, document), bound, measured, verdict])
-    return table(["Goal", "case", "bound", "measured", "verdict"], rows, labels=2)
+            relation = "≥" if goal.is_lower_bound else "≤"
+            *cells, verdict = judged(goal.value, relation, goal.bound, mark(ours, goal.other))
+            if ours["failed"]:
+                verdict = f"MISSED, {spaced(ours['failed'])} failed"
+            rows.append([goal.title, _label(run, document), *cells, verdict])
+    return goal_table(["Goal", "case"], rows)

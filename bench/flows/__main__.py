@@ -1,7 +1,7 @@
 """The cost of idle schedules, and the time that flows take; a part of `make bench`.
 
 Writes flows.json to bench/results and prints its tables. `python -m bench.publish --flows` puts
-them into docs/operating/performance.md.
+them into the docs.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
+from bench.sheet import Sheet, goal_table, judged, spaced, table
 
 FILE = "flows.json"
 SCHEDULES = 10_000
@@ -14,7 +14,7 @@ NODES = {1: "one node", 3: "three nodes"}
 _IDLE_CORES_MAX = 0.05
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs = medians(document)
     idle = [
         [title, f"{found[name]:.3f}", spaced(found[f"{name}.mb"])]
@@ -28,17 +28,16 @@ def results(document: Document) -> str:
         if (found := runs.get(f"flows {nodes} {count}"))
     ]
     heads = ["stored, ms", "result, ms", "CPU time of the nodes, ms"]
-    return framed(
-        document,
+    tables = [
         table(["An idle node", "CPU, cores", "resident memory, MB"], idle),
         table([f"Flows of {spaced(CHILDREN)} children", *heads], flows),
-    )
+    ]
+    return Sheet(document, details=tables)
 
 
 def goals(document: Document) -> str:
     """Those that were measured."""
     if not (found := medians(document).get("schedules")):
         return ""
-    verdict = "met" if found["with"] < _IDLE_CORES_MAX else "MISSED"
-    row = ["a node with idle schedules: cores", f"< {_IDLE_CORES_MAX}", f"{found['with']:.3f}"]
-    return table(["Goal", "bound", "measured", "verdict"], [[*row, verdict]])
+    cells = judged(found["with"], "<", _IDLE_CORES_MAX)
+    return goal_table(["Goal"], [["a node with idle schedules: cores", *cells]])

@@ -1,7 +1,7 @@
 """Background jobs on logd beside Celery, arq and dramatiq; a part of `make bench`.
 
 Writes jobs.json to bench/results and prints its tables. `python -m bench.publish --jobs` puts them
-into docs/operating/performance.md.
+into the docs.
 """
 
 from __future__ import annotations

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from statistics import median
 
 from bench.figures import Document, medians
 from bench.jobs.lanes import LANES
-from bench.markdown import framed, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table
 
 FILE = "jobs.json"
 #: Ends the name of a run of another checkout.
@@ -20,9 +21,22 @@ _LATENCIES = (
 )
 
 
+def _peers(runs: _Medians) -> list[str]:
+    return [name for name, lane in LANES.items() if name in runs and lane.library != "logd"]
+
+
 def _fastest_peer(runs: _Medians) -> float:
-    peers = [name for name in LANES.keys() & runs if LANES[name].library != "logd"]
-    return max((runs[name]["both"] for name in peers), default=0)
+    return max((runs[name]["both"] for name in _peers(runs)), default=0)
+
+
+def _comparisons(runs: _Medians) -> Iterator[Comparison]:
+    """Each lane of logd beside the fastest peer, with sender and workers at once."""
+    if peers := _peers(runs):
+        peer = max(peers, key=lambda name: runs[name]["both"])
+        for name, lane in LANES.items():
+            if name in runs and name not in peers:
+                ours, theirs = runs[name]["both"], runs[peer]["both"]
+                yield Comparison(lane.label, "a second", ours, LANES[peer].label, theirs)
 
 
 def _rates(runs: _Medians) -> str:
@@ -69,10 +83,16 @@ def _delayed(found: dict[str, float]) -> str:
     return table(["A million delayed jobs, three nodes", "result"], rows)
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs = medians(document)
     delayed = _delayed(runs["delayed"]) if "delayed" in runs else ""
-    return framed(document, _rates(runs), _latencies(runs), delayed)
+    return Sheet(
+        document,
+        for_users=[_rates(runs)],
+        details=[delayed],
+        unpublished=[_latencies(runs)],
+        comparisons=list(_comparisons(runs)),
+    )
 
 
 def beside_baseline(document: Document) -> str:
@@ -94,8 +114,7 @@ def goals(document: Document) -> str:
     runs, rows = medians(document), []
 
     def judge(title: str, value: float, relation: str, bound: int) -> None:
-        is_met = value >= bound if relation == "≥" else value <= bound
-        rows.append([title, f"{relation} {bound}", f"{value:.1f}", "met" if is_met else "MISSED"])
+        rows.append([title, *judged(value, relation, bound)])
 
     for name in ("logd-coroutine", "logd-function"):
         if name in runs:
@@ -109,4 +128,4 @@ def goals(document: Document) -> str:
         judge("delayed jobs: MB in the leader", found["leader.mb"], "≤", 50)
         judge("delayed jobs: MB in the next leader", found["next.mb"], "≤", 50)
         judge("delayed jobs: pause, s", found["pause_s"], "≤", 3)
-    return table(["Goal", "bound", "measured", "verdict"], rows)
+    return goal_table(["Goal"], rows)

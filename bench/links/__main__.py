@@ -2,7 +2,7 @@
 
 Both reach a node of logd through a proxy that limits the bandwidth and adds delay. Writes
 links.json to bench/results and prints its tables. `python -m bench.publish --links` puts them into
-docs/operating/performance.md.
+the docs.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bench.figures import Document, medians
-from bench.markdown import framed, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, table
 
 FILE = "links.json"
 OURS, THEIRS = CLIENTS = ("logd", "confluent-kafka")
@@ -38,7 +38,7 @@ LINKS = {
 }
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs = medians(document)
     rows = [
         [
@@ -50,28 +50,24 @@ def results(document: Document) -> str:
         if (found := runs.get(f"{name} {client}"))
     ]
     heads = ["Link and client", "produce, MB/s", "consume, MB/s", "longest commit, s"]
-    return framed(document, table(heads, rows))
+    comparisons = [
+        Comparison(f"{link.title}: {key}", "MB/s", ours[key], THEIRS, theirs[key])
+        for name, link in LINKS.items()
+        if (ours := runs.get(f"{name} {OURS}")) and (theirs := runs.get(f"{name} {THEIRS}"))
+        for key in ("produce", "consume")
+    ]
+    return Sheet(document, details=[table(heads, rows)], comparisons=comparisons)
 
 
 def goals(document: Document) -> str:
     """Those that were measured."""
     runs, rows = medians(document), []
-
-    def add(goal: str, bound: str, measured: float, is_met: bool) -> None:
-        rows.append([goal, bound, f"{measured:.2f}", "met" if is_met else "MISSED"])
-
     for name, link in LINKS.items():
         ours, theirs = (runs.get(f"{name} {client}") for client in CLIENTS)
         if ours and theirs:
             for key in ("produce", "consume"):
-                ratio = ours[key] / theirs[key]
-                add(
-                    f"{link.title}: {key}, times {THEIRS}",
-                    f">= {_RATIO_MIN}",
-                    ratio,
-                    ratio >= _RATIO_MIN,
-                )
+                cells = judged(ours[key] / theirs[key], "≥", _RATIO_MIN)
+                rows.append([f"{link.title}: {key}, times {THEIRS}", *cells])
         if ours:
-            took_s = ours["commit"]
-            add(f"{link.title}: commit, s", f"<= {_COMMIT_S_MAX}", took_s, took_s <= _COMMIT_S_MAX)
-    return table(["Goal", "bound", "measured", "verdict"], rows)
+            rows.append([f"{link.title}: commit, s", *judged(ours["commit"], "≤", _COMMIT_S_MAX)])
+    return goal_table(["Goal"], rows)

@@ -7,7 +7,7 @@
     command           the CPU time of commands that connect, on one node
 
 Writes single.json to bench/results and prints its tables. `python -m bench.publish --single` puts
-them into docs/operating/performance.md.
+them into the docs.
 """
 
 from __future__ import annotations

@@ -10,6 +10,7 @@ from dataclasses import replace
 from bench import install, interpreters, startup
 from bench.amqp.calls import declare, leader_of
 from bench.amqp.workload import QUEUE
+from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet
 from bench.runner import Figures
 from bench.runs import RunError, Worker
@@ -18,7 +19,6 @@ from bench.single.lanes import LANES, Run
 from bench.steady import cells
 from bench.steady import rig as steady
 from bench.steady.rig import Load
-from bench.steady.tables import COMPILING_CORES
 from bench.task import Outcome, Task
 
 _WARM_SECONDS = 0.2

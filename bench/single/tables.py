@@ -5,9 +5,8 @@ from __future__ import annotations
 from itertools import product
 
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, mark, spaced, table
 from bench.single.lanes import LANES, Run
-from bench.steady.tables import NOTES, mark
 
 FILE = "single.json"
 _NODES = {1: "One node", 3: "Three nodes"}
@@ -28,11 +27,9 @@ def goals(document: Document) -> str:
             unit, value = f"median, times {LANES[lane.peer].label}", ours["p50"] / theirs["p50"]
         else:
             unit, value = "median, ms", ours["p50"]
-        bound = lane.bounds[nodes]
-        measured = f"{value:.2f}{mark(ours, theirs)}"
-        verdict = "met" if value <= bound else "MISSED"
-        rows.append([lane.label, unit, str(nodes), f"≤ {bound:g}", measured, verdict])
-    return table(["Goal", "figure", "nodes", "bound", "measured", "verdict"], rows, labels=2)
+        cells = judged(value, "≤", lane.bounds[nodes], mark(ours, theirs))
+        rows.append([lane.label, unit, str(nodes), *cells])
+    return goal_table(["Goal", "figure", "nodes"], rows)
 
 
 def _waits(runs: dict[str, _Figures], nodes: int) -> str:
@@ -57,11 +54,22 @@ def _commands(runs: dict[str, _Figures]) -> str:
     return table(["CPU beyond `python -c pass`, ms", *columns], rows)
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs = medians(document)
-    tables = [*(_waits(runs, nodes) for nodes in _NODES), _commands(runs)]
-    notes = [note for sign, note in NOTES.items() if sign in "".join(tables)]
     about = f"A round lasts {document['seconds']:g} s."
     if late := [found["late.p50"] for found in runs.values() if "late.p50" in found]:
         about += f" The time to the handler includes up to {max(late):.2f} ms of late sending."
-    return framed(document, about, *tables, *notes)
+    comparisons = [
+        Comparison(
+            f"{lane.label}, {where.lower()}",
+            "ms",
+            ours["p50"],
+            LANES[lane.peer].label,
+            theirs["p50"],
+        )
+        for (nodes, where), (name, lane) in product(_NODES.items(), LANES.items())
+        if (ours := runs.get(Run(nodes, name).name))
+        and (theirs := runs.get(Run(nodes, lane.peer).name))
+    ]
+    waits = [_waits(runs, nodes) for nodes in _NODES]
+    return Sheet(document, about, waits, [_commands(runs)], comparisons=comparisons)

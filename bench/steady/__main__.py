@@ -9,7 +9,7 @@
     restart          the time to serve again after `kill -9` under this load
 
 Writes steady.json to bench/results and prints its tables. `python -m bench.publish --steady` puts
-them into docs/operating/performance.md.
+them into the docs.
 """
 
 from __future__ import annotations

@@ -15,13 +15,13 @@ from logd_client import Admin, Consumer, Producer, TopicPartition
 
 from bench import interpreters
 from bench.drivers.steady import paced_count, warm_count
+from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet, Setup
 from bench.runner import Figures
 from bench.runs import RunError, Running, Worker
 from bench.servers.process import Processes, kill_group
 from bench.session import still_rising
 from bench.steady.cells import Cell, Lane
-from bench.steady.tables import COMPILING_CORES
 from bench.steal import Steal
 from bench.task import Outcome, Task
 

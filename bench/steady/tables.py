@@ -7,17 +7,15 @@ from itertools import product
 from typing import NamedTuple
 
 from bench.figures import Document, medians
-from bench.markdown import framed, rounded, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, mark, rounded, spaced, table
 from bench.steady.cells import LANES, Cell
 
 FILE = "steady.json"
-#: A JVM whose compiler threads use more is not warm.
-COMPILING_CORES = 0.2
-#: A run beside which other processes use more is disturbed.
-_OTHER_CORES = 0.4
-NOTES = {
-    "‡": "‡ The JVM was still compiling.",
-    "§": f"§ Other processes used more than {_OTHER_CORES} cores.",
+#: Of the workloads that Kafka runs too: the words for them, and the main figure.
+_COMPARED = {
+    "ack": ("acknowledgement", "producer.p50"),
+    "group": ("to a group", "consumer.p50"),
+    "lone": ("a lone record to a group", "consumer.p50"),
 }
 
 _Figures = dict[str, float]
@@ -73,16 +71,9 @@ def goals(document: Document) -> str:
             mine, other = ours[goal.figure], theirs[goal.figure]
             value = (mine - other) / 1e3 if goal.additive else mine / other
             cell, lane = goal.ours
-            about = [goal.title, LANES[lane].label, spaced(cell.partitions), f"≤ {goal.bound:g}"]
-            verdict = "met" if value <= goal.bound else "MISSED"
-            rows.append([*about, f"{value:.2f}{mark(ours, theirs)}", verdict])
-    return table(["Goal", "lane", "partitions", "bound", "measured", "verdict"], rows, labels=2)
-
-
-def mark(*runs: _Figures) -> str:
-    compiling = any(each.get("compiler", 0) > COMPILING_CORES or each.get("cold") for each in runs)
-    disturbed = any(found.get("others", 0) > _OTHER_CORES for found in runs)
-    return " ‡" * compiling + " §" * disturbed
+            cells = judged(value, "≤", goal.bound, mark(ours, theirs))
+            rows.append([goal.title, LANES[lane].label, spaced(cell.partitions), *cells])
+    return goal_table(["Goal", "lane", "partitions"], rows)
 
 
 def _waits(who: str) -> Callable[[_Figures], str]:
@@ -96,7 +87,7 @@ def _cores(*names: str) -> Callable[[_Figures], str]:
 
 
 _ALL_CORES = _cores("producer", "server", "consumer")
-#: The workload, the title, and the text of a lane's figures.
+#: The workload, the title, and the text of a lane's figures. The first table is for users.
 _TABLES: Sequence[tuple[str, str, Callable[[_Figures], str]]] = (
     ("ack", "Wait for the acknowledgement, ms", _waits("producer")),
     ("ack", "Producer + server CPU, cores", _cores("producer", "server")),
@@ -112,25 +103,46 @@ _TABLES: Sequence[tuple[str, str, Callable[[_Figures], str]]] = (
 )
 
 
-def _table(
-    runs: dict[str, _Figures], kind: str, title: str, text: Callable[[_Figures], str]
-) -> str:
+def _cells(runs: dict[str, _Figures], kind: str) -> dict[Cell, dict[str, _Figures]]:
+    """The figures of one workload, by cell and then by lane."""
     cells: dict[Cell, dict[str, _Figures]] = {}
     for name, found in runs.items():
         its_kind, nodes, partitions, lane = name.split()
         if its_kind == kind:
             cells.setdefault(Cell(kind, int(nodes), int(partitions)), {})[lane] = found
+    return cells
+
+
+def _size(cell: Cell) -> str:
+    unit = ("queue" if cell.has_queues else "partition") + "s" * (cell.partitions > 1)
+    return f"{cell.nodes} node{'s' * (cell.nodes > 1)}, {spaced(cell.partitions)} {unit}"
+
+
+def _comparisons(runs: dict[str, _Figures]) -> Iterator[Comparison]:
+    for kind, (about, figure) in _COMPARED.items():
+        for cell, row in sorted(_cells(runs, kind).items()):
+            for lane, peer in product(("logd", "confluent"), ("kafka", "kafka-sync")):
+                if lane in row and peer in row:
+                    workload = f"{about}, {_size(cell)}, {LANES[lane].label}"
+                    ours, theirs = row[lane][figure], row[peer][figure]
+                    yield Comparison(workload, "ms", ours, LANES[peer].label, theirs)
+
+
+def _table(
+    runs: dict[str, _Figures], kind: str, title: str, text: Callable[[_Figures], str]
+) -> str:
+    cells = _cells(runs, kind)
     lanes = [lane for lane in LANES if any(lane in found for found in cells.values())]
     timed, rows = "ms" in title, []
     for cell, row in sorted(cells.items()):
-        unit = ("queue" if cell.has_queues else "partition") + "s" * (cell.partitions > 1)
-        size = f"{cell.nodes} node{'s' * (cell.nodes > 1)}, {spaced(cell.partitions)} {unit}"
         steal = [f"{max(found['steal'] for found in row.values()):.1f}"] if timed else []
-        rows.append([size, *(text(row[lane]) if lane in row else "" for lane in lanes), *steal])
+        rows.append(
+            [_size(cell), *(text(row[lane]) if lane in row else "" for lane in lanes), *steal]
+        )
     return table([title, *(LANES[lane].label for lane in lanes), *["steal time, %"] * timed], rows)
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs, load = medians(document), document["load"]
     settings = "".join(f", `{name}={value}`" for name, value in load["config"].items())
     settings += ", with an idempotent confluent-kafka" if load.get("idempotent") else ""
@@ -140,7 +152,6 @@ def results(document: Document) -> str:
         "Two times are the **median** and p99."
     )
     tables = [_table(runs, *each) for each in _TABLES]
-    notes = [note for sign, note in NOTES.items() if sign in "".join(tables)]
     restarts = {name: each for name, each in document["runs"].items() if name.startswith("restart")}
     if rounds := min(map(len, restarts.values()), default=0):
         about += (
@@ -150,4 +161,5 @@ def results(document: Document) -> str:
     if late := [found["late.p50"] for found in runs.values() if "late.p50" in found]:
         about += f"\nThe median record or job is sent {min(late):.2f} to {max(late):.2f} ms late."
     others = {name: each for name, each in document["runs"].items() if name not in restarts}
-    return framed({**document, "runs": others or restarts}, about, *tables, *notes)
+    document = {**document, "runs": others or restarts}
+    return Sheet(document, about, tables[:1], tables[1:], comparisons=list(_comparisons(runs)))

@@ -10,7 +10,7 @@
     aborted-long       the same where one of them lasts through the whole log
 
 Writes transactions.json to bench/results and prints its tables. `python -m bench.publish
---transactions` puts them into docs/operating/performance.md.
+--transactions` puts them into the docs.
 """
 
 from __future__ import annotations

@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 from bench import install, interpreters
 from bench.drivers.copying import SOURCE
+from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet
 from bench.runner import Figures
 from bench.runs import Worker
 from bench.servers.process import Processes
 from bench.session import still_rising
 from bench.steady import rig as steady
-from bench.steady.tables import COMPILING_CORES
 from bench.task import Outcome, Task
 from bench.transactions.aborted import AbortedLog
 from bench.transactions.lanes import LANES, Run

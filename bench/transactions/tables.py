@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bench.figures import Document, medians
-from bench.markdown import framed, spaced, table
-from bench.steady.tables import NOTES, mark
+from bench.sheet import Comparison, Sheet, goal_table, judged, mark, spaced, table
 from bench.transactions.lanes import ABORTED_IN_A_READ, GOALS, LANES, Run
 
 FILE = "transactions.json"
@@ -23,15 +22,19 @@ def goals(document: Document) -> str:
             if not ours or (goal.peer and not theirs):
                 continue
             value = ours[goal.figure] / theirs.get(goal.figure, 1)
-            is_met = value >= goal.bound if goal.is_lower_bound else value <= goal.bound
-            bound = ("≥ " if goal.is_lower_bound else "≤ ") + _number(goal.bound, "g")
-            measured = _number(value, ".2f") + mark(ours, theirs)
-            rows.append([goal.title, str(nodes), bound, measured, "met" if is_met else "MISSED"])
-    return table(["Goal", "nodes", "bound", "measured", "verdict"], rows)
+            cells = judged(
+                value, "≥" if goal.is_lower_bound else "≤", goal.bound, mark(ours, theirs)
+            )
+            rows.append([goal.title, str(nodes), *cells])
+    return goal_table(["Goal", "nodes"], rows)
 
 
-def _number(value: float, form: str) -> str:
-    return format(value, form) if value < 1_000 else spaced(value)
+def _comparisons(runs: dict[str, _Figures]) -> Iterator[Comparison]:
+    for nodes, where in ((1, "one node"), (3, "three nodes")):
+        ours, theirs = (runs.get(Run(nodes, lane).name) for lane in ("confluent", "kafka"))
+        if ours and theirs:
+            workload = f"confluent-kafka copies in transactions, {where}"
+            yield Comparison(workload, "a second", ours["rate"], "Kafka", theirs["rate"])
 
 
 def _with(runs: dict[str, _Figures], figure: str) -> Iterator[tuple[list[str], _Figures]]:
@@ -42,7 +45,7 @@ def _with(runs: dict[str, _Figures], figure: str) -> Iterator[tuple[list[str], _
                 yield [lane.label, str(nodes)], found
 
 
-def results(document: Document) -> str:
+def results(document: Document) -> Sheet:
     runs = medians(document)
     rates = [
         [*head, f"**{spaced(found['rate'])}**{mark(found)}", f"{found['server']:.2f}"]
@@ -56,15 +59,23 @@ def results(document: Document) -> str:
         [head[0], spaced(found["among"]), f"{found['us']:.1f}"] for head, found in _with(runs, "us")
     ]
     finding = f"Finding the {ABORTED_IN_A_READ} aborted transactions of a read"
+    heads = ["One at a time", "nodes", "median, ms", "p99, ms"]
+    # `bench.single` publishes the wait of a plain `send_and_wait`.
+    plain = [row for row in waits if row[0] == "`send_and_wait`"]
     tables = [
         table(["Copying and relaying", "nodes", "records a second", "server CPU, cores"], rates),
-        table(["One at a time", "nodes", "median, ms", "p99, ms"], waits),
+        table(heads, [row for row in waits if row not in plain]),
         table([finding, "among", "median, µs"], searches),
     ]
-    notes = [note for sign, note in NOTES.items() if sign in "".join(tables)]
     about = (
         f"A round copies {spaced(document['records'])} records of {document['size']} bytes in "
         "three partitions, with a transaction every 100 ms or without any. Both servers have their "
         "defaults: logd syncs before it acknowledges, and Kafka does not."
     )
-    return framed(document, about, *tables, *notes)
+    return Sheet(
+        document,
+        about,
+        details=tables,
+        unpublished=[table(heads, plain)],
+        comparisons=list(_comparisons(runs)),
+    )

@@ -1,10 +1,9 @@
 """The tables of the AMQP benchmark."""
 
 import json
-import shutil
 
-from bench.interpreters import ROOT
 from bench.publish import publish_part
+from tests.unit.bench.pages import copy_pages
 
 
 def one_round(rate_in, rate_out, p99):
@@ -14,8 +13,7 @@ def one_round(rate_in, rate_out, p99):
 
 
 def test_goals_compare_the_medians_of_lanes_that_both_servers_ran(tmp_path):
-    (tmp_path / "docs/operating").mkdir(parents=True)
-    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
+    copy_pages(tmp_path)
     runs = {
         "one pika logd-amqp": [one_round(rate, 50, 3) for rate in (10, 200, 900)],
         "one pika rabbitmq": [one_round(100, 100, 2)],

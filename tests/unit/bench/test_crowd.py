@@ -1,7 +1,6 @@
 """The benchmark of many clients: its plan, its search, its counting and its tables."""
 
 import json
-import shutil
 
 import pytest
 
@@ -10,9 +9,9 @@ from bench.crowd.__main__ import arguments_of
 from bench.crowd.plan import plan_of
 from bench.crowd.search import highest
 from bench.crowd.tally import Tally
-from bench.interpreters import ROOT
 from bench.publish import publish_part
 from bench.runner import new_document
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 
 def plan(words):
@@ -125,8 +124,8 @@ def test_a_failure_in_one_round_misses_the_goal():
 
 
 def test_the_page_gets_the_medians_and_says_when_the_load_was_busy(tmp_path):
-    (page := tmp_path / "docs/operating/performance.md").parent.mkdir(parents=True)
-    shutil.copy(ROOT / "docs/operating" / page.name, page)
+    copy_pages(tmp_path)
+    page = tmp_path / DETAILS
     runs = {"lone grpc 1 logd": [{"rate": rate, "load": 0.9} for rate in (1, 1_234, 9_000)]}
     (tmp_path / tables.FILE).write_text(json.dumps(document_of(runs)))
     publish_part("crowd", tmp_path, tmp_path)

@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from bench.interpreters import ROOT
+from bench.jobs import tables
 from bench.publish import publish_part
+from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
 
 
 def rounds(*rates):
@@ -14,10 +15,9 @@ def rounds(*rates):
 
 
 def test_medians_are_compared_with_the_fastest_peer_and_replace_only_their_section(tmp_path):
-    before = (ROOT / "docs/operating/performance.md").read_text()
-    manual = tmp_path / "docs/operating/performance.md"
-    manual.parent.mkdir(parents=True)
-    manual.write_text(before)
+    copy_pages(tmp_path)
+    manual = tmp_path / MANUAL
+    before = manual.read_text()
     document = {
         "machine": {"cores": 2, "processor": "x", "load_1m": 0},
         "versions": {},
@@ -35,7 +35,9 @@ def test_medians_are_compared_with_the_fastest_peer_and_replace_only_their_secti
     streams, _, jobs = manual.read_text().partition("<!-- bench: jobs -->")
     assert before.startswith(streams)
     assert "coroutine | 90 000 |  | 40 000 | 4.00 | 1 + 2 + 3 |" in jobs
-    assert "| one node | 4.0 | 21.0 | 7.0 |" in jobs
+    latency = "| one node | 4.0 | 21.0 | 7.0 |"
+    assert latency in str(tables.results(document))
+    assert latency not in jobs + (tmp_path / DETAILS).read_text(), "bench.single publishes it"
     assert "Failed or not installed: celery-redis." in jobs
 
 

@@ -1,22 +1,20 @@
 """The tables of the benchmarks of BullMQ, of flows, of links, and of jobs beside a baseline."""
 
 import json
-import shutil
 
-from bench.interpreters import ROOT
 from bench.jobs.tables import beside_baseline
 from bench.publish import publish_part
+from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
 
 
-def published(name, runs, folder):
+def published(name, runs, folder, page=DETAILS):
     """The verdicts and the page."""
-    (folder / "docs/operating").mkdir(parents=True)
-    shutil.copy(ROOT / "docs/operating/performance.md", folder / "docs/operating")
+    copy_pages(folder)
     machine = {"cores": 2, "processor": "x", "load_1m": 0}
     document = {"machine": machine, "versions": {}, "skipped": {}, "runs": runs, "jobs": 1}
     (folder / f"{name}.json").write_text(json.dumps(document))
     verdicts = [row.split()[-2] for row in publish_part(name, folder, folder).splitlines()[2:]]
-    return verdicts, (folder / "docs/operating/performance.md").read_text()
+    return verdicts, (folder / page).read_text()
 
 
 def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):
@@ -28,7 +26,7 @@ def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):
         "logd": [one_round(bulk, 9) for bulk in (10, 200, 900)],
         "redis-sync": [one_round(bulk, 10) for bulk in (20, 50, 300)],
     }
-    verdicts, page = published("bullmq", runs, tmp_path)
+    verdicts, page = published("bullmq", runs, tmp_path, MANUAL)
     assert verdicts == ["met", "MISSED", "met", "met"]
     assert "| `addBulk` | 200 | 50 |  | 3.00 | 0.50 | 4.00 |  |" in page
 
@@ -48,6 +46,22 @@ def test_a_baseline_is_compared_round_by_round():
     }
     rows = beside_baseline({"runs": runs}).splitlines()[2:]
     assert rows == ["| logd-blocking: send | 200 | 50 | 3.00 | 0.50 | 4.00 |"]
+
+
+def test_a_benchmark_replaces_only_its_own_rows_of_the_faster_peers(tmp_path):
+    def rows(page):
+        table = page.partition("<!-- bench: faster peers -->")[2].partition("<!-- /bench")[0]
+        return table.strip().splitlines()
+
+    runs = {
+        "1mbit logd": [{"produce": 9.1, "consume": 10.5, "commit": 1}],
+        "1mbit confluent-kafka": [{"produce": 10, "consume": 10, "commit": 1}],
+    }
+    copy_pages(tmp_path)
+    others = [row for row in rows((tmp_path / MANUAL).read_text()) if "[links]" not in row]
+    *kept, last = rows(published("links", runs, tmp_path, MANUAL)[1])
+    assert kept == others
+    assert last.endswith("40 ms, 6 partitions: produce | confluent-kafka | MB/s | 10 | 9.1 |")
 
 
 def test_a_link_has_goals_for_both_rates_and_for_the_commit(tmp_path):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -16,11 +15,11 @@ from bench.figures import NOTES
 from bench.goals import GOALS, Goal
 from bench.grid import LANES, QUICK
 from bench.histogram import Histogram
-from bench.interpreters import ROOT
 from bench.plots import bars, curves
 from bench.publish import publish
 from bench.report import page
 from bench.session import medians_of
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 GROUPS = {group.name: group for group in QUICK}
 SESSION: dict[str, Any] = {
@@ -159,19 +158,27 @@ def everyday() -> list[dict[str, Any]]:
 
 def test_like_is_compared_with_like() -> None:
     assert markdown.faster_peers(everyday()).splitlines()[2:] == [
-        "| Everyday, one node | Kafka, confluent-kafka poll | logd iterate | 1.20 |"
+        "| Everyday, one node: logd iterate | Kafka, confluent-kafka poll | 1 000 a second "
+        "| 600 | 500 |"
     ]
     row = goal("everyday: iteration / poll").row(everyday())
     assert row[1:] == ["at least 1.5", "0.83", "1.00 + 0.50", "2.00 + 1.00", "not met"]
 
 
+def test_a_peer_with_a_shorter_wait_is_faster() -> None:
+    waits_ms = {"logd-each": 3, "confluent": 2, "confluent-logd": 1}
+    documents = [
+        result("end-to-end", lane, 1_000, latency_ns=ms * 10**6) for lane, ms in waits_ms.items()
+    ]
+    (row,) = markdown.faster_peers(documents).splitlines()[2:]
+    assert ": logd iterate | Kafka, confluent-kafka consume | ms | 2" in row
+
+
 def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
-    (tmp_path / "docs/operating").mkdir(parents=True)
-    for name in ("README.md", "docs/operating/performance.md"):
-        shutil.copy(ROOT / name, tmp_path / name)
+    copy_pages(tmp_path)
     with pytest.raises(ValueError, match="no results of 'confluent-each'"):
         publish(everyday()[:2], tmp_path)
-    publish(everyday(), tmp_path)
+    publish([*everyday(), result("unsynced", "logd-bulk", 777_000)], tmp_path)
     readme, manual = (
         (tmp_path / n).read_text() for n in ("README.md", "docs/operating/performance.md")
     )
@@ -179,6 +186,10 @@ def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
     assert readme.count("**Speed:**") == manual.count("| Writing |") == 1
     assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in manual
     assert "## Method" in manual
+    details = (tmp_path / DETAILS).read_text()
+    assert "**777**" in details
+    assert "**777**" not in manual
+    assert "| Everyday, one node | 1 |" not in details
     assert (tmp_path / "docs/operating/performance.svg").read_text().count("<rect") == 7
 
 

@@ -1,7 +1,6 @@
 """The benchmark of one message at a time: which runs it makes, what it times, and its tables."""
 
 import json
-import shutil
 
 import pytest
 
@@ -9,9 +8,11 @@ from bench.drivers.single import call_in_turn
 from bench.fleet import Setup
 from bench.interpreters import ROOT
 from bench.publish import publish_part
+from bench.single import tables
 from bench.single.__main__ import arguments_of, document_of, plan_of
 from bench.single.lanes import Run
 from bench.task import Task
+from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
 from tests.unit.bench.test_steady import Unattended
 
 
@@ -81,8 +82,7 @@ def rounds_of(*medians, **more):
 
 
 def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
-    (tmp_path / "docs/operating").mkdir(parents=True)
-    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
+    copy_pages(tmp_path)
     runs = {
         "1 send": rounds_of(0.1, 0.75, 90),
         "1 send baseline": rounds_of(2, 2, 2),
@@ -104,6 +104,9 @@ def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
         ["3", "≤ 1.5", "1.00 ‡", "met"],
         ["3", "≤ 6", "5.00", "met"],
     ]
-    page = (tmp_path / "docs/operating/performance.md").read_text()
-    assert "| `send_and_wait`, baseline | **2.00** | 9.00 | 1 200 | 80 | 0.0 |" in page
-    assert "| `logd topic list` | 80 |" in page
+    page, printed = (tmp_path / MANUAL).read_text(), str(tables.results(document))
+    assert "| `send_and_wait`, baseline | **2.00** | 9.00 | 1 200 | 80 | 0.0 |" in printed
+    assert "| `send_and_wait` | **0.75** |" in page
+    assert "baseline" not in page
+    assert "one node | confluent-kafka on Kafka, synced | ms | 0.5 | 0.75 |" in page
+    assert "| `logd topic list` | 80 |" in (tmp_path / DETAILS).read_text()

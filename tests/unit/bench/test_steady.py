@@ -1,18 +1,17 @@
 """The steady benchmark: which runs it makes, what fails a round, and its tables."""
 
 import json
-import shutil
 from collections import Counter
 
 import pytest
 
 from bench.drivers import steady
 from bench.drivers.worker import Measure
-from bench.interpreters import ROOT
 from bench.publish import publish_part
 from bench.steady.__main__ import arguments_of, plan_of
 from bench.steady.cells import Cell
 from bench.task import Task
+from tests.unit.bench.pages import copy_pages
 
 #: Three first records, 10 to warm up with and 20 that count, all due at once.
 TASK = Task("produce", "", "t", "", 50, 16, partitions=3, rate=1e9, seconds=2e-8, warm_seconds=1e-8)
@@ -99,8 +98,7 @@ def one_round(p50, p99, server=0.3, **more):
 
 
 def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
-    (tmp_path / "docs/operating").mkdir(parents=True)
-    shutil.copy(ROOT / "docs/operating/performance.md", tmp_path / "docs/operating")
+    copy_pages(tmp_path)
     runs = {
         "ack 1 10 logd": [one_round(5, 9, server=0.2)] * 3,
         "ack 1 1000 logd": [one_round(p50, 40, server=0.5) for p50 in (1, 8, 900)],

@@ -52,4 +52,4 @@ def test_rates_are_bounded_from_below_and_times_from_above():
     document["runs"] = {name: [found] for name, found in figures.items()}
     rows = [line.strip("| ").split(" | ")[-2:] for line in tables.goals(document).splitlines()[2:]]
     assert rows == [["0.90", "MISSED"], ["0.90", "met"], ["5.00", "MISSED"], ["7.00", "met"]]
-    assert "| 100 | 7.0 |" in tables.results(document)
+    assert "| 100 | 7.0 |" in str(tables.results(document))

@@ -1,0 +1,118 @@
+"""What the tables of all benchmarks share: cells, verdicts on goals, and the page of each table."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from bench.figures import COMPILING_CORES, Document
+
+#: A run beside which other processes use more cores than this is disturbed.
+_OTHER_CORES: Final = 0.4
+NOTES: Final = {
+    "‡": "‡ The JVM was still compiling.",
+    "§": f"§ Other processes used more than {_OTHER_CORES} cores.",
+}
+_RELATIONS: Final = {"<": operator.lt, "≤": operator.le, ">": operator.gt, "≥": operator.ge}
+
+
+def table(heads: Sequence[str], rows: Sequence[Sequence[str]], labels: int = 1) -> str:
+    """The first `labels` columns are text. Empty without rows."""
+    rule = ["---"] * labels + ["---:"] * (len(heads) - labels)
+    return "\n".join(f"| {' | '.join(row)} |" for row in (heads, rule, *rows)) if rows else ""
+
+
+def spaced(number: float) -> str:
+    return f"{number:,.0f}".replace(",", " ")
+
+
+def rounded(number: float) -> str:
+    """With one decimal below 100."""
+    return f"{number:.1f}" if number < 100 else spaced(number)
+
+
+def mark(*runs: Mapping[str, float]) -> str:
+    """The signs of NOTES that apply to one of these runs."""
+    compiling = any(each.get("compiler", 0) > COMPILING_CORES or each.get("cold") for each in runs)
+    disturbed = any(each.get("others", 0) > _OTHER_CORES for each in runs)
+    return " ‡" * compiling + " §" * disturbed
+
+
+def judged(value: float, relation: str, bound: float, marks: str = "") -> list[str]:
+    """The last three cells of a row of `goal_table`."""
+
+    def shown(number: float, form: str) -> str:
+        return spaced(number) if number >= 1_000 else format(number, form)
+
+    verdict = "met" if _RELATIONS[relation](value, bound) else "MISSED"
+    return [f"{relation} {shown(round(bound, 2), 'g')}", shown(value, ".2f") + marks, verdict]
+
+
+def goal_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """`heads` name the cells that come before those of `judged`."""
+    return table([*heads, "bound", "measured", "verdict"], rows, labels=len(heads))
+
+
+class Comparison(NamedTuple):
+    """The main figure of one workload on logd and on a peer."""
+
+    workload: str
+    unit: str
+    ours: float
+    peer: str
+    theirs: float
+
+    @property
+    def peer_is_faster(self) -> bool:
+        """A figure in ms is a wait, and any other is a rate."""
+        return self.theirs < self.ours if self.unit == "ms" else self.theirs > self.ours
+
+
+def lost_rows(comparisons: Iterable[Comparison]) -> Iterator[list[str]]:
+    """The cells of each comparison in which the peer is faster."""
+    for each in comparisons:
+        if each.peer_is_faster:
+            ours, theirs = (f"{n:.3g}" if n < 100 else spaced(n) for n in (each.ours, each.theirs))
+            yield [each.workload, each.peer, each.unit, theirs, ours]
+
+
+@dataclass(frozen=True)
+class Sheet:
+    """The tables of a benchmark's document, sorted by the page that publishes them.
+
+    As text it is all of them, which the benchmark prints at its end.
+    """
+
+    document: Document
+    about: str = ""
+    #: For docs/operating/performance.md.
+    for_users: Sequence[str] = ()
+    #: For bench/README.md.
+    details: Sequence[str] = ()
+    #: Workloads that another benchmark publishes. They serve goals and ratios within this one.
+    unpublished: Sequence[str] = ()
+    comparisons: Sequence[Comparison] = ()
+    notes: Mapping[str, str] = field(default_factory=NOTES.copy)
+
+    def framed(self, tables: Sequence[str]) -> str:
+        """The tables between the conditions of the session and what it lacks."""
+        machine, skipped = self.document["machine"], self.document["skipped"]
+        rounds = min(map(len, self.document["runs"].values()), default=0)
+        versions = ", ".join(f"{name} {each}" for name, each in self.document["versions"].items())
+        conditions = (
+            f"{machine['cores']} cores of {machine['processor']}, shared by all processes; "
+            f"load {machine['load_1m']} at the start.\n"
+            f"{versions}. Medians of {rounds} round{'s' * (rounds != 1)}."
+        )
+        parts = [
+            f"{conditions}\n{self.about}".rstrip(),
+            *tables,
+            *(note for sign, note in self.notes.items() if sign in "".join(tables)),
+            f"Failed or not installed: {', '.join(skipped)}." * bool(skipped),
+        ]
+        return "\n\n".join(filter(None, parts))
+
+    def __str__(self) -> str:
+        return self.framed([*self.for_users, *self.details, *self.unpublished])
