@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from logd_client._transport import frames
-from logd_client._transport.frames import HEAD, SETTING, UINT31_MAX, frame
 from logd_proto.v1.log_pb2 import ProduceRequest, ProduceResponse
+from logd_wire.http2 import frames
+from logd_wire.http2.frames import HEAD, SETTING, UINT31_MAX, frame
 
 from bench.crowd.kafka_links import Batches
 from bench.crowd.load import WINDOW, Crowd, Place, Values, Writer

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 from logd_wire.errors import ConfigError
 
 from logd_client._config import cluster_config, integer
-from logd_client._engine.admin import AdminEngine
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._runtime import CallSoon, Environment, Lifecycle
 from logd_client._transport.security import password_bytes
 
 if TYPE_CHECKING:
     from logd_wire.scram import Verifier
 
-    from logd_client._engine.exchange_admin import ExchangeAdmin
-    from logd_client._engine.transaction_admin import TransactionAdmin
+    from logd_client._engine.admin.exchange_admin import ExchangeAdmin
+    from logd_client._engine.admin.transaction_admin import TransactionAdmin
     from logd_client.connection_values import ClientListing
 
 
@@ -40,7 +40,7 @@ def new_lifecycle(
 
 def exchanges_of(engine: AdminEngine) -> ExchangeAdmin:
     """Only the calls on exchanges pay for importing them."""
-    found: ExchangeAdmin = import_module("logd_client._engine.exchange_admin").ExchangeAdmin(
+    found: ExchangeAdmin = import_module("logd_client._engine.admin.exchange_admin").ExchangeAdmin(
         engine.calls
     )
     return found
@@ -53,14 +53,14 @@ def clients_of(
     if node_id is not None:
         node_id = integer("node_id", node_id, 0, 2**31 - 1)
     limit = integer("limit", limit, 0, 2**31 - 1)
-    module = import_module("logd_client._engine.client_listing")
+    module = import_module("logd_client._engine.admin.client_listing")
     call: Coroutine[Any, Any, ClientListing] = module.list_clients(engine.cluster, node_id, limit)
     return call
 
 
 def transactions_of(engine: AdminEngine) -> TransactionAdmin:
     """Only the calls on transactions pay for importing them."""
-    module = import_module("logd_client._engine.transaction_admin")
+    module = import_module("logd_client._engine.admin.transaction_admin")
     found: TransactionAdmin = module.TransactionAdmin(engine.cluster, engine.clock, engine.rng)
     return found
 

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final
 
-from logd_client._core.batch import ProducerBatch
+from logd_client._core.producer.batch import ProducerBatch
 from logd_client._threads import are_green
 
 _THREADS: Final = min(4, os.cpu_count() or 1)

@@ -24,17 +24,19 @@ from logd_client._transport.security import is_socket_file
 from logd_client.values import Partitioner
 
 if TYPE_CHECKING:
-    from logd_client._core import accumulator, fetch_state, partition_reader
-    from logd_client._engine import consumer, producer
-    from logd_client._engine import group_config as member
+    from logd_client._core.consumer import fetch_state, partition_reader
+    from logd_client._core.producer import accumulator
+    from logd_client._engine.consumer import engine as consumer
+    from logd_client._engine.consumer import group_config as member
+    from logd_client._engine.producer import engine as producer
 else:
     # Each kind of client imports its own engine, and no other.
-    accumulator = deferred.module("logd_client._core.accumulator")
-    fetch_state = deferred.module("logd_client._core.fetch_state")
-    partition_reader = deferred.module("logd_client._core.partition_reader")
-    consumer = deferred.module("logd_client._engine.consumer")
-    member = deferred.module("logd_client._engine.group_config")
-    producer = deferred.module("logd_client._engine.producer")
+    accumulator = deferred.module("logd_client._core.producer.accumulator")
+    fetch_state = deferred.module("logd_client._core.consumer.fetch_state")
+    partition_reader = deferred.module("logd_client._core.consumer.partition_reader")
+    consumer = deferred.module("logd_client._engine.consumer.engine")
+    member = deferred.module("logd_client._engine.consumer.group_config")
+    producer = deferred.module("logd_client._engine.producer.engine")
 
 DEFAULT_PORT: Final = 7171
 

@@ -22,8 +22,8 @@ from logd_client._shield import shield
 from logd_client.values import RecordMetadata
 
 if TYPE_CHECKING:
-    from logd_client._core.batch import ProducerBatch
-    from logd_client._engine.lender import Loan
+    from logd_client._core.producer.batch import ProducerBatch
+    from logd_client._engine.producer.lender import Loan
 
 #: Called once with (error, metadata), one of them None, as confluent-kafka does.
 OnDelivery = Callable[[LogdError | None, RecordMetadata | None], object]

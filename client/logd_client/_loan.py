@@ -25,13 +25,13 @@ from logd_proto.v1 import log_pb2
 from logd_wire.joined import Template
 
 from logd_client import _fork, _threads
-from logd_client._core.batch import PartitionQueue, ProducerBatch, TopicQueues
 from logd_client._core.metadata import Leader
-from logd_client._core.partitioner import next_sticky
-from logd_client._core.sequences import Position, position_after
-from logd_client._engine.lender import ANSWER_TIMEOUT_MS, Loan, LoanResult, Record
-from logd_client._engine.produce_link import LENT_ID, ack_of
-from logd_client._engine.producer import ProducerEngine
+from logd_client._core.producer.batch import PartitionQueue, ProducerBatch, TopicQueues
+from logd_client._core.producer.partitioner import next_sticky
+from logd_client._core.producer.sequences import Position, position_after
+from logd_client._engine.producer.engine import ProducerEngine
+from logd_client._engine.producer.lender import ANSWER_TIMEOUT_MS, Loan, LoanResult, Record
+from logd_client._engine.producer.produce_link import LENT_ID, ack_of
 from logd_client._transport.api import Stream
 from logd_client._transport.channel import Http2Stream
 from logd_client._transport.lent import LentStream

@@ -13,12 +13,12 @@ from logd_wire.errors import ConfigError, ForkError, RecordTooLargeError
 from logd_client import _fork, _threads
 from logd_client._compressing import compress_ahead
 from logd_client._config import Acks, CompressionName, cluster_config, producer_config
-from logd_client._core.accumulator import queue_for
-from logd_client._core.batch import TopicQueues
 from logd_client._core.ports import OwnedLock
+from logd_client._core.producer.accumulator import queue_for
+from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import place_of
-from logd_client._engine.lender import Loan
-from logd_client._engine.producer import ProducerEngine
+from logd_client._engine.producer.engine import ProducerEngine
+from logd_client._engine.producer.lender import Loan
 from logd_client._io_thread import check_uninterrupted
 from logd_client._loan import new_loan
 from logd_client._runtime import CallSoon, Environment, Lifecycle

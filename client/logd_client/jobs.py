@@ -15,7 +15,6 @@ from logd_wire.errors import ClosedError, ConfigError, LogdError, SerializationE
 from logd_wire.words import printable
 
 from logd_client import _fork
-from logd_client._core import job_format
 from logd_client._core.job_breaker import Breaker
 from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_policy import (
@@ -30,9 +29,10 @@ from logd_client._core.job_policy import (
     exponential,
     fixed,
 )
-from logd_client._core.job_types import UNFIT, Codec
-from logd_client._core.work_session import Answer, Run
-from logd_client._engine.worker import Worker
+from logd_client._core.jobs import job_format
+from logd_client._core.jobs.job_types import UNFIT, Codec
+from logd_client._core.jobs.work_session import Answer, Run
+from logd_client._engine.jobs.worker import Worker
 from logd_client.queue_values import Child, moment_of, number_in
 from logd_client.serializers import json_deserializer
 

@@ -40,7 +40,7 @@ class DeadLetter:
 
     def __post_init__(self) -> None:
         # A consumer starts without the producer, and its I/O thread should not import it.
-        import_module("logd_client._engine.producer")
+        import_module("logd_client._engine.producer.engine")
 
 
 Action = Retry | Skip | Stop | DeadLetter

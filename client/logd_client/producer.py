@@ -12,7 +12,7 @@ from logd_wire.errors import LogdError, RecordTooLargeError
 
 from logd_client import _fork, _threads
 from logd_client._config import ProducerOptions, options_from
-from logd_client._core.batch import TopicQueues
+from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._transaction import TransactionCalls

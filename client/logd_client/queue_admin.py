@@ -10,13 +10,13 @@ from typing import Any, Literal, Protocol
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice
-from logd_client._core.job_conditions import Where
 from logd_client._core.job_deduplication import deduplication_id_of
 from logd_client._core.job_policy import Duration
-from logd_client._engine.admin import AdminEngine
-from logd_client._engine.flow_walk import FlowWalk
-from logd_client._engine.queue_admin import QueueCalls
-from logd_client._engine.queue_workers import workers_of
+from logd_client._core.jobs.job_conditions import Where
+from logd_client._engine.admin.engine import AdminEngine
+from logd_client._engine.jobs.flow_walk import FlowWalk
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_workers import workers_of
 from logd_client._jobs.failures import Discarding, Grouping, discard_all
 from logd_client._jobs.listing import Listing, Retrying, failure_mark, one_page
 from logd_client._jobs.options import rescheduling, text_of

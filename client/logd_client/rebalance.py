@@ -7,7 +7,7 @@ from collections.abc import Callable
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
-from logd_client._core.fetch_state import News
+from logd_client._core.consumer.fetch_state import News
 from logd_client.values import TopicPartition
 
 #: With `logd_client.aio` it may return something to be awaited.

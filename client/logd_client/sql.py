@@ -17,10 +17,10 @@ from typing import Any, Self, TypeVar
 
 from logd_client._consumer.span import Fault, Places, Reached
 from logd_client._consumer.units import Unit
-from logd_client._core.group_member import Held
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.partition_reader import PartitionReader
 from logd_client._core.job_policy import Duration
-from logd_client._core.partition_reader import PartitionReader
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database

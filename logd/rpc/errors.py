@@ -12,9 +12,7 @@ from typing import Final
 import grpc
 from logd_proto.v1 import common_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, error_for
-
-#: Trailer with the serialized `logd.v1.Error`.
-ERROR_TRAILER: Final = "logd-error-bin"
+from logd_wire.http2.status import ERROR_TRAILER
 
 #: Characters that one error may carry: trailers share the 8 KiB of a call's metadata, and one
 #: response may carry thousands of errors.

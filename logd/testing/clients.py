@@ -12,10 +12,10 @@ from typing import Any
 
 from logd_client import aio
 from logd_client._consumer.membership import Membership
-from logd_client._core.fetcher import Fetcher
-from logd_client._core.group_member import Subscription
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.group_member import Subscription
 from logd_client._delivery import AsyncDelivery, place_of
-from logd_client._engine.status import status_of
+from logd_client._engine.consumer.status import status_of
 from logd_client.rebalance import Callbacks
 from logd_client.values import (
     Committable,

@@ -163,6 +163,7 @@ def test_a_tree_without_imports_keeps_every_contract(tmp_path: Path, lint) -> No
         ("client-core", "client/logd_client/_core/x.py", "import time"),
         ("client-engine", "client/logd_client/_engine/x.py", "import grpc"),
         ("client-runtime", "client/logd_client/_transport/x.py", "import grpc"),
+        ("client-transport", "logd/rpc/x.py", "import logd_client._transport.http2"),
         ("client-http2", "client/logd_client/_transport/http2.py", "import socket"),
     ],
 )

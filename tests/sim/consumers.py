@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-from logd_client._core.fetch_state import FetchConfig
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.fetch_state import FetchConfig
+from logd_client._core.consumer.partition_reader import Reset
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.consumer import ConsumerConfig, ConsumerEngine
+from logd_client._engine.consumer.engine import ConsumerConfig, ConsumerEngine
 from logd_client._engine.offsets import Spec
 from logd_client.values import Record, TopicPartition
 from logd_wire.errors import LogdError

@@ -20,10 +20,10 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
-from logd_client._core.accumulator import BatchingConfig
-from logd_client._engine.admin import AdminEngine
+from logd_client._core.producer.accumulator import BatchingConfig
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.producer import ProducerConfig, ProducerEngine
+from logd_client._engine.producer.engine import ProducerConfig, ProducerEngine
 from logd_client.values import TopicPartition
 from logd_wire import Compression
 from logd_wire.errors import LogdError

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from logd_client._core.accumulator import BatchingConfig
-from logd_client._core.batch import ProducerBatch
+from logd_client._core.producer.accumulator import BatchingConfig
+from logd_client._core.producer.batch import ProducerBatch
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.producer import ProducerConfig, ProducerEngine
+from logd_client._engine.producer.engine import ProducerConfig, ProducerEngine
 from logd_client.values import TopicPartition
 from logd_wire import Compression
 from logd_wire.errors import ErrorCode, LogdError

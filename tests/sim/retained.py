@@ -14,11 +14,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from logd_client._core.accumulator import BatchingConfig
+from logd_client._core.producer.accumulator import BatchingConfig
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.offsets import Spec
-from logd_client._engine.producer import ProducerConfig, ProducerEngine
+from logd_client._engine.producer.engine import ProducerConfig, ProducerEngine
 from logd_client.values import TopicPartition
 from logd_wire.errors import LogdError
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.offsets import Spec
 from logd_client.values import TopicPartition
 from logd_wire import iter_headers

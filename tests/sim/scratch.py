@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from logd_client._engine.admin import AdminEngine
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_wire.errors import LogdError, TopicExistsError, UnknownTopicError
 

@@ -65,7 +65,7 @@ BUGS = (
     ),
     Bug(
         "a retry gets a new sequence",
-        "client/logd_client/_core/sequences.py",
+        "client/logd_client/_core/producer/sequences.py",
         "        if batch.sequence >= 0:\n            return True\n",
         "",
         "reset,reset_before_ack",

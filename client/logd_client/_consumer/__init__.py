@@ -1,1 +1,11 @@
-"""The parts of `Consumer`. `calls` and `waiting` block; the asyncio consumer shares the rest."""
+"""The parts of `Consumer`. The asyncio consumer shares those that wait for nothing.
+
+base        the options, and the calls that wait for nothing. Start here
+state       what a consumer keeps between its calls, and the checks of their arguments
+membership  the application's side of a group: subscribing, and the offsets to commit
+run         the bookkeeping of `run`: which batches are taken, done and failed
+span        the same where batches take effect in transactions
+calls       the calls that block; generated from `aio._consumer.calls`
+units       the units of work around the batches of `run`; generated likewise
+waiting     how a thread waits for records
+"""

@@ -8,7 +8,7 @@ from typing import Any, Unpack
 from logd_client._config import AssignmentStrategy, AutoOffsetReset, IsolationLevel, OnCorrupt
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState, SessionClock
-from logd_client._engine.status import status_of
+from logd_client._engine.consumer.status import status_of
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
 from logd_client.rebalance import OnPartitions, RebalanceListener, callbacks_of

@@ -21,8 +21,8 @@ from logd_client._consumer.state import (
     time_questions,
 )
 from logd_client._consumer.waiting import wait_for_news
-from logd_client._core.fetch_state import News
-from logd_client._core.fetcher import Fetcher
+from logd_client._core.consumer.fetch_state import News
+from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import wait_for
 from logd_client.on_error import DeadLetter, OnError, Stop, stop

@@ -11,9 +11,9 @@ from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, ConfigError, LogdError
 
 from logd_client._consumer.state import ReadState, checked
-from logd_client._core.group_member import Subscription
-from logd_client._engine.consumer import ConsumerEngine
-from logd_client._engine.group import GroupSession
+from logd_client._core.consumer.group_member import Subscription
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.group import GroupSession
 from logd_client.rebalance import Callbacks
 from logd_client.values import Committable, Record, TopicPartition
 

@@ -13,16 +13,16 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
 
 from logd_client._consumer.state import idle_waits
-from logd_client._core.deserializing import deserialized
-from logd_client._core.partition_reader import Hold, PartitionReader
-from logd_client._engine.consumer import ConsumerEngine
-from logd_client._engine.dead_letters import send_dead_letter
+from logd_client._core.consumer.deserializing import deserialized
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._engine.consumer.dead_letters import send_dead_letter
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
 from logd_client.on_error import Action, Always, DeadLetter, OnError, Retries, Retry, Skip, Stop
 from logd_client.values import Record, TopicPartition
 
 if TYPE_CHECKING:
-    from logd_client._engine.producer import ProducerEngine
+    from logd_client._engine.producer.engine import ProducerEngine
 
 logger = logging.getLogger("logd.client.consumer")
 

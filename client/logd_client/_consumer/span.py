@@ -19,9 +19,9 @@ from typing import Any, Final, NamedTuple
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Run, Work
-from logd_client._core.group_member import Held
-from logd_client._core.partition_reader import Hold, PartitionReader
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client.on_error import OnError
 from logd_client.values import Record, TopicPartition
 

@@ -12,10 +12,10 @@ from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork, _threads
 from logd_client._config import cluster_config, consumer_config, group_config, integer, number
-from logd_client._core.deserializing import deserializer
-from logd_client._core.fetcher import Fetcher
-from logd_client._engine.consumer import ConsumerEngine
-from logd_client._engine.group import GroupSession
+from logd_client._core.consumer.deserializing import deserializer
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.group import GroupSession
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import comes_free
 from logd_client._runtime import CallSoon, Environment, Lifecycle, SystemClock

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from logd_client import _threads
-from logd_client._core.fetcher import Fetcher
+from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._io_thread import wait_event
 from logd_client.values import TopicPartition
 

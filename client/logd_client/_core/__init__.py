@@ -1,1 +1,14 @@
-"""Decisions of the client, without I/O: no asyncio, threads, clock or gRPC."""
+"""Decisions of the client, without I/O: no asyncio, threads, clock or gRPC. `_engine` drives them.
+
+producer    batches: where they wait, when they are sent, and what becomes of them
+consumer    positions, fetched records, and the membership of a group
+jobs        the format of a job, and a worker's sessions
+metadata    what the client believes about the cluster
+candidates  which node to ask next, for calls that any node answers
+backoff     how long to wait before trying again
+refusals    the errors about who the client is, which no retry cures
+ports       what the core is handed by whoever runs it
+
+`job_policy` (retries), `job_breaker` and `job_deduplication` define public classes. They stay
+outside `jobs`, because pickles and the stored errors of jobs name a class by its module.
+"""

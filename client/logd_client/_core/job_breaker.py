@@ -9,7 +9,7 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration, positive_ms
-from logd_client._core.work_session import Answer, Failed, Retried, Run
+from logd_client._core.jobs.work_session import Answer, Failed, Retried, Run
 
 WINDOW_MAX: Final = 10_000
 COOLDOWN_MS_MAX: Final = 86_400_000

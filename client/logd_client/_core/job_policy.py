@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ConfigError
 
-from logd_client._core.job_format import DURATION_MS_MAX
+from logd_client._core.jobs.job_format import DURATION_MS_MAX
+from logd_client._core.jobs.work_session import Failed, Retried, Run
 from logd_client._core.ports import Rng
-from logd_client._core.work_session import Failed, Retried, Run
 
 #: Seconds, or a timedelta.
 Duration = float | timedelta

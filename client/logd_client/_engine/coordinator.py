@@ -19,7 +19,7 @@ from logd_wire.errors import (
 )
 
 from logd_client._core.backoff import Backoff
-from logd_client._core.group_member import Answer, Beat, Held
+from logd_client._core.consumer.group_member import Answer, Beat, Held
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.ports import Clock, Rng
 from logd_client._transport.methods import FIND_COORDINATOR

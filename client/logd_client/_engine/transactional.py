@@ -22,12 +22,12 @@ from logd_wire.errors import (
     error_for,
 )
 
-from logd_client._core.batch import Ack, ProducerBatch
-from logd_client._core.transaction import Phase, Progress, Transactions
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._core.producer.batch import Ack, ProducerBatch
+from logd_client._core.producer.transaction import Phase, Progress, Transactions
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.group_offsets import InTransaction, Offsets
 from logd_client._engine.coordinator import ATTEMPT_TIMEOUT_MS, Coordinator, passes
-from logd_client._engine.group_offsets import InTransaction, Offsets
-from logd_client._engine.producer import ProducerEngine
+from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.tasks import is_idle
 from logd_client._transport.methods import (
     END_TRANSACTION,

@@ -10,8 +10,8 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd_client._core.job_breaker import Breaker, Circuit
-from logd_client._core.work_session import Answer, Run
-from logd_client._engine.worker import Worker
+from logd_client._core.jobs.work_session import Answer, Run
+from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs.connection import Connection
 
 logger = logging.getLogger("logd.client.worker")

@@ -24,9 +24,9 @@ from logd_wire.uptime import uptime_ms
 
 from logd_client import _threads
 from logd_client._core.job_policy import InvalidJobError
+from logd_client._core.jobs.work_session import Answer, Run, Session
 from logd_client._core.ports import Rng
-from logd_client._core.work_session import Answer, Run, Session
-from logd_client._engine.worker import Worker
+from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import child_logging, origins, own_loop
 from logd_client._jobs.child_messages import (
     LENGTH,

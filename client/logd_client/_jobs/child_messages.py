@@ -8,7 +8,7 @@ import struct
 from typing import Any, Final, NamedTuple
 
 from logd_client._core.job_policy import Policy
-from logd_client._core.work_session import Answer
+from logd_client._core.jobs.work_session import Answer
 from logd_client._jobs.origins import Origin, Script
 
 LENGTH: Final = struct.Struct("!Q")

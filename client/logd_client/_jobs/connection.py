@@ -8,10 +8,10 @@ from typing import Any, Final, TypeVar
 
 from logd_client import _fork, _threads
 from logd_client._config import cluster_config, integer, number, producer_config
-from logd_client._core.job_types import Codec
-from logd_client._engine.app import AppEngine
-from logd_client._engine.job_children import ChildLoader
-from logd_client._engine.worker import Worker
+from logd_client._core.jobs.job_types import Codec
+from logd_client._engine.jobs.app import AppEngine
+from logd_client._engine.jobs.job_children import ChildLoader
+from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs.origins import check_guarded
 from logd_client._loan import new_loan
 from logd_client._runtime import CallSoon, Environment, Lifecycle

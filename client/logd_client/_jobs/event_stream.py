@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Any
 
 from logd_client._config import number
-from logd_client._core.event_cursor import start_of
-from logd_client._engine.queue_events import EventReading
+from logd_client._core.jobs.event_cursor import start_of
+from logd_client._engine.jobs.queue_events import EventReading
 from logd_client._runtime import Lifecycle
 from logd_client.queue_values import QueueEvent
 

@@ -9,8 +9,8 @@ from operator import attrgetter
 from typing import Final
 
 from logd_client._config import choice, integer
-from logd_client._core.job_conditions import Where, digest_of, pattern_of, type_of
-from logd_client._engine.queue_admin import QueueCalls
+from logd_client._core.jobs.job_conditions import Where, digest_of, pattern_of, type_of
+from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._jobs.listing import PAGE_JOBS, Listing
 from logd_client.queue_values import FailureGroup, Failures, JobInfo
 

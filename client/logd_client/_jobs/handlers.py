@@ -13,11 +13,11 @@ from logd_wire import WireRecord
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_deduplication import Deduplication
-from logd_client._core.job_format import DURATION_MS_MAX, FIELDS, NAME, NOT_JSON, TIME_LIMIT
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
-from logd_client._core.job_signature import Signature
-from logd_client._core.job_types import UnknownError
-from logd_client._core.job_values import restore_set_fields
+from logd_client._core.jobs.job_format import DURATION_MS_MAX, FIELDS, NAME, NOT_JSON, TIME_LIMIT
+from logd_client._core.jobs.job_signature import Signature
+from logd_client._core.jobs.job_types import UnknownError
+from logd_client._core.jobs.job_values import restore_set_fields
 from logd_client._core.ports import Rng
 from logd_client._jobs.origins import Origin
 from logd_client.jobs import Job

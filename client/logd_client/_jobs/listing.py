@@ -12,9 +12,9 @@ from typing import Final
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
-from logd_client._core.job_conditions import Where, condition_of
-from logd_client._core.job_format import UNITS_MS
-from logd_client._engine.queue_admin import QueueCalls
+from logd_client._core.jobs.job_conditions import Where, condition_of
+from logd_client._core.jobs.job_format import UNITS_MS
+from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client.queue_values import FailureMark, JobInfo, JobStateError
 
 #: Jobs in one response, and in one change.

@@ -12,13 +12,13 @@ from typing import Any, Final, Literal, TypedDict, get_args
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
-from logd_client._core import job_format
 from logd_client._core.job_breaker import Breaker
 from logd_client._core.job_deduplication import Deduplication, deduplication_of
 from logd_client._core.job_policy import Backoff, Duration, duration_ms, positive_ms
-from logd_client._core.job_types import ANY, Codec
-from logd_client._engine.envelope import Envelope
-from logd_client._engine.queue_setup import Declaration
+from logd_client._core.jobs import job_format
+from logd_client._core.jobs.job_types import ANY, Codec
+from logd_client._engine.jobs.envelope import Envelope
+from logd_client._engine.jobs.queue_setup import Declaration
 
 COUNT_MAX: Final = 2**31 - 1
 

@@ -7,9 +7,9 @@ import logging
 from logd_wire.errors import SerializationError
 
 from logd_client._core.job_policy import InvalidJobError, Retry
-from logd_client._core.job_types import UNFIT
-from logd_client._core.job_values import ChangedError
-from logd_client._core.work_session import Answer, Failed, Retried
+from logd_client._core.jobs.job_types import UNFIT
+from logd_client._core.jobs.job_values import ChangedError
+from logd_client._core.jobs.work_session import Answer, Failed, Retried
 from logd_client._jobs.handlers import Handler
 from logd_client.jobs import Job, encoded_result
 from logd_client.queue_values import NO_RESULT

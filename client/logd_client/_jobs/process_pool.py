@@ -17,8 +17,8 @@ from logd_wire.errors import ConfigError
 
 from logd_client._config import integer
 from logd_client._core.job_policy import ProcessError
-from logd_client._core.work_session import Answer, Retried, Run
-from logd_client._engine.worker import UNSTARTED_MS_MAX, Worker
+from logd_client._core.jobs.work_session import Answer, Retried, Run
+from logd_client._engine.jobs.worker import UNSTARTED_MS_MAX, Worker
 from logd_client._jobs import child_logging, origins
 from logd_client._jobs.child_messages import Ended, Order, Setup
 from logd_client._jobs.child_process import ChildProcess

@@ -15,15 +15,15 @@ from logd_wire.words import printable
 from logd_client import _fork
 from logd_client._config import integer, number, switch
 from logd_client._core.job_deduplication import deduplication_of
-from logd_client._core.job_format import FIELDS, NOT_JSON, check_keys, to_json
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
-from logd_client._engine.app import AppEngine, Bulk
-from logd_client._engine.envelope import Envelope, Outgoing
-from logd_client._engine.flow_walk import FlowWalk
-from logd_client._engine.job_receipt import JobReceipt
-from logd_client._engine.queue_admin import QueueCalls
-from logd_client._engine.queue_setup import Declaration
-from logd_client._engine.worker import Worker
+from logd_client._core.jobs.job_format import FIELDS, NOT_JSON, check_keys, to_json
+from logd_client._engine.jobs.app import AppEngine, Bulk
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.flow_walk import FlowWalk
+from logd_client._engine.jobs.job_receipt import JobReceipt
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_setup import Declaration
+from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import origins
 from logd_client._jobs.connection import HANDLERS_MAX, Connection, Work
 from logd_client._jobs.handlers import Handler, Handlers

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from logd_wire.errors import ClosedError
 
-from logd_client._engine.job_failures import Failure, JobFailures
+from logd_client._engine.jobs.job_failures import Failure, JobFailures
 from logd_client._jobs.breakers import Breakers
 from logd_client._jobs.connection import Connection
 from logd_client._jobs.handler_thread import HandlerThread

@@ -17,10 +17,10 @@ from typing import Final
 
 from logd_wire.errors import LogdError, UnknownTopicError
 
-from logd_client._engine.app import AppEngine
-from logd_client._engine.envelope import Envelope, Outgoing
-from logd_client._engine.queue_admin import QueueCalls
-from logd_client._engine.queue_setup import Declaration
+from logd_client._engine.jobs.app import AppEngine
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.options import declaration_of
 from logd_client._jobs.queue import BaseQueue
 from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Entry, Key

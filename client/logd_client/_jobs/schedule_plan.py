@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Mapping
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
-from logd_client._core.job_format import NAME
-from logd_client._engine.envelope import Outgoing
+from logd_client._core.jobs.job_format import NAME
+from logd_client._engine.jobs.envelope import Outgoing
 from logd_client._jobs.schedules import APP, MODULE, ORIGIN, RESUME, RETIRED, TIMING, TRACE
 
 FINGERPRINT_BYTES: Final = 8

@@ -10,11 +10,11 @@ from typing import Any, Final, Literal, TypedDict
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
-from logd_client._core import job_format
 from logd_client._core.job_policy import Duration, duration_ms
-from logd_client._engine.envelope import Envelope, Outgoing
-from logd_client._engine.queue_admin import QueueCalls
-from logd_client._engine.queue_setup import Declaration
+from logd_client._core.jobs import job_format
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.cron_lines import read_cron
 from logd_client._jobs.options import COUNT_MAX, TaskOptions, given, text_of
 from logd_client.queue_values import JobNotFoundError

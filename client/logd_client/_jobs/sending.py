@@ -13,10 +13,10 @@ import threading
 from logd_wire.errors import OutcomeUnknownError, TimeoutError
 
 from logd_client._delivery import await_batch, wait_for_batches
-from logd_client._engine.app import DELETED_S, Bulk
-from logd_client._engine.envelope import Outgoing
-from logd_client._engine.job_receipt import JobReceipt
-from logd_client._engine.queue_setup import Declaration
+from logd_client._engine.jobs.app import DELETED_S, Bulk
+from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.job_receipt import JobReceipt
+from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._io_thread import check_may_wait, check_uninterrupted
 from logd_client._jobs.connection import Connection
 

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from logd_client._core.work_session import Answer, Run
+from logd_client._core.jobs.work_session import Answer, Run
 from logd_client._jobs.executor_calls import ExecutorCalls
 from logd_client._jobs.handler_thread import HandlerThread
 

@@ -18,9 +18,9 @@ from functools import partial
 from typing import Any, Final
 
 from logd_client._core.job_policy import Policy, Retry, TimeLimitError
-from logd_client._core.work_session import RETURNED, Answer, Failed, Retried, Run
-from logd_client._engine.job_failures import Failure
-from logd_client._engine.worker import Worker
+from logd_client._core.jobs.work_session import RETURNED, Answer, Failed, Retried, Run
+from logd_client._engine.jobs.job_failures import Failure
+from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import django_connections
 from logd_client._jobs.breakers import Breakers
 from logd_client._jobs.executor_calls import all_done

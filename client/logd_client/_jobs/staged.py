@@ -14,10 +14,10 @@ from logd_wire import deferred
 from logd_wire.errors import ConfigError, TimeoutError, UnknownTopicError
 from logd_wire.words import printable
 
-from logd_client._engine.app import AppEngine
-from logd_client._engine.envelope import Envelope, Outgoing
-from logd_client._engine.flows import Flow
-from logd_client._engine.queue_admin import QueueCalls
+from logd_client._engine.jobs.app import AppEngine
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.flows import Flow
+from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._jobs.connection import Work
 from logd_client._jobs.queue import BaseAdded, QueueOwner, mixed_jobs
 from logd_client.queue_values import JobNotFoundError

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire.errors import NotLeaderError, TransactionNotFoundError
 
-from logd_client._engine.admin import AdminEngine
-from logd_client._engine.planned_jobs import JobSender
+from logd_client._engine.admin.engine import AdminEngine
+from logd_client._engine.jobs.planned_jobs import JobSender
 from logd_client._runtime import Lifecycle
 from logd_client._securing import SecurityOptions
 from logd_client._sql.modes import Mode

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
-from logd_client._engine.probes import Probed
+from logd_client._engine.consumer.probes import Probed
 
 #: A restored cluster gives out producer ids from here on, and its restored batches have none.
 RESTORED_PRODUCER_IDS: Final = 2**32

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from logd_wire.errors import ConfigError, LogdError, OutOfOrderSequenceError
 
-from logd_client._engine.envelope import Outgoing
-from logd_client._engine.planned_jobs import JobSender, Planned
+from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
 from logd_client._sql.destination import Destination
 from logd_client._sql.lane import Lane, is_about_row

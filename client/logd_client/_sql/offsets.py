@@ -9,10 +9,10 @@ from typing import Any, NamedTuple, TypeVar
 from logd_wire.errors import ClosedError, ConfigError, ForkError
 
 from logd_client._consumer.span import Fault, Places, Reached
-from logd_client._core.group_member import Held
-from logd_client._core.partition_reader import PartitionReader
-from logd_client._engine.consumer import ConsumerEngine
-from logd_client._engine.probes import fingerprint
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.probes import fingerprint
 from logd_client._runtime import Lifecycle
 from logd_client._sql import positions
 from logd_client._sql.connection import Connection

@@ -10,7 +10,7 @@ from typing import Any, Final
 from logd_wire import Headers
 from logd_wire.errors import AuthError, LogdError, NotLeaderError, UnknownTopicError
 
-from logd_client._core import job_format
+from logd_client._core.jobs import job_format
 from logd_client._sql.destination import Destination
 from logd_client._sql.errors import OutboxDivergedError
 from logd_client._sql.lane import ROUND_ROWS, is_about_row

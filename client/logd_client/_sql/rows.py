@@ -20,11 +20,11 @@ from logd_wire.limits import (
 from logd_wire.names import check_topic_name
 
 from logd_client._config import integer
-from logd_client._core import job_format
 from logd_client._core.job_deduplication import DEDUPLICATION
-from logd_client._core.job_types import ANY, NEVER, Codecs
-from logd_client._engine.envelope import Envelope, Outgoing
-from logd_client._engine.queue_setup import Declaration
+from logd_client._core.jobs import job_format
+from logd_client._core.jobs.job_types import ANY, NEVER, Codecs
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._sql.alchemy import AlchemyLink
 from logd_client._sql.connection import Connection
 from logd_client._sql.link import Link

@@ -7,13 +7,13 @@ from collections.abc import Container, Mapping
 
 from logd_wire.errors import LogdError, RebalanceError, UnknownTopicError
 
-from logd_client._core.group_member import Held
-from logd_client._core.partition_reader import PartitionReader, Reset
-from logd_client._core.subscriptions import no_offset
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.partition_reader import PartitionReader, Reset
+from logd_client._core.consumer.subscriptions import no_offset
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.probes import probe
 from logd_client._engine.coordinator import passes
 from logd_client._engine.offsets import Spec, list_offsets
-from logd_client._engine.probes import probe
 from logd_client._sql.history import Evidence, Receipt, Stamp, Stored
 from logd_client._sql.positions import RowKey
 from logd_client.values import TopicPartition

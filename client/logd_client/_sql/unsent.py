@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from logd_wire import Headers
 
-from logd_client._core import job_format
+from logd_client._core.jobs import job_format
 from logd_client._sql.link import Link
 from logd_client._sql.rows import COLUMNS, Row
 

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import unquote
 
-from logd_client._transport.errors import ERROR_TRAILER, Code, Status
-from logd_client._transport.frames import END_STREAM, Piece
-from logd_client._transport.multiplexer import PREFIX, VIEW_BYTES_MIN, StreamState
+from logd_wire.http2.frames import END_STREAM, Piece
+from logd_wire.http2.multiplexer import PREFIX, VIEW_BYTES_MIN, StreamState
+from logd_wire.http2.status import ERROR_TRAILER, Code, Status
 
 _BY_HTTP_STATUS: Final = {b"401": Code.UNAUTHENTICATED, b"404": Code.UNIMPLEMENTED}
 _BY_NUMBER: Final = {b"%d" % code: code for code in Code}

@@ -12,6 +12,8 @@ from urllib.parse import quote
 
 from google.protobuf.message import DecodeError, Message
 from logd_wire.errors import LogdError, NetworkError, TimeoutError
+from logd_wire.http2.frames import header_block
+from logd_wire.http2.status import Code, Status
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
@@ -20,8 +22,7 @@ from logd_client._transport.call import Call
 from logd_client._transport.connection import BULK_BYTES, Connection, Patience
 from logd_client._transport.diagnosis import diagnose
 from logd_client._transport.dialer import Dialer, Resolve
-from logd_client._transport.errors import Code, Status, translate
-from logd_client._transport.frames import header_block
+from logd_client._transport.errors import translate
 from logd_client._transport.lent import LentStream
 from logd_client._transport.methods import (
     COMMIT_OFFSETS,

@@ -7,10 +7,11 @@ import math
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from logd_wire.http2.frames import ProtocolError
+from logd_wire.http2.status import Code, Status
+
 from logd_client._transport import sockets
 from logd_client._transport.call import Call
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import ProtocolError
 from logd_client._transport.http2 import Http2
 from logd_client._transport.lent import LentStream
 from logd_client._transport.wire import Cipher, Wire, reason_of

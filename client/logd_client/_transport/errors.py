@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Final
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import common_pb2
@@ -16,10 +15,9 @@ from logd_wire.errors import (
     TimeoutError,
     error_for,
 )
+from logd_wire.http2.status import Code, Status
 from logd_wire.words import printable
 
-#: Trailer of a call that failed, with a serialized `logd.v1.Error`.
-ERROR_TRAILER: Final = "logd-error-bin"
 #: Services and single calls that an earlier release lacks, and what they are about.
 _LATER_SERVICES: Final = {
     "/logd.v1.Access": "users and rights",
@@ -28,39 +26,6 @@ _LATER_SERVICES: Final = {
     "/logd.v1.Admin/RouteMessage": "call that routes a message",
     "/logd.v1.Admin/PublishMessage": "call that publishes a message",
 }
-
-
-class Code(IntEnum):
-    """The status codes of gRPC."""
-
-    OK = 0
-    CANCELLED = 1
-    UNKNOWN = 2
-    INVALID_ARGUMENT = 3
-    DEADLINE_EXCEEDED = 4
-    NOT_FOUND = 5
-    ALREADY_EXISTS = 6
-    PERMISSION_DENIED = 7
-    RESOURCE_EXHAUSTED = 8
-    FAILED_PRECONDITION = 9
-    ABORTED = 10
-    OUT_OF_RANGE = 11
-    UNIMPLEMENTED = 12
-    INTERNAL = 13
-    UNAVAILABLE = 14
-    DATA_LOSS = 15
-    UNAUTHENTICATED = 16
-
-
-class Status(NamedTuple):
-    """How a call ended."""
-
-    code: Code
-    details: str = ""
-    #: The value of `ERROR_TRAILER`.
-    error: bytes | None = None
-    #: Whether the peer is known to have done nothing for the call.
-    is_unseen: bool = False
 
 
 def from_proto(message: common_pb2.Error, *, broker: str | None) -> LogdError:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from hpack import Decoder, HPACKError
+from logd_wire.http2 import frames
+from logd_wire.http2.frames import UINT31_MAX, Piece, ProtocolError
+from logd_wire.http2.multiplexer import SOLE_HEAD, Limits, Multiplexer
+from logd_wire.http2.status import Code, Status
 
-from logd_client._transport import frames
 from logd_client._transport.call import Call
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import UINT31_MAX, Piece, ProtocolError
-from logd_client._transport.multiplexer import SOLE_HEAD, Limits, Multiplexer
 
 _BY_RESET: Final = {
     frames.CANCEL: Code.CANCELLED,

@@ -7,8 +7,9 @@ import traceback
 from collections.abc import Callable
 from typing import Final
 
+from logd_wire.http2.frames import ProtocolError
+
 from logd_client._transport.call import Call
-from logd_client._transport.frames import ProtocolError
 from logd_client._transport.http2 import Http2
 from logd_client._transport.sockets import Duplicate
 from logd_client._transport.wire import Cipher, Wire, reason_of
@@ -17,6 +18,8 @@ from logd_client._transport.wire import Cipher, Wire, reason_of
 _RECEIVE_BYTES: Final = 16 * 1024
 #: LookupError: the loop has closed the connection during the step.
 _FAILURES: Final = (OSError, ProtocolError, LookupError)
+#: Every module whose code a step runs.
+_STEP_MODULES: Final = ("logd_client._transport.", "logd_wire.http2.", "ssl")
 
 
 class LentStream(Wire):
@@ -88,4 +91,4 @@ class LentStream(Wire):
 def _is_of_a_signal_handler(error: Exception) -> bool:
     """A handler of SIGALRM may raise TimeoutError, which is an OSError too."""
     *_, (frame, _) = traceback.walk_tb(error.__traceback__)
-    return not frame.f_globals.get("__name__", "").startswith(("logd_client._transport.", "ssl"))
+    return not frame.f_globals.get("__name__", "").startswith(_STEP_MODULES)

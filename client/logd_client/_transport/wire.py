@@ -5,8 +5,9 @@ from __future__ import annotations
 import socket
 from typing import Final, Protocol
 
+from logd_wire.http2.frames import Piece, after
+
 from logd_client._transport.call import Call
-from logd_client._transport.frames import Piece, after
 from logd_client._transport.http2 import Http2
 from logd_client._transport.sockets import Socket
 

@@ -18,8 +18,8 @@ from logd_client.transaction_values import EndedTransaction, TransactionId
 from logd_client.values import Committable
 
 if TYPE_CHECKING:
-    from logd_client._core.transaction import Progress
-    from logd_client._engine.consumer import ConsumerEngine
+    from logd_client._core.producer.transaction import Progress
+    from logd_client._engine.consumer.engine import ConsumerEngine
     from logd_client._runtime import Lifecycle
 
 

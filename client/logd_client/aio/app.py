@@ -10,9 +10,9 @@ from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, cas
 
 from logd_wire.errors import ClosedError
 
-from logd_client._engine.admin import AdminEngine
-from logd_client._engine.app import Bulk
-from logd_client._engine.envelope import Envelope, Outgoing
+from logd_client._engine.admin.engine import AdminEngine
+from logd_client._engine.jobs.app import Bulk
+from logd_client._engine.jobs.envelope import Envelope, Outgoing
 from logd_client._jobs.app import BaseApp
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions

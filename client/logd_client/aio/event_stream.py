@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from datetime import datetime
 from typing import Any, Self
 
-from logd_client._engine.queue_admin import QueueCalls
-from logd_client._engine.queue_events import EventReading, Moment
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_events import EventReading, Moment
 from logd_client._jobs.event_stream import BaseEventStream
 from logd_client._runtime import Lifecycle
 from logd_client.queue_values import QueueEvent

@@ -15,7 +15,7 @@ from logd_wire.errors import RecordTooLargeError, TimeoutError
 
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
-from logd_client._core.batch import TopicQueues
+from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
 from logd_client._shield import shield
 from logd_client.aio._transaction import TransactionCalls

@@ -23,8 +23,8 @@ from logd_wire.errors import (
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
 from logd_client._core.job_deduplication import deduplication_of
-from logd_client._core.job_format import NAME, to_json
-from logd_client._engine.admin import AdminEngine
+from logd_client._core.jobs.job_format import NAME, to_json
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client.app import App
 from logd_client.django import _declared, _outbox, _result_ids, _results
 from logd_client.django._api import (

@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 from django.utils import timezone
 from logd_wire.errors import ConfigError, LogdError, SerializationError
 
-from logd_client._core.job_format import NAME
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
+from logd_client._core.jobs.job_format import NAME
+from logd_client._core.jobs.work_session import Failed, Retried, Run
 from logd_client._core.ports import Rng
-from logd_client._core.work_session import Failed, Retried, Run
 from logd_client.app import Queue
 from logd_client.django import _current, _declared, _result_ids, _results, _schedules
 from logd_client.django._api import (

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from django.db import connections, transaction
 
-from logd_client._core.job_format import ID
+from logd_client._core.jobs.job_format import ID
 from logd_client._sql import joining, rows, tables, unsent
 from logd_client._sql.joined_tables import schema_of_job
 from logd_client._sql.modes import finish

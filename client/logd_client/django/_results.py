@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django.conf import settings
 
-from logd_client._core.job_format import PRIORITY
+from logd_client._core.jobs.job_format import PRIORITY
 from logd_client.django._api import Task, TaskError, TaskResult, TaskResultStatus
 from logd_client.jobs import JobFailedError
 from logd_client.queue_values import JobInfo

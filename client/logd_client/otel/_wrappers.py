@@ -16,7 +16,7 @@ from opentelemetry.trace import Span
 
 import logd_client
 from logd_client import aio
-from logd_client._core.job_format import NAME
+from logd_client._core.jobs.job_format import NAME
 from logd_client._jobs.queue import NewJob
 from logd_client.otel._spans import (
     MESSAGE_COUNT,

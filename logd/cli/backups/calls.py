@@ -19,7 +19,7 @@ from logd.runtime.quorum.image_codec import decode_image
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message
-    from logd_client._engine.admin import AdminEngine
+    from logd_client._engine.admin.engine import AdminEngine
     from logd_client.transaction_info import TransactionInfo
 
 T = TypeVar("T")

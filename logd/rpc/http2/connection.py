@@ -12,10 +12,10 @@ from functools import cached_property, partial
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import Piece, ProtocolError, after
-from logd_client._transport.tls import TlsSession
 from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.http2.frames import Piece, ProtocolError, after
+from logd_wire.http2.status import Code, Status
+from logd_wire.http2.tls import TlsSession
 from logd_wire.limits import KIB, MIB
 from logd_wire.sockets import receive, send
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from ssl import SSLContext
 from typing import Final
 
-from logd_client._transport.tls import TlsSession
+from logd_wire.http2.tls import TlsSession
 
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor, listen_on

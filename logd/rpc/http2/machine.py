@@ -9,10 +9,10 @@ from typing import Final
 from urllib.parse import quote
 
 from hpack import Decoder, HPACKError
-from logd_client._transport import frames
-from logd_client._transport.errors import ERROR_TRAILER, Code, Status
-from logd_client._transport.frames import Piece, ProtocolError, frame, header_block
-from logd_client._transport.multiplexer import PREFIX, Limits, Multiplexer, StreamState
+from logd_wire.http2 import frames
+from logd_wire.http2.frames import Piece, ProtocolError, frame, header_block
+from logd_wire.http2.multiplexer import PREFIX, Limits, Multiplexer, StreamState
+from logd_wire.http2.status import ERROR_TRAILER, Code, Status
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
 
 from logd.rpc.http2.windows import Growth, WindowSizer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd_client._transport import frames
+from logd_wire.http2 import frames
 
 #: The marks of bullmq-logd. Node.js compresses its headers, which older nodes cannot read, so the
 #: package does not use the marks of the Python client.

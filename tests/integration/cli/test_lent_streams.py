@@ -14,7 +14,7 @@ from itertools import count, pairwise
 import pytest
 from logd_client import Admin, App, Consumer, Producer, TopicPartition, aio
 from logd_client import _loan as loan
-from logd_client._engine import lender
+from logd_client._engine.producer import lender
 from logd_client._io_thread import io_thread
 from logd_wire.errors import ClosedError, ConfigError, InvalidRecordError, TimeoutError
 

@@ -8,8 +8,8 @@ import sys
 from contextlib import ExitStack, suppress
 
 from logd_client import Producer
-from logd_client._transport.frames import PREFACE, SETTINGS, frame
 from logd_client._transport.http2 import Http2
+from logd_wire.http2.frames import PREFACE, SETTINGS, frame
 
 from logd.cli.benchmark.processes import stop
 from tests.integration.cli.conftest import Shell

@@ -10,7 +10,7 @@ import socket
 from pathlib import Path
 
 import pytest
-from logd_client._engine import worker
+from logd_client._engine.jobs import worker
 
 from tests.integration.cli.conftest import ROOT
 from tests.integration.cli.test_queues import app, cli, queue

@@ -78,8 +78,9 @@ def test_a_command_with_a_cluster_imports_nothing_heavy(
     found = imported_by(node, command)
     assert found >= CLIENT
     assert not found & HEAVY
-    known = ("admin", "consumer", "group_admin", "producer")
-    assert {name for name in known if f"logd_client._engine.{name}" in found} == engines
+    known = {name: f"{name}.engine" for name in ("admin", "consumer", "producer")}
+    known["group_admin"] = "admin.group_admin"
+    assert {name for name in known if f"logd_client._engine.{known[name]}" in found} == engines
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 from logd_client import ConfigError, Fail, JobNotFoundError, LogdError
-from logd_client._core.job_conditions import condition_of
+from logd_client._core.jobs.job_conditions import condition_of
 from logd_client._jobs.failures import _conditions
 
 from logd.node import queues as queue_service

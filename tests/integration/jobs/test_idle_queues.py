@@ -7,8 +7,8 @@ from logd.testing import run
 
 
 def test_only_options_and_handlers_outlast_the_use_of_a_queue(monkeypatch):
-    monkeypatch.setattr("logd_client._core.accumulator.TOPICS_KEPT", 1)
-    monkeypatch.setattr("logd_client._engine.producer.IDLE_REFRESHES", 0)
+    monkeypatch.setattr("logd_client._core.producer.accumulator.TOPICS_KEPT", 1)
+    monkeypatch.setattr("logd_client._engine.producer.engine.IDLE_REFRESHES", 0)
 
     async def scenario(cluster):
         app = cluster.app()

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from logd_client._engine import work_streams
+from logd_client._engine.jobs import work_streams
 from logd_client._transport import methods
 from logd_client._transport.methods import QUEUE_WORK_MANY
 from logd_proto.v1 import queue_pb2 as pb

@@ -7,8 +7,8 @@ from itertools import pairwise
 
 import pytest
 from logd_client import ConfigError, Job
-from logd_client._engine.app import AppEngine
-from logd_client._engine.queue_admin import QueueCalls
+from logd_client._engine.jobs.app import AppEngine
+from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_wire.errors import ErrorCode, LogdError
 
 from tests.integration.jobs.scenes import in_memory

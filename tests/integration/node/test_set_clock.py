@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from logd_client._engine.descriptions import quorum_info
+from logd_client._engine.admin.descriptions import quorum_info
 from logd_proto.v1.admin_pb2 import DescribeQuorumResponse
 
 from logd.reports.health import node_problems

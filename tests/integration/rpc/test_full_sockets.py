@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 from logd_client._transport.call import Call
 from logd_client._transport.connection import Connection, Patience
-from logd_client._transport.frames import header_block
 from logd_client._transport.sockets import Socket
+from logd_wire.http2.frames import header_block
 
 from logd.node.scheduler import Scheduler
 from logd.rpc.http2.connection import ServerConnection, Timeouts

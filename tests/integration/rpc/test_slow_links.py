@@ -5,11 +5,12 @@ import socket
 from contextlib import asynccontextmanager
 
 import pytest
-from logd_client._transport import connection, frames
+from logd_client._transport import connection
 from logd_client._transport.channel import Http2Transport
 from logd_client._transport.connection import Patience
 from logd_proto.v1.log_pb2 import ProduceRequest
 from logd_wire.errors import NetworkError
+from logd_wire.http2 import frames
 
 from logd.node.scheduler import Scheduler
 from logd.rpc.binding import BoundMethod

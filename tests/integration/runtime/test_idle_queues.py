@@ -15,7 +15,7 @@ from tests.integration.node.test_queue_load import drivers_of
 from tests.support.queue_metrics import queue_samples
 
 NODE = ("/logd/queues/", "/runtime/queues/", "/runtime/machines/", "/runtime/messages/")
-WORKER = ("/_engine/work", "/_core/work")
+WORKER = ("/_engine/jobs/work", "/_core/jobs/work")
 
 
 @contextlib.contextmanager

@@ -101,7 +101,7 @@ def test_a_large_batch_needs_the_level_even_if_no_topic_says_so(monkeypatch):
 
 
 def test_a_consumer_that_names_no_limit_stops_before_a_large_batch(monkeypatch):
-    monkeypatch.setattr("logd_client._engine.fetch_link.BATCH_BYTES_MAX", 0)
+    monkeypatch.setattr("logd_client._engine.consumer.fetch_link.BATCH_BYTES_MAX", 0)
 
     async def scenario(cluster):
         await cluster.create_topic("t", config=TEN)
@@ -178,7 +178,7 @@ def test_a_job_above_one_mebibyte_needs_the_level(monkeypatch):
 
 
 def test_a_job_fails_with_its_reason_at_a_worker_that_names_no_limit(monkeypatch):
-    monkeypatch.setattr("logd_client._engine.work_link.BATCH_BYTES_MAX", 0)
+    monkeypatch.setattr("logd_client._engine.jobs.work_link.BATCH_BYTES_MAX", 0)
     app, measure = measuring_app()
 
     async def scenario(cluster):

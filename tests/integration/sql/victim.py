@@ -11,7 +11,7 @@ import sys
 import traceback
 
 from logd_client import App, Consumer, Producer, TopicPartition
-from logd_client._engine.planned_jobs import JobSender
+from logd_client._engine.jobs.planned_jobs import JobSender
 from logd_client._engine.transactional import TransactionalEngine
 from logd_client._sql.link import Link
 from logd_client._sql.store import Store

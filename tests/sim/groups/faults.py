@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from logd_client._core.group_member import Subscription
-from logd_client._engine.admin import AdminEngine
+from logd_client._core.consumer.group_member import Subscription
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_wire.errors import LogdError
 

@@ -10,12 +10,12 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextvars import copy_context
 
-from logd_client._core.fetch_state import FetchConfig, News
-from logd_client._core.group_member import Held, Subscription
-from logd_client._core.partition_reader import PartitionReader, Reset
+from logd_client._core.consumer.fetch_state import FetchConfig, News
+from logd_client._core.consumer.group_member import Held, Subscription
+from logd_client._core.consumer.partition_reader import PartitionReader, Reset
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.consumer import ConsumerConfig, ConsumerEngine
-from logd_client._engine.group_config import GroupConfig
+from logd_client._engine.consumer.engine import ConsumerConfig, ConsumerEngine
+from logd_client._engine.consumer.group_config import GroupConfig
 from logd_client.values import Record, TopicPartition
 from logd_wire.errors import InstanceIdError, LogdError
 

@@ -34,15 +34,15 @@ class Bug:
     tests: tuple[str, ...] = ()
 
 
-MEMBER = "client/logd_client/_core/group_member.py"
-READING = "client/logd_client/_core/group_reading.py"
-ENGINE = "client/logd_client/_engine/group.py"
-OFFSETS = "client/logd_client/_engine/group_offsets.py"
-LOOKUP = "client/logd_client/_engine/position_lookup.py"
-FETCHER = "client/logd_client/_core/fetcher.py"
+MEMBER = "client/logd_client/_core/consumer/group_member.py"
+READING = "client/logd_client/_core/consumer/group_reading.py"
+ENGINE = "client/logd_client/_engine/consumer/group.py"
+OFFSETS = "client/logd_client/_engine/consumer/group_offsets.py"
+LOOKUP = "client/logd_client/_engine/consumer/position_lookup.py"
+FETCHER = "client/logd_client/_core/consumer/fetcher.py"
 DRIVER = "logd/runtime/machines/driver.py"
-READER = "client/logd_client/_core/partition_reader.py"
-SUBSCRIBED = "client/logd_client/_core/subscriptions.py"
+READER = "client/logd_client/_core/consumer/partition_reader.py"
+SUBSCRIBED = "client/logd_client/_core/consumer/subscriptions.py"
 TOPICS = "logd/groups/subscriptions.py"
 MEMBER_TESTS = ("tests/unit/client/test_group_member.py",)
 NODE_TESTS = "tests/integration/runtime/test_group_members.py"

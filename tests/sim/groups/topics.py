@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from logd_client._engine.admin import AdminEngine
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_client.values import TopicInfo
 from logd_wire.errors import LogdError, UnknownTopicError

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from logd_client._core.group_member import Subscription
+from logd_client._core.consumer.group_member import Subscription
 from logd_client.values import TopicPartition
 
 from logd.model.ids import TopicPartitionId

@@ -8,7 +8,7 @@ import runpy
 
 import pytest
 from logd_client import TopicPartition, aio, on_error
-from logd_client._core.fetcher import HEAVY_BATCH_BYTES
+from logd_client._core.consumer.fetcher import HEAVY_BATCH_BYTES
 from logd_wire.errors import ConfigError
 
 from logd.testing import run

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from logd_client._core.work_session import RETURNED, Failed, Retried, Session
+from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Session
 from logd_wire import decode_batch
 from logd_wire.errors import LogdError
 

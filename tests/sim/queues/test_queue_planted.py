@@ -31,7 +31,7 @@ QUEUE, STATE, TIMERS, WAITING, CHECKPOINT, SESSIONS = (
 DISPATCHER, DRIVER, LOADING = (
     f"logd/runtime/queues/{name}.py" for name in ("dispatcher", "driver", "loading")
 )
-CLIENT = "client/logd_client/_core/work_session.py"
+CLIENT = "client/logd_client/_core/jobs/work_session.py"
 
 #: The leader's state has parted from its log, which any later step may show.
 DIVERGED = "wrong-state|out-of-order|state-differs|late|early|stuck|duplicate|queue-broken"
@@ -278,7 +278,7 @@ BUGS = (
     ),
     Bug(
         "a worker gives its jobs up with its stream",
-        "client/logd_client/_engine/work_link.py",
+        "client/logd_client/_engine/jobs/work_link.py",
         "session.disconnect()",
         "session.end()",
         "run-forgotten",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from logd_client._engine.admin import AdminEngine
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_client.values import TopicInfo
 from logd_wire.errors import ErrorCode, LogdError, TopicExistsError, UnknownTopicError

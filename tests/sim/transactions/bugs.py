@@ -17,9 +17,9 @@ SESSION = "logd/runtime/records/fetch_session.py"
 PENDING = "logd/groups/pending.py"
 GROUPS = "logd/runtime/groups/coordinator.py"
 ISOLATION = "client/logd_wire/isolation.py"
-CLIENT = "client/logd_client/_core/transaction.py"
+CLIENT = "client/logd_client/_core/producer/transaction.py"
 ENGINE = "client/logd_client/_engine/transactional.py"
-OFFSETS = "client/logd_client/_engine/group_offsets.py"
+OFFSETS = "client/logd_client/_engine/consumer/group_offsets.py"
 SPAN = "client/logd_client/_consumer/span.py"
 
 

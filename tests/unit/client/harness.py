@@ -7,12 +7,12 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from logd_client._core.accumulator import BatchingConfig
-from logd_client._core.fetch_state import FetchConfig
-from logd_client._engine.admin import AdminEngine
+from logd_client._core.consumer.fetch_state import FetchConfig
+from logd_client._core.producer.accumulator import BatchingConfig
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
-from logd_client._engine.consumer import ConsumerConfig, ConsumerEngine
-from logd_client._engine.producer import ProducerConfig, ProducerEngine
+from logd_client._engine.consumer.engine import ConsumerConfig, ConsumerEngine
+from logd_client._engine.producer.engine import ProducerConfig, ProducerEngine
 from logd_client.aio._consumer.waiting import wait_for_news
 from logd_client.values import Record, TopicPartition
 

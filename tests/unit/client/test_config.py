@@ -16,7 +16,7 @@ from logd_client import (
     aio,
 )
 from logd_client._config import TABLES, acks_of, addresses_of, options_from
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.partition_reader import Reset
 from logd_wire import Compression
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.partition_reader import Reset
 from logd_client._engine.offsets import Spec
 from logd_client._transport import methods
 from logd_client.values import Record, TopicPartition

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 import pytest
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.partition_reader import Reset
 from logd_client.read_errors import ReadDataLossError, ReadError
 from logd_client.values import Record, TopicPartition
 from logd_wire import WireRecord, encode_batch

@@ -9,9 +9,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from logd_client._core.accumulator import Accumulator, BatchingConfig, queue_for
 from logd_client._core.backoff import Backoff, RetryBudget
-from logd_client._core.batch import with_identity
 from logd_client._core.metadata import (
     Leader,
     MetadataCache,
@@ -19,8 +17,10 @@ from logd_client._core.metadata import (
     Snapshot,
     TopicState,
 )
-from logd_client._core.partitioner import next_sticky
 from logd_client._core.ports import FreeLock
+from logd_client._core.producer.accumulator import Accumulator, BatchingConfig, queue_for
+from logd_client._core.producer.batch import with_identity
+from logd_client._core.producer.partitioner import next_sticky
 from logd_client.values import NodeInfo, ProducerRecord
 from logd_wire import (
     BatchBuilder,

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 import pytest
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.partition_reader import Reset
 from logd_client._runtime import Environment
 from logd_client.values import TopicPartition
 from logd_proto.v1 import group_pb2

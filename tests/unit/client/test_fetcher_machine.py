@@ -8,12 +8,12 @@ import random
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-from logd_client._core.fetch_state import FetchConfig, FetchState
-from logd_client._core.fetcher import Fetcher
+from logd_client._core.consumer.fetch_state import FetchConfig, FetchState
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.partition_reader import Frame, Reset
+from logd_client._core.consumer.subscriptions import Subscriptions
 from logd_client._core.metadata import Leader
-from logd_client._core.partition_reader import Frame, Reset
 from logd_client._core.ports import FreeLock
-from logd_client._core.subscriptions import Subscriptions
 from logd_client.values import TopicPartition
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode, error_for

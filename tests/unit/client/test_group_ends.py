@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from google.protobuf.message import Message
-from logd_client._core.partition_reader import Reset
+from logd_client._core.consumer.partition_reader import Reset
 from logd_client._transport import methods
 from logd_client.values import TopicPartition
 from logd_proto.v1 import group_pb2

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 import pytest
-from logd_client._core.group_member import (
+from logd_client._core.consumer.group_member import (
     JOIN,
     LEAVE,
     LEAVE_FOR_A_WHILE,

@@ -19,8 +19,8 @@ from logd_client._transport import methods
 from logd_client._transport.channel import Http2Transport
 from logd_client._transport.connection import Patience
 from logd_client._transport.diagnosis import diagnose
-from logd_client._transport.errors import ERROR_TRAILER
 from logd_proto.v1 import common_pb2, log_pb2
+from logd_wire.http2.status import ERROR_TRAILER
 
 from logd.rpc.peers.network import PeerNetwork
 from tests.unit.client.idle_loop import on_idle_loop

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_client._transport.call import Call
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import PREFACE, ProtocolError, header_block
 from logd_client._transport.http2 import Http2
-from logd_client._transport.multiplexer import TURN_BYTES, Limits
+from logd_wire.http2.frames import PREFACE, ProtocolError, header_block
+from logd_wire.http2.multiplexer import TURN_BYTES, Limits
+from logd_wire.http2.status import Code, Status
 
 DATA, HEADERS, _, RST, SETTINGS, PUSH, PING, GOAWAY, WINDOW, CONTINUATION = range(10)
 SMALL = Limits(window_bytes=1_000, message_bytes=5_000, header_bytes=300, control_frames=50)

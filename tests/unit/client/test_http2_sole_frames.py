@@ -2,9 +2,9 @@
 
 from hypothesis import example, given
 from hypothesis import strategies as st
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import ProtocolError
-from logd_client._transport.multiplexer import Limits
+from logd_wire.http2.frames import ProtocolError
+from logd_wire.http2.multiplexer import Limits
+from logd_wire.http2.status import Code, Status
 
 from tests.unit.client.test_http2 import (
     DATA,

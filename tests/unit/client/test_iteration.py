@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from logd_client import TopicPartition
-from logd_client._core.partition_reader import Hold
+from logd_client._core.consumer.partition_reader import Hold
 from logd_client.read_errors import ReadSerializationError
 from logd_wire import WireRecord, encode_batch
 

@@ -7,10 +7,10 @@ import random
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from logd_client._core.accumulator import Accumulator, BatchingConfig
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import FreeLock
-from logd_client._core.sender import Ack, Sender
+from logd_client._core.producer.accumulator import Accumulator, BatchingConfig
+from logd_client._core.producer.sender import Ack, Sender
 from logd_wire.errors import NetworkError
 
 LINGER_MS = 5

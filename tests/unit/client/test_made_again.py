@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 
 import pytest
-from logd_client._core.partition_reader import Reset
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._core.consumer.partition_reader import Reset
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._transport import methods
 from logd_wire.errors import ErrorCode, UnknownTopicError, error_for
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from google.protobuf.message import Message
 from logd_client._engine.cluster import METADATA_TIMEOUT_MS
-from logd_client._engine.producer import ProducerEngine
+from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._transport import methods
 from logd_client.values import TopicPartition
 from logd_wire.errors import BootstrapError, ErrorCode, LogdError, NetworkError, NotLeaderError

@@ -9,10 +9,10 @@ from types import TracebackType
 from typing import Any
 
 import pytest
-from logd_client._core.fetch_state import FetchConfig, FetchState
-from logd_client._core.fetcher import Fetcher
-from logd_client._core.group_reading import GroupReading
-from logd_client._core.partition_reader import Frame, Hold, Reset
+from logd_client._core.consumer.fetch_state import FetchConfig, FetchState
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.group_reading import GroupReading
+from logd_client._core.consumer.partition_reader import Frame, Hold, Reset
 from logd_client._core.ports import FreeLock
 from logd_client.values import TopicPartition
 from logd_proto.v1 import group_pb2

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from logd_client._core.batch import ProducerBatch
+from logd_client._core.producer.batch import ProducerBatch
 from logd_client._transport import methods
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import (

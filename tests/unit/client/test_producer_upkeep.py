@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from logd_client._core.accumulator import TOPICS_KEPT
+from logd_client._core.producer.accumulator import TOPICS_KEPT
 from logd_wire.errors import ErrorCode, LogdError, error_for
 
 from tests.unit.client.facades import SERVERS, Facades

@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 
 import pytest
-from logd_client._core.fetch_state import News
-from logd_client._core.partition_reader import Reset
-from logd_client._engine.consumer import ConsumerEngine
-from logd_client._engine.status import status_of
+from logd_client._core.consumer.fetch_state import News
+from logd_client._core.consumer.partition_reader import Reset
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.status import status_of
 from logd_client.values import TopicPartition
 from logd_wire.errors import ErrorCode, NotLeaderError, RebalanceError, error_for
 

@@ -16,11 +16,11 @@ import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
-from logd_client._core.accumulator import Accumulator, BatchingConfig
-from logd_client._core.batch import ProducerBatch
 from logd_client._core.metadata import Leader
 from logd_client._core.ports import FreeLock
-from logd_client._core.sender import Ack, Sender
+from logd_client._core.producer.accumulator import Accumulator, BatchingConfig
+from logd_client._core.producer.batch import ProducerBatch
+from logd_client._core.producer.sender import Ack, Sender
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, error_for
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 

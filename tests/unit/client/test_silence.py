@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from logd_client._engine.cluster import METADATA_TIMEOUT_MS
-from logd_client._engine.produce_link import SILENCE_AGAIN_MS, SILENCE_MS
+from logd_client._engine.producer.produce_link import SILENCE_AGAIN_MS, SILENCE_MS
 from logd_client._transport import methods
 
 from tests.unit.client.harness import World, run

@@ -4,7 +4,7 @@ import hashlib
 
 import pytest
 from logd_client import Record
-from logd_client._engine.probes import Probed, fingerprint
+from logd_client._engine.consumer.probes import Probed, fingerprint
 from logd_client._sql.history import (
     RESTORED_PRODUCER_IDS,
     Evidence,

@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 from google.protobuf.message import Message
-from logd_client._engine.admin import AdminEngine
+from logd_client._engine.admin.engine import AdminEngine
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_wire.errors import (

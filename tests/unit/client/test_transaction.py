@@ -1,6 +1,6 @@
 """The decisions of a transactional producer that no cluster in a test brings about."""
 
-from logd_client._core.transaction import Phase, Transactions
+from logd_client._core.producer.transaction import Phase, Transactions
 from logd_client.transaction_values import TransactionId
 from logd_wire.errors import AuthError, NetworkError, TransactionNotFoundError
 

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 from logd_client import ProducerRecord
 from logd_client._compressing import compress_ahead
-from logd_client._core.accumulator import Accumulator, BatchingConfig
-from logd_client._core.batch import ProducerBatch
 from logd_client._core.ports import FreeLock
+from logd_client._core.producer.accumulator import Accumulator, BatchingConfig
+from logd_client._core.producer.batch import ProducerBatch
 from logd_wire import Compression, errors, partition_for_key
 
 from tests.unit.client.facades import Facades, look_up

@@ -1,9 +1,9 @@
 """A worker's session and its windows, frame by frame."""
 
 import pytest
-from logd_client._core.work_session import RETURNED, Failed, Retried, Session
-from logd_client._core.work_windows import Windows
-from logd_client._engine.work_link import request_of
+from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Session
+from logd_client._core.jobs.work_windows import Windows
+from logd_client._engine.jobs.work_link import request_of
 from logd_proto.v1.queue_pb2 import WorkResponse
 
 

@@ -1,7 +1,7 @@
 """The windows of a worker whose queues have limits of their own."""
 
-from logd_client._core.work_session import Session
-from logd_client._core.work_shares import Shares
+from logd_client._core.jobs.work_session import Session
+from logd_client._core.jobs.work_shares import Shares
 
 
 def shared():

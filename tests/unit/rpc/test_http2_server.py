@@ -8,12 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from logd_client._transport.call import Call
-from logd_client._transport.errors import Code, Status
-from logd_client._transport.frames import PREFACE, ProtocolError, header_block, header_fields
 from logd_client._transport.http2 import Http2
-from logd_client._transport.multiplexer import Limits
 from logd_client._transport.security import Certificates
-from logd_client._transport.tls import Tls, TlsSession
+from logd_client._transport.tls import Tls
+from logd_wire.http2.frames import PREFACE, ProtocolError, header_block, header_fields
+from logd_wire.http2.multiplexer import Limits
+from logd_wire.http2.status import Code, Status
+from logd_wire.http2.tls import TlsSession
 
 from logd.rpc.http2.machine import Http2Server
 from logd.rpc.http2.opening import OPENING_BYTES_MAX, is_own_plaintext, is_own_tls

@@ -20,8 +20,8 @@ from logd_client._consumer.state import (
     time_answers,
     time_questions,
 )
-from logd_client._core.fetch_state import News
-from logd_client._core.fetcher import Fetcher
+from logd_client._core.consumer.fetch_state import News
+from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
 from logd_client.aio._consumer.waiting import _result, wait_for_news

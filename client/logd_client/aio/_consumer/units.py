@@ -24,9 +24,9 @@ from logd_wire.errors import (
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.run import BatchView, Work
 from logd_client._consumer.span import Fault, Places, Reached, SpanRun
-from logd_client._core.group_member import Held
-from logd_client._core.partition_reader import PartitionReader
-from logd_client._engine.consumer import ConsumerEngine
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.coordinator import passes
 from logd_client._producing import Appender, BaseProducer
 from logd_client._runtime import Lifecycle
@@ -35,7 +35,7 @@ from logd_client.aio._transaction import Transaction
 from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
-    from logd_client._engine.producer import ProducerEngine
+    from logd_client._engine.producer.engine import ProducerEngine
 
 logger = logging.getLogger("logd.client.consumer")
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import inspect
 
-from logd_client._core.fetcher import Fetcher
+from logd_client._core.consumer.fetcher import Fetcher
 from logd_client.values import TopicPartition
 
 

@@ -11,7 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, CommandError
 from logd_wire.errors import ConfigError, LogdError
 
-from logd_client._core.job_format import UNITS_MS
+from logd_client._core.jobs.job_format import UNITS_MS
 from logd_client._jobs import reloading
 from logd_client._jobs.process_pool import ProcessOptions
 from logd_client._log_text import escape

@@ -1,0 +1,12 @@
+"""The decisions of a consumer. Callers and the I/O thread each have a side of them.
+
+fetcher           the callers' side: assignment, positions, and taking records. Start here
+subscriptions     the I/O thread's side: which node pushes which partition, and from where
+fetch_state       what both sides share
+partition_reader  one partition: what was fetched, and where its reader stands
+deserializing     keys and values on their way through the application's deserializers
+group_member      one member of a group: its heartbeats and its assignment
+group_reading     which partitions a member reads, and which offsets it may commit
+reading_watch     notices partitions that stand still
+stall_watch       notices an application that does not come back for more
+"""

@@ -1,0 +1,79 @@
+"""What the application is told of records that have failed for good."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from logd_wire.errors import LogdError, OutcomeUnknownError, TimeoutError
+from logd_wire.words import counted
+
+from logd_client._core.producer.batch import ProducerBatch
+
+logger = logging.getLogger("logd.client.producer")
+
+_WARNING_INTERVAL_MS: Final = 10_000.0
+
+
+def expired(batch: ProducerBatch, timeout_ms: float) -> LogdError:
+    """The error of a batch whose delivery deadline has passed."""
+    seconds = timeout_ms / 1000
+    cause = f"; last error: {batch.last_error}" if batch.last_error else ""
+    if batch in batch.queue.in_flight or batch.maybe_appended:
+        return OutcomeUnknownError(
+            f"{_records_of(batch)}: sent but not acknowledged within {seconds:g} s{cause}",
+            hint="what was sent may be in the log; raise delivery_timeout_ms to wait longer",
+        )
+    return TimeoutError(
+        f"{_records_of(batch)} could not be sent within {seconds:g} s{cause}",
+        hint="nothing of it is in the log; see delivery_timeout_ms",
+    )
+
+
+def refused_after_silence(batch: ProducerBatch, error: LogdError) -> LogdError:
+    """This try was refused; an earlier one, whose answer was lost, may not have been."""
+    return OutcomeUnknownError(
+        f"{_records_of(batch)} may be in the log: an answer was lost, and when sent "
+        f"again: {error.message}",
+        hint=error.hint,
+        broker=error.broker,
+    )
+
+
+def _records_of(batch: ProducerBatch) -> str:
+    return f"{counted(batch.count, 'record')} for {batch.topic}[{batch.partition}]"
+
+
+class LossLog:
+    """Warns of failed records that nobody may ask about, once in ten seconds at most."""
+
+    def __init__(self, monotonic_ms: Callable[[], float]) -> None:
+        self._monotonic_ms = monotonic_ms
+        self._quiet_until_ms = float("-inf")
+        self._untold = 0
+        self._error: LogdError | None = None
+
+    def note(self, batch: ProducerBatch, count: int, error: LogdError) -> None:
+        """`count` records of `batch` have failed."""
+        while batch.whole is not None:
+            batch = batch.whole
+        awaited = batch.is_atomic or (batch.count == 1 and batch.waiter is not None)
+        all_call_back = batch.calls[:1] == [0] and None not in batch.calls[2::3]
+        if count and not awaited and not all_call_back:
+            self._untold += count
+            self._error = error
+        self.tell_if_due()
+
+    def tell_if_due(self) -> None:
+        if self._untold and self._monotonic_ms() >= self._quiet_until_ms:
+            self.tell()
+
+    def tell(self) -> None:
+        """Warn of those since the last warning, if there are any."""
+        if self._untold:
+            logger.warning(
+                "delivery of %s failed: %s", counted(self._untold, "record"), self._error
+            )
+            self._untold = 0
+            self._quiet_until_ms = self._monotonic_ms() + _WARNING_INTERVAL_MS

@@ -1,0 +1,17 @@
+"""The I/O of a consumer. Its decisions are in `_core.consumer`.
+
+engine            drives the subscriptions over fetch streams. Start here
+fetch_link        the stream to one node: partitions and credit out, batches in
+position_lookup   finds where to begin a partition that has no position
+topic_watch       acts on topics that grow, shrink or are deleted
+reading_watch     logs partitions that stand still
+probes            reads single offsets, apart from the consumer's own reading
+status            how a consumer stands, in plain values
+dead_letters      sends records that could not be handled to a topic of their own
+group             the membership of a group: heartbeats, and handing partitions over
+group_config      what the application tells a member
+group_offsets     reads and commits the group's offsets
+auto_commit       the commits that a consumer makes by itself
+assignment_watch  tells a member with nothing to read from one whose partitions are still to come
+group_log         what a member logs
+"""

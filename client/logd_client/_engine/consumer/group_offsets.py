@@ -1,0 +1,288 @@
+"""Committed offsets of a group: reading them, and committing one call at a time."""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import contextlib
+import logging
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import Any, NamedTuple
+
+from google.protobuf.message import Message
+from logd_proto.v1 import common_pb2, group_pb2
+from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicError
+
+from logd_client._core.consumer.group_member import Held
+from logd_client._core.consumer.group_reading import GroupReading
+from logd_client._core.refusals import is_refusal
+from logd_client._engine.cluster import Cluster
+from logd_client._engine.coordinator import Coordinator, by_topic
+from logd_client._engine.ports import Clock
+from logd_client._transport.errors import from_proto
+from logd_client._transport.methods import COMMIT_OFFSETS, FETCH_OFFSETS
+from logd_client.values import TopicPartition
+
+logger = logging.getLogger("logd.client.group")
+
+Offsets = Mapping[TopicPartition, int]
+
+
+class Identity(NamedTuple):
+    """Who speaks. `membership` counts how often the member has lost everything."""
+
+    member_id: str = ""
+    epoch: int = -1
+    membership: int = 0
+
+
+class InTransaction(NamedTuple):
+    """The transaction that offsets are committed with."""
+
+    transactional_id: str
+    producer: common_pb2.ProducerEpoch
+
+
+class GroupOffsets:
+    """The reads and commits of one group's offsets.
+
+    `identity` says who commits; `ids`: topic ids of what the member holds, None without a member.
+    `hurry`: the member's epoch is old, ask for the new one.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        clock: Clock,
+        coordinator: Coordinator,
+        reading: GroupReading,
+        *,
+        identity: Callable[[], Identity],
+        ids: Callable[[], Mapping[TopicPartition, bytes] | None],
+        hurry: Callable[[], None],
+    ) -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self._coordinator = coordinator
+        self._reading = reading
+        self._identity = identity
+        self._ids = ids
+        self._hurry = hurry
+        self._sequence = 0
+        #: Commits go one after the other: an older one must not overtake a newer one.
+        self._turn = asyncio.Lock()
+        #: Set whenever the member's epoch changes.
+        self.moved = asyncio.Event()
+        self.committed_at_ms = clock.monotonic_ms()
+
+    async def fetch(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        """What the group has committed, of those of which it has something."""
+        found, missing = await self.look_up(partitions)
+        for error in missing.values():
+            raise error
+        return found
+
+    async def look_up(
+        self, partitions: Iterable[TopicPartition]
+    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, LogdError]]:
+        """The same, and of which partitions nobody can say: their topic is gone, or not known."""
+        found, missing = await self.look_up_entries(partitions)
+        return {tp: entry.offset for tp, entry in found.items()}, missing
+
+    async def look_up_entries(
+        self, partitions: Iterable[TopicPartition]
+    ) -> tuple[dict[TopicPartition, group_pb2.CommittedOffset], dict[TopicPartition, LogdError]]:
+        """As `look_up`, with each offset's metadata."""
+        if self._ids() is None:
+            # What was finished of a partition that was assigned before may be on its way.
+            await self.until_done(self._cluster.config.request_timeout_ms)
+        wanted, missing = await self._with_ids(partitions, must_hold=False)
+        if not wanted:
+            return {}, missing
+
+        async def request_of(speaker: Identity) -> group_pb2.FetchOffsetsRequest:
+            # Who is joining has no epoch yet; anybody may read.
+            known = speaker if speaker.epoch else Identity()
+            return group_pb2.FetchOffsetsRequest(
+                group_id=self._coordinator.name,
+                member_id=known.member_id,
+                member_epoch=known.epoch,
+                topics=by_topic(wanted),
+                require_stable=True,
+            )
+
+        deadline_ms = self._clock.monotonic_ms() + self._cluster.config.request_timeout_ms
+        answer = await self._call(FETCH_OFFSETS, request_of, deadline_ms)
+        places = {(held.topic_id, held.tp.partition): held.tp for held in wanted}
+        found = {
+            places[each.topic_id, each.partition]: each
+            for each in answer.offsets
+            if (each.topic_id, each.partition) in places
+        }
+        return found, missing
+
+    async def commit(
+        self,
+        wanted: Callable[[], Offsets] | Offsets,
+        *,
+        timeout_ms: float | None = None,
+        within: InTransaction | None = None,
+    ) -> None:
+        """Commit these; a function is asked when it is their turn. Nothing: no call.
+
+        Raises RebalanceError when the partitions may be another member's, and what the coordinator
+        refuses; some may have been stored then.
+        """
+        limit_ms = self._cluster.config.request_timeout_ms if timeout_ms is None else timeout_ms
+        membership = self._identity().membership
+        async with self._turn:
+            offsets = wanted() if callable(wanted) else wanted
+            if offsets and not callable(wanted) and membership != self._identity().membership:
+                # It waited, and what was lost meanwhile may have come back from another member.
+                raise self._reading.not_ours(next(iter(offsets)))
+            self.committed_at_ms = self._clock.monotonic_ms()
+            if offsets:
+                await self._commit(offsets, self._clock.monotonic_ms() + limit_ms, within)
+
+    async def until_done(self, timeout_ms: float) -> None:
+        """Wait for the commits that were asked for before, so long at most."""
+        with contextlib.suppress(builtins.TimeoutError):
+            async with asyncio.timeout(timeout_ms / 1000), self._turn:
+                return
+
+    async def _commit(
+        self, offsets: Offsets, deadline_ms: float, within: InTransaction | None
+    ) -> None:
+        held: list[Held] = []
+        missing: dict[TopicPartition, LogdError] = {}
+
+        async def request_of(speaker: Identity) -> group_pb2.CommitOffsetsRequest:
+            nonlocal missing
+            held[:], missing = await self._with_ids(offsets)
+            if not held:
+                raise next(iter(missing.values()))
+            # A late copy of an earlier call must not undo this one.
+            self._sequence += 1
+            request = group_pb2.CommitOffsetsRequest(
+                group_id=self._coordinator.name,
+                member_id=speaker.member_id,
+                member_epoch=speaker.epoch,
+                sequence=self._sequence if speaker.member_id else 0,
+            )
+            if within is not None:
+                request.transactional_id = within.transactional_id
+                request.producer.CopyFrom(within.producer)
+            for topic_id, tp in held:
+                request.offsets.add(
+                    topic_id=topic_id,
+                    partition=tp.partition,
+                    offset=offsets[tp],
+                    leader_epoch=-1,
+                    metadata=self._reading.metadata(tp),
+                )
+            return request
+
+        answer = await self._call(COMMIT_OFFSETS, request_of, deadline_ms)
+        self._take(offsets, [tp for _, tp in held], answer, missing.values(), within)
+
+    async def _call(
+        self,
+        method: str,
+        request_of: Callable[[Identity], Awaitable[Message]],
+        deadline_ms: float,
+    ) -> Any:
+        """Ask the coordinator; again under the member's new epoch when the one said was old."""
+        while True:
+            speaker = self._identity()
+            request = await request_of(speaker)
+            left_ms = max(1.0, deadline_ms - self._clock.monotonic_ms())
+            try:
+                return await self._coordinator.call(method, request, timeout_ms=left_ms)
+            except RebalanceError as error:
+                if error.code is not ErrorCode.STALE_MEMBER_EPOCH:
+                    raise
+                if not await self._wait_moved(speaker, deadline_ms):
+                    raise
+
+    async def _wait_moved(self, speaker: Identity, deadline_ms: float) -> bool:
+        """Wait until the same membership has another epoch; False: it ended, or it takes too long.
+
+        What was lost in between may be another member's, even if it came back.
+        """
+        self._hurry()
+        while self._identity() == speaker:
+            self.moved.clear()
+            left_ms = deadline_ms - self._clock.monotonic_ms()
+            try:
+                async with asyncio.timeout(max(0.0, left_ms) / 1000):
+                    await self.moved.wait()
+            except builtins.TimeoutError:
+                return False
+        return self._identity().membership == speaker.membership
+
+    def _take(
+        self,
+        offsets: Offsets,
+        order: list[TopicPartition],
+        answer: group_pb2.CommitOffsetsResponse,
+        missing: Iterable[LogdError],
+        within: InTransaction | None,
+    ) -> None:
+        stored: dict[TopicPartition, int] = {}
+        refused = [*missing]
+        for tp, outcome in zip(order, answer.outcomes, strict=True):
+            if outcome.error.code:
+                refused.append(from_proto(outcome.error, broker=self._coordinator.address))
+            else:
+                stored[tp] = offsets[tp]
+        if within is None:
+            self._reading.committed(stored)
+        if refused:
+            raise refused[0]
+
+    async def _with_ids(
+        self, partitions: Iterable[TopicPartition], *, must_hold: bool = True
+    ) -> tuple[list[Held], dict[TopicPartition, LogdError]]:
+        """With topic ids, and why others have none: a topic that is gone keeps no other waiting.
+        RebalanceError for what a member does not hold, if it must."""
+        wanted = list(partitions)
+        ids = self._ids()
+        if ids is not None and must_hold:
+            for tp in wanted:
+                if tp not in ids:
+                    raise self._reading.not_ours(tp)
+        # A position in a topic that was deleted says nothing about another one of its name.
+        read = self._reading.topic_ids(wanted) if ids is None and must_hold else {}
+        ids = ids or {}
+        unknown = sorted({tp.topic for tp in wanted if tp not in ids and not self._knows(tp)})
+        if unknown:
+            await self._cluster.refresh(unknown)
+        found: list[Held] = []
+        missing: dict[TopicPartition, LogdError] = {}
+        for tp in wanted:
+            try:
+                found.append(Held(ids.get(tp) or self._id_of(tp, read.get(tp)), tp))
+            except LogdError as error:
+                missing[tp] = error
+        return found, missing
+
+    def _knows(self, tp: TopicPartition) -> bool:
+        state = self._cluster.metadata.topic(tp.topic)
+        return state is not None and state.error is None
+
+    def _id_of(self, tp: TopicPartition, read: bytes | None) -> bytes:
+        """`read`: of the topic that was read under this name; None: any."""
+        state = self._cluster.metadata.topic(tp.topic)
+        if state is not None and state.error is not None and is_refusal(state.error):
+            raise state.error
+        if state is None or state.error is not None:
+            raise UnknownTopicError(
+                f"topic {tp.topic!r} does not exist", hint="see `logd topic list`"
+            )
+        if read not in (None, state.topic_id):
+            raise UnknownTopicError(
+                f"topic {tp.topic!r} was deleted, and made again: offsets in the earlier one are "
+                "not kept",
+                hint="seek(...) says where to begin in the new one",
+            )
+        return state.topic_id

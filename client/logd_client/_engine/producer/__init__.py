@@ -1,0 +1,6 @@
+"""The I/O of a producer. Its decisions are in `_core.producer`.
+
+engine        drives the sender: gives it metadata and time, and hands its batches to links
+produce_link  the stream to one node: batches out, results back
+lender        when callers may write to the streams themselves; see `logd_client._loan`
+"""

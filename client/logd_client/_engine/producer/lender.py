@@ -1,0 +1,143 @@
+"""When a producer's streams are lent to its callers, and when they return (decision 51)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple, Protocol
+
+from logd_wire import Headers
+
+from logd_client._core.producer.batch import PartitionQueue, ProducerBatch, TopicQueues
+from logd_client._core.producer.sender import Sender
+from logd_client._core.producer.sequences import Position
+from logd_client._engine.producer.produce_link import ProduceLink
+from logd_client._transport.api import Stream
+
+#: A later answer is left to the loop, which knows what to do about silence.
+ANSWER_TIMEOUT_MS: Final = 250.0
+#: After so many calls in a row that were alone. Lending and recalling cost as much as one saves.
+LONE_CALLS: Final = 3
+
+#: Timestamp, key, value and headers.
+Record = tuple[int, bytes | None, bytes | None, Headers]
+
+
+class LoanResult(NamedTuple):
+    """The state in which callers leave the streams when a loan ends."""
+
+    #: Of the next batch, in each queue that they have written to.
+    positions: dict[PartitionQueue, Position]
+    in_flight: ProducerBatch | None
+
+
+class Loan(Protocol):
+    """The produce streams of an idle producer, for one record at a time from any thread.
+
+    The first three methods are for callers, and the others for the loop.
+    """
+
+    def send(
+        self, topic: TopicQueues, queue: PartitionQueue | None, record: Record
+    ) -> ProducerBatch | None:
+        """Write `record` as a batch for `queue` (None: any). None: it has to go by the loop.
+
+        `wait` or `until_answered` follows. Raises what the builder finds wrong with the record.
+        """
+        ...
+
+    def wait(self, batch: ProducerBatch, timeout_s: float | None) -> None:
+        """Block until `batch` is done or is left to the loop, `timeout_s` at most."""
+        ...
+
+    async def until_answered(self, batch: ProducerBatch) -> None:
+        """The same on the caller's own loop."""
+        ...
+
+    def add(self, address: str, stream: Stream, recall: Callable[[], None]) -> bool:
+        """Whether `stream` is lent now. Its connection calls `recall` when it needs it back."""
+        ...
+
+    def is_neglected(self) -> bool:
+        """Whether a stream needs what no caller is giving it."""
+        ...
+
+    def end(self) -> LoanResult:
+        """Give the streams back to their connections, and wake the caller who waits."""
+        ...
+
+
+class Lender:
+    """The loop's side of a `Loan`. `pump` has the engine do all that is due."""
+
+    def __init__(
+        self,
+        sender: Sender,
+        links: Mapping[str, ProduceLink],
+        pump: Callable[[], None],
+        new_loan: Callable[[], Loan | None] | None,
+    ) -> None:
+        #: While it is out, the sender must not be drained.
+        self.loan: Loan | None = None
+        #: Whether a caller has found no loan since the last acknowledgement.
+        self.is_wanted = False
+        self._sender, self._links, self._pump = sender, links, pump
+        self._new_loan = new_loan
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._lone_calls = 0
+
+    def borrow(self) -> Loan | None:
+        """For a call that sends one record and waits for it; from any thread."""
+        loan = self.loan
+        if loan is None:
+            self.is_wanted = True
+        return loan
+
+    def before_ack(self, batch: ProducerBatch) -> None:
+        """Lend before the caller of `batch` is woken, whose next record may follow at once."""
+        self.is_wanted = False
+        is_alone = batch.count == 1 and not batch.has_company()
+        self._lone_calls = self._lone_calls + 1 if is_alone else 0
+        if self._lone_calls >= LONE_CALLS and self._new_loan and _suits(batch):
+            batch.callbacks.insert(0, self._lend)
+
+    def _lend(self, _: ProducerBatch) -> None:
+        self._lone_calls = 0
+        self._pump()
+        is_idle = self.loan is None and self._sender.next_deadline_ms() is None
+        loan = self._new_loan() if is_idle and self._new_loan else None
+        if loan is None:
+            return
+        idle = [(address, link.idle_stream) for address, link in self._links.items()]
+        if sum(loan.add(address, stream, self.recall) for address, stream in idle if stream):
+            self._timer = self._loop.call_later(ANSWER_TIMEOUT_MS / 1000, self._look, loan)
+            self.loan = loan
+
+    def _look(self, loan: Loan) -> None:
+        if loan.is_neglected():
+            self.recall()
+        else:
+            self._timer = self._loop.call_later(ANSWER_TIMEOUT_MS / 1000, self._look, loan)
+
+    def recall(self) -> None:
+        """End the loan, if one is out. The sender goes on from where the callers have stopped."""
+        loan, self.loan = self.loan, None
+        if loan is None:
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        positions, batch = loan.end()
+        for queue, position in positions.items():
+            self._sender.advance(queue, position)
+        if batch is not None:
+            self._sender.adopt(batch)
+            self._links[batch.address].adopt(batch)
+            self._loop.call_soon(self._pump)
+
+
+def _suits(batch: ProducerBatch) -> bool:
+    """A batch without a sequence could not be repeated after an interruption, and a short deadline
+    could pass unnoticed."""
+    return batch.sequence >= 0 and batch.deadline_ms - batch.created_ms >= 3 * ANSWER_TIMEOUT_MS
