@@ -1,0 +1,98 @@
+# The manual as a site: `make docs`. tools/site_hooks.py says what it adds to the pages.
+site_name: logd
+site_description: A message broker for event streams and background jobs
+site_dir: build/site
+strict: true
+# Links name files, so that the site works from any folder of any web server.
+use_directory_urls: false
+hooks: [tools/site_hooks.py]
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+not_in_nav: /repository/
+
+theme:
+  name: material
+  # The theme's fonts would come from another host.
+  font: false
+  icon: { logo: material/format-list-numbered }
+  features: [content.code.copy, navigation.footer, navigation.prune, search.highlight, toc.follow]
+  palette:
+    - { media: "(prefers-color-scheme: light)", scheme: default, primary: blue grey }
+    - { media: "(prefers-color-scheme: dark)", scheme: slate, primary: blue grey }
+extra: { generator: false }
+extra_css: [site.css]
+
+plugins:
+  # A search for `send_and_wait` also finds `Producer.send_and_wait(…)`.
+  - search: { separator: '[\s\-,:!=\[\]()"`/.]+' }
+
+markdown_extensions:
+  - tables
+  - sane_lists
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The anchors that code hosts give to headings.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } }
+
+nav:
+  - Overview: index.md
+  - Guarantees: guarantees.md
+  - Comparison: comparison.md
+  - Streams:
+      - streams/producing.md
+      - streams/consuming.md
+      - streams/transactions.md
+      - streams/command-line.md
+      - streams/databases.md
+      - streams/database-setup.md
+      - streams/relay.md
+  - Jobs:
+      - jobs/queues.md
+      - jobs/workers.md
+      - jobs/schedules.md
+      - jobs/flows.md
+      - jobs/deduplication.md
+      - jobs/events.md
+      - jobs/django.md
+      - jobs/fastapi.md
+      - jobs/tracing.md
+      - jobs/testing.md
+  - Migrating:
+      - migrating/kafka.md
+      - migrating/rabbitmq.md
+      - migrating/bullmq.md
+  - Operating:
+      - operating/deploying.md
+      - operating/securing.md
+      - operating/operations.md
+      - operating/backups.md
+      - operating/restoring-together.md
+      - operating/console.md
+      - operating/console-streams.md
+      - operating/console-jobs.md
+      - operating/proxies.md
+      - operating/links.md
+      - operating/sizing.md
+      - operating/performance.md
+  - Reference:
+      - reference/settings.md
+      - reference/metrics.md
+      - reference/limits.md
+      - reference/security.md
+      - reference/input-files.md
+      - reference/on-disk-format.md
+  - Internals:
+      - internals/contributing.md
+      - internals/architecture.md
+      - internals/queues.md
+      - internals/transactions.md
+      - internals/amqp.md
+      - internals/bullmq-tests.md
+      - proof.md
+      - Decisions: decisions/README.md

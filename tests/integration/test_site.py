@@ -1,0 +1,79 @@
+"""The manual builds as a site, in which every link works and nothing comes from another host."""
+
+import re
+import shutil
+import subprocess
+import sys
+from posixpath import normpath
+
+import pytest
+
+from tests.architecture.sources import ROOT
+
+
+def build(project, site):
+    command = [sys.executable, "-m", "mkdocs", "build", "--site-dir", site]
+    return subprocess.run(command, cwd=project, capture_output=True, text=True, check=False)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    built = build(ROOT, folder)
+    assert built.returncode == 0, built.stderr
+    return folder
+
+
+def test_every_link_of_the_site_has_a_target(site):
+    files = {path.relative_to(site).as_posix() for path in site.rglob("*")}
+    dead = {
+        f"{page}: {link}"
+        for page in files - {"404.html"}
+        if page.endswith(".html")
+        for link in re.findall(r'<\w[^<>]* (?:href|src)="([^"#:]+)["#]', (site / page).read_text())
+        if normpath(f"{page}/../{link}") not in files
+    }
+    assert dead == set()
+    assert "repository/examples/orders/providers.py.html" in files
+
+
+def test_the_site_fetches_nothing_from_another_host(site):
+    fetched = r'<(?:link|script|img|iframe)\b[^>]* (?:href|src)="(?:https?:)?//[^"]*'
+    pages = (page.read_text() for page in site.rglob("*.html"))
+    assert {found for page in pages for found in re.findall(fetched, page)} == set()
+
+
+def test_the_search_knows_the_pages(site):
+    assert '"streams/producing.html#' in (site / "search/search_index.json").read_text()
+
+
+@pytest.fixture
+def project(tmp_path):
+    """The real configuration and hooks, around a manual of two pages."""
+    for folder in ("docs/decisions", "tools"):
+        (tmp_path / folder).mkdir(parents=True)
+    shutil.copy(ROOT / "tools/site_hooks.py", tmp_path / "tools")
+    nav = "\nnav: [index.md, Internals: [Decisions: decisions/README.md]]\n"
+    configuration = (ROOT / "mkdocs.yml").read_text().partition("\nnav:")[0]
+    (tmp_path / "mkdocs.yml").write_text(configuration + nav)
+    (tmp_path / "docs/decisions/README.md").write_text("# Decisions\n")
+    return tmp_path
+
+
+def test_mistakes_fail_the_build(project):
+    (project / "NOTES.md").write_text("# Notes\n")
+    (project / "docs/orphan.md").write_text("# Orphan\n")
+    (project / "docs/index.md").write_text("[a](gone.md) [b](../gone.py) [c](../NOTES.md#lost)")
+    built = build(project, project / "site")
+    assert built.returncode != 0
+    for mistake in ("orphan.md", "'gone.md'", "gone.py", "#lost"):
+        assert mistake in built.stderr
+
+
+def test_code_reads_as_on_a_code_host(project):
+    table = "| a |\n| --- |\n| `int \\| None` |\n"
+    (project / "docs/index.md").write_text(f"`calls[0](../x)`\n\n{table}")
+    assert build(project, project / "site").returncode == 0
+    page = (project / "site/index.html").read_text()
+    assert "<code>calls[0](../x)</code>" in page
+    assert "<code>int | None</code>" in page
