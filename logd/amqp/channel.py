@@ -26,7 +26,7 @@ from logd.amqp.transactions import Transactions
 _ANSWERS: Final = frozenset({"basic.ack", "basic.nack", "basic.reject"})
 #: Stands in the backlog for the node's own channel.close.
 _REFUSE: Final = "refuse"
-_COMMANDS_PER_TURN: Final = 128
+_COMMANDS_PER_ITERATION: Final = 128
 
 
 class _State(Enum):
@@ -121,7 +121,7 @@ class Channel:
                 self._session.regulate()
                 await self._complete(name, continuation)
             self._count(name, size, -1)
-            if (served := served + 1) % _COMMANDS_PER_TURN == 0:
+            if (served := served + 1) % _COMMANDS_PER_ITERATION == 0:
                 await asyncio.sleep(0)
             if not self._backlog:
                 break

@@ -1,4 +1,4 @@
-"""The bytes of one connection. What is sent in one turn of the loop shares a write."""
+"""The bytes of one connection. What is sent in one iteration of the loop shares a write."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final, Protocol, cast
 
 from logd_wire.limits import KIB, MIB
 
-#: The size of the buffer that all connections read into. It bounds the work of one turn.
+#: The size of the buffer that all connections read into. It bounds the work of one iteration.
 READ_BYTES: Final = 64 * KIB
 _WRITE_BYTES: Final = 64 * KIB
 #: Replies to a client that does not read, beyond which its requests are not read either.

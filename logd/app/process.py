@@ -30,10 +30,10 @@ Ready = Callable[[ListenersSection], object]
 #: The collector of cycles looks at new objects once there are so many.
 _YOUNG_OBJECTS_MAX = 10_000
 #: How long a thread waits for the GIL before it interrupts the holder. With Python's 5 ms, a thread
-#: that computes would add that much to each turn of the loop.
+#: that computes would add that much to each iteration of the loop.
 _SWITCH_INTERVAL_S = 0.001
-#: A busy loop never rests, and each of its turns restarts that wait, so the disk's writer gets in
-#: only by interrupting at once. On a loop that does rest, that costs more than it gains.
+#: A busy loop never rests, and each of its iterations restarts that wait, so the disk's writer gets
+#: in only by interrupting at once. On a loop that does rest, that costs more than it gains.
 _BUSY_SWITCH_INTERVAL_S = 0.00002
 _BUSY_SHARE = 0.7
 

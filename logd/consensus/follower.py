@@ -1,6 +1,6 @@
 """What a member does with the words of the leader of its term.
 
-Every function takes one message in, and answers it through the member's outbox.
+Every function takes one message in, and answers it through the member's `outgoing`.
 """
 
 from __future__ import annotations

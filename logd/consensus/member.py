@@ -7,7 +7,7 @@ from collections.abc import Callable
 from logd.consensus.log import RaftLog
 from logd.consensus.log_types import HardState, Identity, LogPoint, SnapshotMeta, Voters
 from logd.consensus.messages import AppendResponse, Body, Message, VoteResponse
-from logd.consensus.outbox import Outbox
+from logd.consensus.outgoing import OutgoingMessages
 from logd.consensus.timing import RaftTiming
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
 
@@ -43,7 +43,7 @@ class Member:
         self.agreed_index = self.commit_index
         #: When the leader of this term was heard of last.
         self.contact_ms: int | None = None
-        self.outbox = Outbox()
+        self.outgoing = OutgoingMessages()
         #: The voters of whom it was asked last whether this node is one, and the answer.
         self._looked_at: Voters | None = None
         self._votes = False
@@ -127,7 +127,7 @@ class Member:
     def send(self, to: NodeId, body: Body) -> None:
         identity = self.identity
         message = Message(identity.node_id, identity.directory_id, to, body)
-        self.outbox.put(message, after_save=_is_promise(body) or not self.is_durable)
+        self.outgoing.put(message, after_save=_is_promise(body) or not self.is_durable)
 
     def enter_term(self, term: Term, vote: NodeId = NO_NODE) -> None:
         """Begin a new term; in the same one a vote is never taken back."""
@@ -135,7 +135,7 @@ class Member:
         self.leader_id = None
         self.contact_ms = None
         self.agreed_index = self.commit_index
-        self.outbox.forget_acknowledgements()
+        self.outgoing.forget_acknowledgements()
 
     def vote_for(self, candidate: NodeId) -> None:
         self.hard_state = HardState(self.term, candidate, self.identity, self.hard_state.founder)
@@ -168,8 +168,8 @@ class Member:
         """
         self.contact_ms = None
         others = {voter.node_id for voter in self.voters} - {self.leader_id}
-        turn = 2 + sum(node_id < self.node_id for node_id in others)
-        soon_ms = self.now_ms + turn * self.timing.heartbeat_ms
+        heartbeats = 2 + sum(node_id < self.node_id for node_id in others)
+        soon_ms = self.now_ms + heartbeats * self.timing.heartbeat_ms
         self._election_deadline_ms = min(self._election_deadline_ms, soon_ms)
 
     def is_time_to_campaign(self) -> bool:

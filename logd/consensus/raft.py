@@ -300,7 +300,7 @@ class RaftCore:
         """
         if self._roles.leader is not None:
             self._roles.leader.flush()
-        return self._member.outbox.take_now()
+        return self._member.outgoing.take_now()
 
     def has_ready(self) -> bool:
         """Whether `ready` would return work. False while a ready is being worked on."""
@@ -310,7 +310,7 @@ class RaftCore:
             self._roles.leader.flush()
         member = self._member
         return (
-            bool(member.outbox)
+            bool(member.outgoing)
             or member.log.stable_index < member.log.end_index
             or not member.is_durable
             or member.snapshot_due is not None
@@ -333,8 +333,8 @@ class RaftCore:
             hard_state=None if member.is_durable else member.hard_state,
             snapshot=member.snapshot_due,
             entries=member.log.unstable(),
-            messages=member.outbox.take_saved(),
-            messages_now=member.outbox.take_now(),
+            messages=member.outgoing.take_saved(),
+            messages_now=member.outgoing.take_now(),
             committed=committed,
             reads=self._reads.take(applied),
             reads_failed=self._reads.take_failed(),

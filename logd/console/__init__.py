@@ -5,7 +5,7 @@ guard      the checks of host, origin and token, and the headers of every answer
 sessions   who is logged in
 clients    the clients of one user
 routes     every page and action
-web        what a section imports: routing, visit, problems, streaming
+web        what a section imports: routing, the request, problems, streaming
 rendering  the templates, with formats and values as their filters
 
 This module imports nothing until `create_app` is asked for, so that commands start without it.

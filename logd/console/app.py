@@ -20,12 +20,12 @@ from starlette.types import Receive, Scope, Send
 
 from logd.console import guard, paths
 from logd.console.logins import admit, enter
+from logd.console.page_request import PageRequest, Route, Site
 from logd.console.problems import Problem, problem_of
 from logd.console.rendering import static_files
 from logd.console.routes import ROUTES
 from logd.console.sessions import Sessions
 from logd.console.streaming import POLL_HEADER, Update
-from logd.console.visit import Route, Site, Visit
 
 _log = logging.getLogger("logd.console")
 _PAGE_TIMEOUT_S: Final = 20
@@ -106,15 +106,15 @@ class Console:
         await self.site.sessions.close()
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        visit = Visit(self.site, Request(_with_prefix(_with_headers(scope)), receive))
+        request = PageRequest(self.site, Request(_with_prefix(_with_headers(scope)), receive))
         try:
-            response = await _answer(visit)
+            response = await _answer(request)
         except ClientDisconnect:
             return
         try:
             await _guarded(response)(scope, receive, send)
         except Problem as busy:
-            await _guarded(_error_page(visit, busy))(scope, receive, send)
+            await _guarded(_error_page(request, busy))(scope, receive, send)
 
 
 def _with_headers(scope: Scope) -> Scope:
@@ -141,152 +141,152 @@ def _guarded(response: Response) -> Response:
     return response
 
 
-async def _answer(visit: Visit) -> Response:
-    request = visit.request
-    if visit.segments == ["healthz"]:
+async def _answer(request: PageRequest) -> Response:
+    http = request.http
+    if request.segments == ["healthz"]:
         return PlainTextResponse("ok\n")
     try:
-        guard.check_host(request, visit.site.hosts)
+        guard.check_host(http, request.site.hosts)
     except Problem as problem:
         return PlainTextResponse(f"{problem.message} {problem.hint}\n", problem.status)
-    if visit.segments[:1] == ["static"] and (
-        found := static_files().get("/".join(visit.segments[1:]))
+    if request.segments[:1] == ["static"] and (
+        found := static_files().get("/".join(request.segments[1:]))
     ):
         return Response(found[0], media_type=found[1], headers={"cache-control": "max-age=86400"})
     try:
-        is_link = visit.is_cross_site and request.method == "GET"
-        response = enter(visit) if is_link else await _handle(visit)
+        is_link = request.is_cross_site and http.method == "GET"
+        response = enter(request) if is_link else await _handle(request)
     except (LogdError, Problem) as error:
-        response = _error_page(visit, problem_of(error, reading=request.method != "POST"))
+        response = _error_page(request, problem_of(error, reading=http.method != "POST"))
     except ClientDisconnect:
         raise
     except Exception:
-        _log.exception("%s %s has failed", request.method, visit.url(*visit.segments))
-        response = _error_page(visit, Problem(500, "The console's log has the traceback."))
-    if visit.cookie != request.cookies.get(visit.cookie_name) and not visit.is_cross_site:
+        _log.exception("%s %s has failed", http.method, request.url(*request.segments))
+        response = _error_page(request, Problem(500, "The console's log has the traceback."))
+    if request.cookie != http.cookies.get(request.cookie_name) and not request.is_cross_site:
         response.set_cookie(
-            visit.cookie_name,
-            visit.cookie,
-            path=visit.url().rstrip("/") or "/",
-            secure=request.scope.get("scheme") == "https",
+            request.cookie_name,
+            request.cookie,
+            path=request.url().rstrip("/") or "/",
+            secure=http.scope.get("scheme") == "https",
             httponly=True,
             samesite="Strict",  # type: ignore[arg-type]
         )
     return response
 
 
-def _route(visit: Visit) -> Route:
-    method = "GET" if visit.request.method == "HEAD" else visit.request.method
+def _route(request: PageRequest) -> Route:
+    method = "GET" if request.http.method == "HEAD" else request.http.method
     problem = Problem(404, "The console has no such page.")
     for route in ROUTES:
-        if (found := paths.match(route.pattern, visit.segments)) is not None:
+        if (found := paths.match(route.pattern, request.segments)) is not None:
             if route.method == method:
-                visit.path, visit.live = found, bool(route.live_s)
+                request.path, request.live = found, bool(route.live_s)
                 return route
             problem = Problem(405, f"This address takes {route.method}, not {method}.")
     raise problem
 
 
-async def _handle(visit: Visit) -> Response:
-    changing = visit.request.method not in ("GET", "HEAD")
+async def _handle(request: PageRequest) -> Response:
+    changing = request.http.method not in ("GET", "HEAD")
     if changing:
-        guard.check_origin(visit.request)
-        if visit.site.read_only and visit.segments not in (["login"], ["logout"]):
+        guard.check_origin(request.http)
+        if request.site.read_only and request.segments not in (["login"], ["logout"]):
             raise Problem(403, "This console is read-only.", hint="Nothing was changed.")
-    route = _route(visit)
+    route = _route(request)
     if changing:
-        visit.form = await guard.read_form(visit.request)
-        sent_cookie = visit.cookie_name in visit.request.cookies
-        guard.check_token(visit.form.get("token", ""), visit.cookie, sent_cookie=sent_cookie)
-    if visit.session is not None and not visit.wants_events:
-        visit.session.used_s = visit.site.sessions.clock()
+        request.form = await guard.read_form(request.http)
+        sent_cookie = request.cookie_name in request.http.cookies
+        guard.check_token(request.form.get("token", ""), request.cookie, sent_cookie=sent_cookie)
+    if request.session is not None and not request.wants_events:
+        request.session.used_s = request.site.sessions.clock()
     if route.public:
-        return await route.handler(visit)
-    if route.live_s and visit.wants_events:
-        return visit.events(_follow(visit, route))
+        return await route.handler(request)
+    if route.live_s and request.wants_events:
+        return request.events(_follow(request, route))
     if changing:
-        await admit(visit)
-        return await route.handler(visit)
-    return await _page(visit, route)
+        await admit(request)
+        return await route.handler(request)
+    return await _page(request, route)
 
 
-async def _page(visit: Visit, route: Route) -> Response:
+async def _page(request: PageRequest, route: Route) -> Response:
     try:
         async with asyncio.timeout(_PAGE_TIMEOUT_S) as limit:
-            await _admit_reader(visit, route)
-            return await route.handler(visit)
+            await _admit_reader(request, route)
+            return await route.handler(request)
     except TimeoutError:
         if not limit.expired():
             raise
         raise Problem(503, f"This page was not ready within {_PAGE_TIMEOUT_S} s.") from None
 
 
-async def _admit_reader(visit: Visit, route: Route) -> None:
-    visit.outage = None
+async def _admit_reader(request: PageRequest, route: Route) -> None:
+    request.outage = None
     try:
-        await admit(visit)
+        await admit(request)
     except LogdError as error:
-        visit.outage = problem_of(error, reading=True)
-        if not route.in_outage or visit.outage.status != 503:
+        request.outage = problem_of(error, reading=True)
+        if not route.in_outage or request.outage.status != 503:
             raise
 
 
-async def _follow(visit: Visit, route: Route) -> AsyncGenerator[Update, None]:
+async def _follow(request: PageRequest, route: Route) -> AsyncGenerator[Update, None]:
     """The page whenever it has changed. A slow page waits longer between two looks."""
-    last = visit.request.headers.get("last-event-id") if visit.is_poll else None
+    last = request.http.headers.get("last-event-id") if request.is_poll else None
     wait_s = 0.0 if last else 0.5
     while True:
         await asyncio.sleep(wait_s)
         began_s, wait_s = time.monotonic(), route.live_s
         try:
-            update = Update("page", html=bytes((await _page(visit, route)).body).decode())
+            update = Update("page", html=bytes((await _page(request, route)).body).decode())
             wait_s = max(wait_s, min(time.monotonic() - began_s, 2 * wait_s))
         except (LogdError, Problem) as error:
             problem = problem_of(error, reading=True)
             if problem.status == 401:
                 yield Update("reload")
                 return
-            update = visit.banner(problem)
+            update = request.banner(problem)
         digest = hashlib.sha256(update.encode()).hexdigest()[:16]
         # The script takes a poll without a problem for the end of that problem.
-        if digest != last or (visit.is_poll and update.op == "problem"):
+        if digest != last or (request.is_poll and update.op == "problem"):
             yield replace(update, cursor=digest)
         last = digest
-        if visit.is_poll:
+        if request.is_poll:
             yield Update("again", wait_s=wait_s)
 
 
-async def _failed_poll(visit: Visit, problem: Problem) -> AsyncGenerator[Update, None]:
-    yield Update("reload") if problem.status == 401 else visit.banner(problem)
+async def _failed_poll(request: PageRequest, problem: Problem) -> AsyncGenerator[Update, None]:
+    yield Update("reload") if problem.status == 401 else request.banner(problem)
     if problem.status == 503:
         yield Update("again", wait_s=2)
 
 
-def _to_login(visit: Visit, problem: Problem) -> Response:
+def _to_login(request: PageRequest, problem: Problem) -> Response:
     """Lead to the login. A script that does not follow must not take this for an empty result."""
-    wanted = visit.here() if visit.here() != visit.url() else None
-    location = visit.url("login", next=wanted)
+    wanted = request.here() if request.here() != request.url() else None
+    location = request.url("login", next=wanted)
     return PlainTextResponse(f"{problem.message} See {location}\n", 303, {"location": location})
 
 
-def _is_export(visit: Visit) -> bool:
+def _is_export(request: PageRequest) -> bool:
     """Whether a program asks for records. It would save the page of the login as its result."""
-    is_data = len(visit.segments) > 2 and visit.segments[-1] in ("download", "value", "tail")
-    is_browser = "text/html" in visit.request.headers.get("accept", "")
-    return not is_browser and (is_data or bool(visit.text("search")))
+    is_data = len(request.segments) > 2 and request.segments[-1] in ("download", "value", "tail")
+    is_browser = "text/html" in request.http.headers.get("accept", "")
+    return not is_browser and (is_data or bool(request.text("search")))
 
 
-def _error_page(visit: Visit, problem: Problem) -> Response:
-    reading = visit.request.method in ("GET", "HEAD")
-    if visit.is_poll and reading and problem.status != 429:
-        return visit.events(_failed_poll(visit, problem))
+def _error_page(request: PageRequest, problem: Problem) -> Response:
+    reading = request.http.method in ("GET", "HEAD")
+    if request.is_poll and reading and problem.status != 429:
+        return request.events(_failed_poll(request, problem))
     if problem.status == 401:
-        if reading and not (visit.wants_events or _is_export(visit)):
-            return _to_login(visit, problem)
+        if reading and not (request.wants_events or _is_export(request)):
+            return _to_login(request, problem)
         hint = "A script posts to `/login`, and sends the cookie that it gets."
         problem = Problem(403, problem.message, hint=hint if reading else "Nothing was changed.")
-    visit.live = False
-    response = visit.page("error.html", status=problem.status, problem=problem, reading=reading)
+    request.live = False
+    response = request.page("error.html", status=problem.status, problem=problem, reading=reading)
     if problem.status == 405:
         response.headers["allow"] = "POST" if reading else "GET, HEAD"
     if problem.status in (429, 503) and reading:

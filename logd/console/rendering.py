@@ -31,7 +31,7 @@ def _as_text(value: object) -> object:
 @jinja2.pass_context
 def _prose(context: jinja2.runtime.Context, sentence: str) -> Markup:
     """As `formats.prose`, with commands that reach the visitor's cluster."""
-    reaching = context["visit"].reaching
+    reaching = context["request"].reaching
     return formats.prose(_COMMAND.sub(lambda found: f"`{reaching(found[1])}`", str(sentence)))
 
 

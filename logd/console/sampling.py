@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from logd.console.sampler import Sampler
-from logd.console.web import Clients, Visit
+from logd.console.web import Clients, PageRequest
 from logd.reports.activity import Activity
 
 
@@ -11,6 +11,6 @@ def _sampler(clients: Clients) -> Sampler:
     return Sampler(clients.admin)
 
 
-async def activity(visit: Visit) -> Activity:
+async def activity(request: PageRequest) -> Activity:
     """The newest samples, and the hour before them. Never raises; see `Activity.failures`."""
-    return await visit.clients.shared(_sampler).look()
+    return await request.clients.shared(_sampler).look()

@@ -1,20 +1,20 @@
 """Which connection the loop serves next: a machine without I/O. See decision 67.
 
-fair_queue   the order of the connections that wait, and the length of a turn
+fair_queue   the order of the connections that wait, and the length of a slice
 read_size    how much one read may take from a connection
 """
 
 from __future__ import annotations
 
-from logd.fairness.fair_queue import OVERDUE_TURNS, TURN_NS, Account, FairQueue
+from logd.fairness.fair_queue import OVERDUE_SLICES, SLICE_NS, Account, FairQueue
 from logd.fairness.read_size import FIRST_READ_BYTES, READ_BYTES_MAX, READ_REQUESTS, next_read_bytes
 
 __all__ = [
     "FIRST_READ_BYTES",
-    "OVERDUE_TURNS",
+    "OVERDUE_SLICES",
     "READ_BYTES_MAX",
     "READ_REQUESTS",
-    "TURN_NS",
+    "SLICE_NS",
     "Account",
     "FairQueue",
     "next_read_bytes",

@@ -1,7 +1,7 @@
-"""The order in which waiting connections are served. A turn takes them from these places:
+"""The order in which waiting connections are served. A slice takes them from these places:
 
 1. the oldest connection, if it is overdue
-2. two express lines, for light and for new connections, each for a small part of the turn
+2. two express lines, for light and for new connections, each for a small part of the slice
 3. the ring of clients, by deficit round robin; the connections of a client are first in, first out
 
 Every waiting connection is in the ring, so a crowded express line never delays it.
@@ -13,23 +13,23 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from typing import Final, Generic, TypeVar
 
-#: The time that one turn of the loop gives to connections, while few of them wait.
-TURN_NS: Final = 1_000_000
-#: Each waiting connection adds this, up to a bound. A turn causes a round of the disk, whose fixed
+#: The time that the loop gives to connections in one slice, while few of them wait.
+SLICE_NS: Final = 1_000_000
+#: Each waiting connection adds this, up to a bound. A slice causes a round of the disk, whose fixed
 #: cost would otherwise take as much of an overloaded node as the requests do.
-_TURN_NS_PER_WAITING: Final = 20_000
-ADDED_TURN_NS_MAX: Final = 4_000_000
-#: So many turns stay short after a quiet client's work, because its answer needs several.
-_SHORT_TURNS: Final = 8
-#: More light connections than this in their line are a load themselves, and keep no turn short.
+_SLICE_NS_PER_WAITING: Final = 20_000
+ADDED_SLICE_NS_MAX: Final = 4_000_000
+#: So many slices stay short after a quiet client's work, because its answer needs several.
+_SHORT_SLICES: Final = 8
+#: More light connections than this in their line are a load themselves, and keep no slice short.
 _FEW: Final = 16
-#: After so many turns, a connection is served whatever its client owes.
-OVERDUE_TURNS: Final = 100
+#: After so many slices, a connection is served whatever its client owes.
+OVERDUE_SLICES: Final = 100
 #: What a client may use each time that the ring comes to it.
 _QUANTUM_NS: Final = 250_000
 #: A longer step is likely another's doing, such as a garbage collection, and counts as this long.
 _COST_NS_MAX: Final = 3_000_000
-#: Each express line gets this much of a turn. Requests that are served one by one cost more than
+#: Each express line gets this much of a slice. Requests that are served one by one cost more than
 #: those that have piled up, so more would lower the rate of a busy node.
 EXPRESS_NS: Final = 300_000
 #: What an express line can save up.
@@ -76,29 +76,29 @@ class _Line(Generic[A]):
 class FairQueue(Generic[A]):
     """A queue that gives busy clients equal time, and lets those pass that ask for little.
 
-    In each turn the driver calls `begin_turn`, offers new work to `admit`, and serves what `due`
+    In each slice the driver calls `begin_slice`, offers new work to `admit`, and serves what `due`
     yields. It calls `charge` after each piece of work.
     """
 
-    def __init__(self, turn_ns: float = TURN_NS) -> None:
-        self._turn_ns = self._left_ns = turn_ns
-        self._turn = self._short_until = self._cost_ns = 0
-        #: The oldest first: each with its turn of arrival, its client, and its express line.
+    def __init__(self, slice_ns: float = SLICE_NS) -> None:
+        self._slice_ns = self._left_ns = slice_ns
+        self._slice = self._short_until = self._cost_ns = 0
+        #: The oldest first: each with its slice of arrival, its client, and its express line.
         self.waiting: OrderedDict[A, tuple[int, _Line[A], _Line[A] | None]] = OrderedDict()
         self._ring: OrderedDict[str, _Line[A]] = OrderedDict()
         self._light: _Line[A] = _Line("light")
         self._new: _Line[A] = _Line("new")
 
-    def begin_turn(self) -> None:
-        self._turn += 1
-        self._left_ns = self._turn_ns
-        if self.waiting and self._turn > self._short_until:
-            self._left_ns += min(len(self.waiting) * _TURN_NS_PER_WAITING, ADDED_TURN_NS_MAX)
+    def begin_slice(self) -> None:
+        self._slice += 1
+        self._left_ns = self._slice_ns
+        if self.waiting and self._slice > self._short_until:
+            self._left_ns += min(len(self.waiting) * _SLICE_NS_PER_WAITING, ADDED_SLICE_NS_MAX)
 
     @property
     def is_busy(self) -> bool:
-        """Whether this turn has used at least half of its time."""
-        return self._left_ns <= TURN_NS // 2
+        """Whether this slice has used at least half of its time."""
+        return self._left_ns <= SLICE_NS // 2
 
     def admit(self, account: A) -> bool:
         """Whether work of this connection may run at once. If not, the connection waits."""
@@ -127,18 +127,18 @@ class FairQueue(Generic[A]):
             client = self._ring[account.client] = _Line(account.client)
             client.left_ns, account.debt_ns = _QUANTUM_NS - account.debt_ns, 0
             if account.lightness > 0 and self.waiting and len(self._light.accounts) < _FEW:
-                self._short_until = self._turn + _SHORT_TURNS
+                self._short_until = self._slice + _SHORT_SLICES
         client.accounts[account] = express = None
         if account.lightness > 0:
             express = self._new if account.charges < _OPENING_CHARGES else self._light
             express.accounts[account] = None
         elif self.waiting:
             account.times_slowed += 1
-        self.waiting[account] = (self._turn, client, express)
+        self.waiting[account] = (self._slice, client, express)
 
     def due(self) -> Iterator[A]:
-        """The connections to serve in the rest of this turn. Each leaves the queue."""
-        # These come on top of the turn, so that they never keep the ring from moving.
+        """The connections to serve in the rest of this slice. Each leaves the queue."""
+        # These come on top of the slice, so that they never keep the ring from moving.
         left_ns = self._left_ns
         yield from self._ahead_of_the_ring()
         self._left_ns, ring = left_ns, self._ring
@@ -155,7 +155,7 @@ class FairQueue(Generic[A]):
 
     def _ahead_of_the_ring(self) -> Iterator[A]:
         oldest = next(iter(self.waiting), None)
-        if oldest is not None and self._turn - self.waiting[oldest][0] >= OVERDUE_TURNS:
+        if oldest is not None and self._slice - self.waiting[oldest][0] >= OVERDUE_SLICES:
             yield self._take(oldest)
         for line in (self._light, self._new):
             line.left_ns = min(line.left_ns + EXPRESS_NS, EXPRESS_NS_MAX)

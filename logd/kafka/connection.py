@@ -3,7 +3,7 @@
     IDLE -> RECEIVING -> WORKING -> SENDING -> IDLE
 
 A request starts when those before it are answered, as on Kafka. The exception is a run of requests
-of one API whose responses wait in the outbox: consecutive Produce requests share syncs.
+of one API whose responses wait in the response queue: consecutive Produce requests share syncs.
 Nothing is read while the connection waits for memory or for the client to take its responses.
 
 While the connection's task is idle, the socket's callback starts Produce and Fetch requests itself.
@@ -32,8 +32,8 @@ from logd.kafka.codec import Fields
 from logd.kafka.edge import AnyApi, Api, Call, FramesApi, Pending, Session
 from logd.kafka.errors import Code
 from logd.kafka.framing import Header
-from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.primitives import INT32
+from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.schema import Schema
 from logd.kafka.stream import SMALL_FRAME_BYTES, Stream
 from logd.model.node_config import LimitsSection
@@ -47,12 +47,12 @@ from logd.transactions import LateRequestError
 OWED_MAX: Final = 5_000
 #: A commit may name many partitions, so it counts as this many batches.
 _LATER_WEIGHT: Final = 50
-#: The outbox encodes without a pause, so the task answers a larger commit itself.
+#: The response queue encodes without a pause, so the task answers a larger commit itself.
 _LATER_BYTES_MAX: Final = 8_192
 #: A large frame is received in steps of this size. One holds a request of the clients' default.
 _STEP_BYTES: Final = MIB + SMALL_FRAME_BYTES
-#: Other connections get a turn after so many requests or runs, which may all have arrived at once.
-_REQUESTS_PER_TURN: Final = 16
+#: The task yields to the loop after so many requests or runs, which may all have arrived at once.
+_REQUESTS_PER_ITERATION: Final = 16
 
 
 class Phase(Enum):
@@ -78,7 +78,7 @@ class Shared(NamedTuple):
     buffer: memoryview
 
 
-class _Later(Owed):
+class _Later(PendingResponse):
     """The response of a handler that has returned a future."""
 
     __slots__ = ("_encode", "_pending")
@@ -88,17 +88,17 @@ class _Later(Owed):
         pending: Pending,
         encode: Callable[[Fields], Pausing[list[Buffer]]],
         size: int,
-        outbox: Outbox,
+        responses: ResponseQueue,
     ) -> None:
         super().__init__(size, 1)
         self.weight = _LATER_WEIGHT
         self._pending = pending
         self._encode = encode
-        pending.add_done_callback(partial(self._complete, outbox))
+        pending.add_done_callback(partial(self._complete, responses))
 
-    def _complete(self, outbox: Outbox, _: Pending) -> None:
+    def _complete(self, responses: ResponseQueue, _: Pending) -> None:
         self.missing = 0
-        outbox.wake()
+        responses.wake()
 
     def frame(self) -> bytes:
         return b"".join(unpaced(self._encode(self._pending.result())))
@@ -113,8 +113,8 @@ class Connection:
         self._shared = shared
         self._clock = session.edge.clock
         answers = session.edge.services.records.answers
-        self._outbox = Outbox(self._clock, answers, self.stream.write, self.abort)
-        #: The API of the latest request whose response went to the outbox: batches or commits.
+        self._responses = ResponseQueue(self._clock, answers, self.stream.write, self.abort)
+        #: The API of the latest request whose response was queued: Produce, or a commit.
         self._written: Schema | None = None
         self._stopping = False
         self._task: asyncio.Task[object] | None = None
@@ -133,7 +133,7 @@ class Connection:
     @property
     def under_way(self) -> int:
         """Requests without a response."""
-        return len(self._outbox) + (self.phase is Phase.WORKING)
+        return len(self._responses) + (self.phase is Phase.WORKING)
 
     async def run(self) -> None:
         """Serve until the client ends, sends something unusable, or `stop` is called."""
@@ -157,7 +157,7 @@ class Connection:
             await self.stream.close()
         finally:
             self.stream.transport.abort()
-            self._outbox.close()
+            self._responses.close()
             self.session.close()
 
     def note_progress(self) -> None:
@@ -223,7 +223,7 @@ class Connection:
             await self._serve_one(framing.schema_of(stream.received), size)
             while self.session.sends_bare_sasl and not self._stopping:
                 await self._serve_bare_sasl()
-            if (served := served + 1) % _REQUESTS_PER_TURN == 0:
+            if (served := served + 1) % _REQUESTS_PER_ITERATION == 0:
                 await self._clock.sleep_ms(0)
 
     async def _serve_bare_sasl(self) -> None:
@@ -249,7 +249,7 @@ class Connection:
         if (
             schema is None
             or not framing.FRAME_BYTES_MIN <= size <= self._small_bytes
-            or (schema is not self._written and self._outbox.weight)
+            or (schema is not self._written and self._responses.weight)
             or not (frame := stream.take(INT32.size + size))
         ):
             return
@@ -266,7 +266,7 @@ class Connection:
         login.admit(self.session, schema.name, size)
         if not isinstance(self._shared.apis[schema.name], Api):
             self._known[framing.PREFIX.unpack_from(stream.received)[1:]] = schema
-        if schema is not self._written and self._outbox.weight:
+        if schema is not self._written and self._responses.weight:
             await self._answer_all()
         try:
             self._start(schema, (is_small and stream.take(size)) or await self._receive(size))
@@ -286,7 +286,7 @@ class Connection:
         if self._failure is not None:
             raise self._failure
         while self._owes_too_much():
-            await self._outbox.progress()
+            await self._responses.progress()
         if stream.congested:
             self._shared.arrivals.release(self)
             self._enter(Phase.SENDING)
@@ -320,8 +320,8 @@ class Connection:
 
     def _owes_too_much(self) -> bool:
         """A frame stays in memory as long as any of its batches does."""
-        outbox = self._outbox
-        return outbox.weight >= OWED_MAX or outbox.frame_bytes > self._owed_bytes_max
+        responses = self._responses
+        return responses.weight >= OWED_MAX or responses.frame_bytes > self._owed_bytes_max
 
     async def _receive(self, size: int) -> Buffer:
         if size <= SMALL_FRAME_BYTES:
@@ -343,9 +343,9 @@ class Connection:
             self._written = schema
             frames = [frame]
             if self.stream.received:
-                room = OWED_MAX - self._outbox.weight - 1
+                room = OWED_MAX - self._responses.weight - 1
                 frames += self.stream.read_alike(frame, room, self._shared.limits.kafka_frame_bytes)
-            self._rest = api.handler(self.session, frames, self._outbox)
+            self._rest = api.handler(self.session, frames, self._responses)
         elif isinstance(api, Api):
             self._rest = self._call(api, frame)
         elif self.stream.ended or self._stopping:
@@ -377,12 +377,12 @@ class Connection:
             if api.waits:
                 # The response may be a refusal that a new login would not get.
                 login.check_login(session)
-            if self._outbox.weight:
+            if self._responses.weight:
                 await self._answer_all()
             self.stream.write(parts)
         else:
             encode = partial(self._encode, api, header, begun_ns)
-            self._outbox.add(_Later(response, encode, len(frame), self._outbox))
+            self._responses.add(_Later(response, encode, len(frame), self._responses))
 
     # --- responses ---------------------------------------------------------------------------
 
@@ -402,9 +402,9 @@ class Connection:
         self._finish_in_callback()
 
     async def _answer_all(self) -> None:
-        if self._outbox:
+        if self._responses:
             self._enter(Phase.WORKING)
-            await self._outbox.drain()
+            await self._responses.drain()
 
     def _encode(
         self, api: Api, header: Header, begun_ns: int, response: Fields

@@ -13,7 +13,7 @@ from logd_wire.records import Buffer
 from logd.kafka import codec
 from logd.kafka.codec import CodecOf, Fields
 from logd.kafka.fetch_cache import FetchCache
-from logd.kafka.outbox import Outbox
+from logd.kafka.responses import ResponseQueue
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
 from logd.node.caller import Caller
@@ -127,7 +127,7 @@ class Session:
         self.share.identify(self.caller.principal, self.client_id)
 
     def count_request(self, client_id: str) -> None:
-        """For the scheduler, which sizes its reads and turns by requests."""
+        """For the scheduler, which sizes its reads and time slices by requests."""
         self.share.requests += 1
         if client_id != self.client_id:
             self.client_id = client_id
@@ -176,11 +176,11 @@ class Api(NamedTuple):
 class FramesApi(NamedTuple):
     """An API whose handler gets all requests that have arrived together, as frames.
 
-    It runs in the socket's callback, adds a response for each to the outbox, and counts its
+    It runs in the socket's callback, adds a response for each to the response queue, and counts its
     outcomes in `KafkaEdge.requests`.
     """
 
-    handler: Callable[[Session, list[Buffer], Outbox], Rest | None]
+    handler: Callable[[Session, list[Buffer], ResponseQueue], Rest | None]
 
 
 #: Takes the frame of a response in parts, or an error that closes the connection. Never raises.

@@ -17,7 +17,7 @@ from logd.kafka import fetch_codec
 from logd.kafka.codec import Fields
 from logd.kafka.edge import CallbackApi, KafkaEdge, Reply, Session
 from logd.kafka.errors import Code, code_of
-from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, Form
+from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FetchLayout
 from logd.kafka.fetch_requests import Body, RequestReader
 from logd.kafka.fetch_table import FetchTable, Listing, Row
 from logd.kafka.framing import Header, encode_response
@@ -38,7 +38,7 @@ _INSTEAD: Final = {
 }
 _answer_of: Final = attrgetter("answer")
 
-_News = dict[Row, bytes | LogdError]
+_Updates = dict[Row, bytes | LogdError]
 
 
 class _Fetching:
@@ -72,7 +72,7 @@ class _Fetching:
             self._begin(epoch, body)
         elif code := self._continue(session_id, epoch, body):
             self._meter.failed(code.name, self._now_ns() - self._begun_ns)
-            reply(self._by_tables(body.form, {"error_code": code}))
+            reply(self._by_tables(body.layout, {"error_code": code}))
             return
         table = self._table
         assert table is not None
@@ -87,13 +87,13 @@ class _Fetching:
         if not is_kept:
             cache.remove(self)
         self._poller.poll(
-            body.terms, now_ms, partial(self._respond, reply, body.form, listing, is_kept)
+            body.terms, now_ms, partial(self._respond, reply, body.layout, listing, is_kept)
         )
 
     def _respond(
         self,
         reply: Reply,
-        form: Form,
+        layout: FetchLayout,
         listing: Listing | None,
         is_kept: bool,
         news: News | Exception,
@@ -104,48 +104,48 @@ class _Fetching:
             return
         edge = self._edge
         others: Fields = {}
-        count, parts = _topics(edge, form, cast("_News", news), listing, others)
+        count, parts = _topics(edge, layout, cast("_Updates", news), listing, others)
         if is_kept:
-            edge.fetch_cache.rest(self, edge.clock.monotonic_ms())
+            edge.fetch_cache.mark_idle(self, edge.clock.monotonic_ms())
         else:
             self.clear()
         self._meter.succeeded(self._now_ns() - self._begun_ns)
         if others:
             others.update(session_id=self._session_id, responses=(count, parts))
-            reply(self._by_tables(form, others))
+            reply(self._by_tables(layout, others))
         else:
-            reply(form.frame(self._correlation_id, self._session_id, count, parts))
+            reply(layout.frame(self._correlation_id, self._session_id, count, parts))
 
-    def _by_tables(self, form: Form, response: Fields) -> list[Buffer]:
-        header = Header(FETCH, form.version, self._correlation_id, "")
+    def _by_tables(self, layout: FetchLayout, response: Fields) -> list[Buffer]:
+        header = Header(FETCH, layout.version, self._correlation_id, "")
         return encode_response(header, response, fetch_codec.codec_of)
 
     def _begin(self, epoch: int, body: Body) -> None:
         """A full request ends the connection's session, and may open another."""
-        if self._table is None or self._table.form is not body.form:
+        if self._table is None or self._table.layout is not body.layout:
             self.clear()
-            self._table = FetchTable(self._poller, body.form)
+            self._table = FetchTable(self._poller, body.layout)
         opens = epoch == _INITIAL_EPOCH
         self._session_id = self._edge.fetch_cache.new_session_id() if opens else 0
         self._next_epoch = 1
 
     def _continue(self, session_id: int, epoch: int, body: Body) -> Code:
         """Check an incremental request. After any error the client sends a full one."""
-        table, form = self._table, body.form
+        table, layout = self._table, body.layout
         if table is None or not self._session_id or session_id != self._session_id:
             return Code.FETCH_SESSION_ID_NOT_FOUND
         if epoch != self._next_epoch:
             return Code.INVALID_FETCH_SESSION_EPOCH
-        if form.naming != table.form.naming:
+        if layout.naming != table.layout.naming:
             return Code.FETCH_SESSION_TOPIC_ID_ERROR
-        if form is not table.form:
+        if layout is not table.layout:
             return Code.FETCH_SESSION_ID_NOT_FOUND
         self._next_epoch = self._next_epoch % _EPOCH_MAX + 1
         return Code.NONE
 
 
 def _topics(
-    edge: KafkaEdge, form: Form, news: _News, listing: Listing | None, response: Fields
+    edge: KafkaEdge, layout: FetchLayout, news: _Updates, listing: Listing | None, response: Fields
 ) -> tuple[int, list[bytes]]:
     """Answer the rows of `listing`, or without one those that have news.
 
@@ -156,32 +156,32 @@ def _topics(
         is_plain = isinstance(result, bytes) and len(result) <= COPIED_BYTES_MAX and not row.aborted
         if is_plain and (listing is None or listing == [(row.topic, [row])]):
             offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
-            row.answer, topic = _shared_topic(form, row.topic, offsets, result)
+            row.answer, topic = _shared_topic(layout, row.topic, offsets, result)
             return 1, [topic]
     #: The answers that rows keep after this response, and the records that are not copied.
     later: list[tuple[Row, bytes]] = []
     large: dict[Row, bytes] = {}
     for row, result in news.items():
         if isinstance(result, LogdError):
-            row.answer = form.answer(_refusal(edge, form, row, result, response))
+            row.answer = layout.answer(_refusal(edge, layout, row, result, response))
             continue
         offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
         if not result:
-            row.answer = form.answer_head(*offsets) + form.no_records
+            row.answer = layout.answer_head(*offsets) + layout.no_records
             continue
         if row.aborted or len(result) > COPIED_BYTES_MAX:
-            idle, large[row] = form.answer_head(*offsets) + form.no_records, result
-            length = encoded_length(INT32, len(result), form.flexible)
-            row.answer, row.aborted = form.answer_head(*offsets, row.aborted) + length, ()
+            idle, large[row] = layout.answer_head(*offsets) + layout.no_records, result
+            length = encoded_length(INT32, len(result), layout.flexible)
+            row.answer, row.aborted = layout.answer_head(*offsets, row.aborted) + length, ()
         else:
-            idle, row.answer = _shared_answers(form, offsets, result)
+            idle, row.answer = _shared_answers(layout, offsets, result)
         later.append((row, idle))
     if listing is None:
         by_topic: dict[str | bytes, list[Row]] = {}
         for row in news:
             by_topic.setdefault(row.topic, []).append(row)
         listing = list(by_topic.items())
-    parts = _encode(form, listing, large)
+    parts = _encode(layout, listing, large)
     for row, answer in later:
         row.answer = answer
     return len(listing), parts
@@ -189,27 +189,30 @@ def _topics(
 
 @lru_cache(maxsize=128)
 def _shared_answers(
-    form: Form, offsets: tuple[int, int, int, int], records: bytes
+    layout: FetchLayout, offsets: tuple[int, int, int, int], records: bytes
 ) -> tuple[bytes, bytes]:
     """A partition's answer without its records, and with them."""
-    head, length = form.answer_head(*offsets), encoded_length(INT32, len(records), form.flexible)
-    return head + form.no_records, b"".join((head, length, records, form.tags))
+    head, length = (
+        layout.answer_head(*offsets),
+        encoded_length(INT32, len(records), layout.flexible),
+    )
+    return head + layout.no_records, b"".join((head, length, records, layout.tags))
 
 
 @lru_cache(maxsize=64)
 def _shared_topic(
-    form: Form, topic: str | bytes, offsets: tuple[int, int, int, int], records: bytes
+    layout: FetchLayout, topic: str | bytes, offsets: tuple[int, int, int, int], records: bytes
 ) -> tuple[bytes, bytes]:
     """The same, with the second as the only answer of its topic."""
-    idle, answer = _shared_answers(form, offsets, records)
-    return idle, b"".join((form.topic_head(topic, 1), answer, form.tags))
+    idle, answer = _shared_answers(layout, offsets, records)
+    return idle, b"".join((layout.topic_head(topic, 1), answer, layout.tags))
 
 
-def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[bytes]:
+def _encode(layout: FetchLayout, listing: Listing, large: dict[Row, bytes]) -> list[bytes]:
     parts: list[bytes] = []
     small: list[bytes] = []
     for topic, rows in listing:
-        small.append(form.topic_head(topic, len(rows)))
+        small.append(layout.topic_head(topic, len(rows)))
         if not large:
             small += map(_answer_of, rows)
         else:
@@ -217,15 +220,17 @@ def _encode(form: Form, listing: Listing, large: dict[Row, bytes]) -> list[bytes
                 small.append(row.answer)
                 if row in large:
                     parts += (b"".join(small), large[row])
-                    small = [form.tags]
-        small.append(form.tags)
+                    small = [layout.tags]
+        small.append(layout.tags)
     parts.append(b"".join(small))
     return parts
 
 
-def _refusal(edge: KafkaEdge, form: Form, row: Row, error: LogdError, response: Fields) -> Fields:
+def _refusal(
+    edge: KafkaEdge, layout: FetchLayout, row: Row, error: LogdError, response: Fields
+) -> Fields:
     code = code_of(error, asked_epoch=row.leader_epoch)
-    if error.code is ErrorCode.UNKNOWN_TOPIC and form.version >= FIRST_VERSION_BY_ID:
+    if error.code is ErrorCode.UNKNOWN_TOPIC and layout.version >= FIRST_VERSION_BY_ID:
         code = Code.UNKNOWN_TOPIC_ID
     elif error.code is ErrorCode.DATA_LOSS:
         edge.warn(error.message, f"a Kafka consumer cannot read on: {error}")

@@ -34,7 +34,7 @@ class FetchCache:
         return self._session_id
 
     def hold(self, owner: Evictable) -> None:
-        """Do not evict `owner` until it rests: its request may pause before it is admitted."""
+        """Do not evict `owner` until `mark_idle`: its request may pause before it is admitted."""
         self._idle.pop(owner, None)
 
     def admit(self, owner: Evictable, size: int, now_ms: int) -> bool:
@@ -52,7 +52,7 @@ class FetchCache:
         self.entries += size
         return True
 
-    def rest(self, owner: Evictable, now_ms: int) -> None:
+    def mark_idle(self, owner: Evictable, now_ms: int) -> None:
         """The request of an admitted owner has ended."""
         self._idle[owner] = now_ms
 

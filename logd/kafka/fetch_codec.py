@@ -29,10 +29,10 @@ _FIRST_VERSION_WITH_READ_REPLICA: Final = 11
 _SPLIT_MAX: Final = 1_024
 
 #: A topic's name or id, and its entries.
-Asked = tuple[str | bytes, Sequence[bytes]]
+RequestedTopic = tuple[str | bytes, Sequence[bytes]]
 
 
-class Form:
+class FetchLayout:
     """The layout of entries and answers in one version and isolation level."""
 
     def __init__(self, version: int, reads_committed: bool) -> None:
@@ -114,35 +114,35 @@ class Form:
         return topic + encoded_length(INT32, answers, self.flexible)
 
 
-form_of: Final = cache(Form)
+layout_of: Final = cache(FetchLayout)
 
 
 @cache
 def codec_of(schema: Schema, side: Side, version: int) -> Codec:
     """As the tables' codec, but the `partitions` of a request's topics are read as entries, and a
     response's `responses` are written from a count and their encoded parts."""
-    body, form = schema.sides[side], form_of(version, False)
+    body, layout = schema.sides[side], layout_of(version, False)
     if side == "request":
-        raw = Raw(body.named("topics").named("partitions"), partial(_read_entries, form))
+        raw = Raw(body.named("topics").named("partitions"), partial(_read_entries, layout))
     else:
         raw = Raw(body.named("responses"))
-    return Codec(body, version, form.flexible, raw)
+    return Codec(body, version, layout.flexible, raw)
 
 
 def _read_entries(
-    form: Form, data: Buffer, at: int, count: int, left: int
+    layout: FetchLayout, data: Buffer, at: int, count: int, left: int
 ) -> tuple[list[bytes], int, int]:
     """The entries without their tagged fields, which only replicas send."""
-    size, entries = form.entry.size, []
-    step = size + form.flexible
+    size, entries = layout.entry.size, []
+    step = size + layout.flexible
     end = at + count * step
-    if form.flexible and bytes(data[at:end])[size::step] != bytes(count):
+    if layout.flexible and bytes(data[at:end])[size::step] != bytes(count):
         for _ in range(count):
             entries.append(bytes(data[at : at + size]))
             _, at, left = read_tags(data, at + size, left)
         return entries, at, left
     for done in range(0, count, _SPLIT_MAX):
-        splitter = _splitter(size, form.flexible, min(count - done, _SPLIT_MAX))
+        splitter = _splitter(size, layout.flexible, min(count - done, _SPLIT_MAX))
         entries += splitter.unpack_from(data, at + done * step)
     return entries, end, left
 

@@ -14,10 +14,10 @@ from logd.kafka.codec import Fields
 from logd.kafka.fetch_codec import (
     FETCH,
     FIRST_VERSION_WITH_SESSIONS,
-    Asked,
-    Form,
+    FetchLayout,
+    RequestedTopic,
     codec_of,
-    form_of,
+    layout_of,
 )
 from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
@@ -38,9 +38,9 @@ _NO_SESSION: Final = bytes(_SESSION.size)
 class Body(NamedTuple):
     """What a request asks for, without its session. Connections share it, and never change it."""
 
-    form: Form
+    layout: FetchLayout
     terms: Terms
-    topics: Sequence[Asked]
+    topics: Sequence[RequestedTopic]
     forgotten: Sequence[tuple[str | bytes, Sequence[int]]]
 
 
@@ -73,7 +73,7 @@ class RequestReader:
         request = yield from codec.read_pausing(frame, at)
         body = _body(version, request)
         self.client_id, self._kind = header.client_id, (version, size)
-        self._header_end = header.client_id.encode() + body.form.tags
+        self._header_end = header.client_id.encode() + body.layout.tags
         self._body_at = _HEADER.size + len(self._header_end)
         has_replica_id = version < _FIRST_VERSION_WITHOUT_REPLICA_ID
         self._session_at = self._body_at + INT32.size * has_replica_id + _TERMS_BYTES
@@ -87,11 +87,11 @@ def _shared_body(version: int, data: bytes) -> Body:
 
 def _body(version: int, request: Fields) -> Body:
     committed = bool(request["isolation_level"])
-    form = form_of(version, committed)
-    named = itemgetter(form.naming, "partitions")
+    layout = layout_of(version, committed)
+    named = itemgetter(layout.naming, "partitions")
     topics = list(map(named, request["topics"]))
     Poller.check_count(sum(map(len, map(itemgetter(1), topics))))
     if forgotten := request["forgotten_topics_data"] or ():
         forgotten = list(map(named, forgotten))
     terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)
-    return Body(form, terms, topics, forgotten)
+    return Body(layout, terms, topics, forgotten)

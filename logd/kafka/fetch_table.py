@@ -14,7 +14,7 @@ from typing import Final, cast
 
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
-from logd.kafka.fetch_codec import Asked, Form
+from logd.kafka.fetch_codec import FetchLayout, RequestedTopic
 from logd.node.poller import Poller
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.records.fetch_positions import Position
@@ -37,8 +37,8 @@ _NO_ROWS: Final[dict[bytes, Row]] = {}
 class FetchTable:
     """Keeps the positions of a poller equal to what the client asks for."""
 
-    def __init__(self, poller: Poller, form: Form) -> None:
-        self.form = form
+    def __init__(self, poller: Poller, layout: FetchLayout) -> None:
+        self.layout = layout
         self._poller = poller
         self._by_number: dict[str | bytes, dict[int, Row]] = {}
         self._by_entry: dict[str | bytes, dict[bytes, Row]] = {}
@@ -49,7 +49,7 @@ class FetchTable:
         """Its partitions and topics."""
         return len(self._poller.positions) + len(self._by_number)
 
-    def replace(self, topics: Sequence[Asked]) -> Pausing[Listing]:
+    def replace(self, topics: Sequence[RequestedTopic]) -> Pausing[Listing]:
         """Follow a full request. A partition that it names twice is listed once."""
         if len(topics) == 1 == len(topics[0][1]):
             only = self._put(topics[0][0], topics[0][1][0])
@@ -75,7 +75,9 @@ class FetchTable:
         return listing if len(named) == entries_count else _without_repeats(listing)
 
     def update(
-        self, topics: Sequence[Asked], forgotten: Iterable[tuple[str | bytes, Iterable[int]]]
+        self,
+        topics: Sequence[RequestedTopic],
+        forgotten: Iterable[tuple[str | bytes, Iterable[int]]],
     ) -> Pausing[None]:
         """Follow an incremental request. Raises LogdError if the table grows too large."""
         changes = count(1)
@@ -91,7 +93,7 @@ class FetchTable:
         self._poller.check_count(len(self._poller.positions))
 
     def _put(self, topic: str | bytes, entry: bytes) -> Row:
-        number, leader_epoch, offset, bytes_max = self.form.read_entry(entry)
+        number, leader_epoch, offset, bytes_max = self.layout.read_entry(entry)
         if topic not in self._by_number:
             self._by_number[topic], self._by_entry[topic] = {}, {}
             self.has_long_name |= len(topic) > NAME_CHARACTERS_MAX

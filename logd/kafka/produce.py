@@ -15,8 +15,8 @@ from logd.kafka.codec import Fields
 from logd.kafka.edge import FramesApi, KafkaEdge, Session
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
-from logd.kafka.outbox import Outbox, Owed
 from logd.kafka.produce_codec import PRODUCE, Request, read_request, write_success
+from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.transactions.codes import batch_code
 from logd.model.transactions import Transactional
 from logd.node import limits
@@ -39,7 +39,7 @@ _RECORD_ERRORS_MAX: Final = 10_000
 _Sequence = tuple[str, int, int, int]
 
 
-class _Response(Owed):
+class _Response(PendingResponse):
     """Collects the results of one request, whose batches have their positions as ids."""
 
     __slots__ = ("_edge", "_request", "failure", "results")
@@ -47,7 +47,7 @@ class _Response(Owed):
     def __init__(self, edge: KafkaEdge, request: Request, size: int, now_ms: int) -> None:
         count, timeout_ms = len(request.batches), request.timeout_ms
         wait_ms = timeout_ms if timeout_ms > _TIMEOUT_MS_MIN else _TIMEOUT_MS_MIN
-        Owed.__init__(self, size, count, now_ms + wait_ms)
+        PendingResponse.__init__(self, size, count, now_ms + wait_ms)
         self._edge = edge
         self._request = request
         #: A `Result` for each batch; None while it is missing.
@@ -125,7 +125,7 @@ class _Producing:
     to the batches that the client has sent behind it.
     """
 
-    _outbox: Outbox
+    _responses: ResponseQueue
     #: When the timeouts of the requests that are being accepted begin.
     _arrived_ms: int
 
@@ -138,13 +138,15 @@ class _Producing:
             where="Kafka's Produce",
         )
         #: First batches without a result, and the latest of each sequence.
-        self._firsts: dict[Batch, _Sequence] = {}
-        self._beginning: dict[_Sequence, Batch] = {}
+        self._sequence_of_first: dict[Batch, _Sequence] = {}
+        self._first_batch_by_sequence: dict[_Sequence, Batch] = {}
         self._gaps: set[_Sequence] = set()
         self._gaps_until_ms = 0
 
-    def produce(self, session: Session, frames: Iterator[Buffer], outbox: Outbox) -> Rest | None:
-        self._outbox = outbox
+    def produce(
+        self, session: Session, frames: Iterator[Buffer], responses: ResponseQueue
+    ) -> Rest | None:
+        self._responses = responses
         self._arrived_ms = self._edge.clock.monotonic_ms()
         if self._gaps and self._arrived_ms > self._gaps_until_ms:
             self._gaps.clear()
@@ -170,7 +172,7 @@ class _Producing:
                 finally:
                     # The trace refers to this frame, and a cycle would keep the request in memory.
                     del obstacle
-            await self._outbox.drain()
+            await self._responses.drain()
             batches, self._arrived_ms = [], self._edge.clock.monotonic_ms()
             self._accept(*obstacle, batches)
             obstacle = self._read(session, frames, batches)
@@ -186,7 +188,7 @@ class _Producing:
                 session.count_request(request.client_id)
                 if len(request.batches) > limits.PRODUCE_BATCHES_MAX:
                     check_count("batches", len(request.batches), limits.PRODUCE_BATCHES_MAX)
-                if self._beginning and self._follows_first(request):
+                if self._first_batch_by_sequence and self._follows_first(request):
                     return request, len(frame)
                 self._accept(request, len(frame), batches)
         except LogdError as error:
@@ -196,7 +198,7 @@ class _Producing:
     def _follows_first(self, request: Request) -> bool:
         records = iter(request.batches)
         return any(
-            (name, index, *_producer_of(next(records))[:2]) in self._beginning
+            (name, index, *_producer_of(next(records))[:2]) in self._first_batch_by_sequence
             for name, partitions in request.topics
             for index in partitions
         )
@@ -204,7 +206,7 @@ class _Producing:
     def _accept(self, request: Request, size: int, batches: list[Batch]) -> None:
         """Owe the response, and add those batches that are not refused at once."""
         response = _Response(self._edge, request, size, self._arrived_ms)
-        self._outbox.add(response)
+        self._responses.add(response)
         at, acks, transactional = 0, request.acks, request.transactional
         for name, partitions in request.topics:
             for index in partitions:
@@ -228,8 +230,8 @@ class _Producing:
             return
         sequence = (name, batch.partition, producer_id, epoch)
         if number == 0:
-            self._firsts[batch] = sequence
-            self._beginning[sequence] = batch
+            self._sequence_of_first[batch] = sequence
+            self._first_batch_by_sequence[sequence] = batch
             self._gaps.discard(sequence)
         elif sequence in self._gaps:
             raise NotLeaderError(
@@ -238,10 +240,10 @@ class _Producing:
             )
 
     def _settle(self, batch: Batch, result: Result) -> None:
-        if self._firsts and (sequence := self._firsts.pop(batch, None)):
-            if self._beginning.get(sequence) is batch:
-                del self._beginning[sequence]
-            if _is_passing(result) and len(self._gaps) < limits.PRODUCE_BATCHES_MAX:
+        if self._sequence_of_first and (sequence := self._sequence_of_first.pop(batch, None)):
+            if self._first_batch_by_sequence.get(sequence) is batch:
+                del self._first_batch_by_sequence[sequence]
+            if _is_retriable(result) and len(self._gaps) < limits.PRODUCE_BATCHES_MAX:
                 self._gaps.add(sequence)
                 self._gaps_until_ms = self._edge.clock.monotonic_ms() + _GAP_MS
         response: _Response = batch.request
@@ -250,20 +252,20 @@ class _Producing:
             response.failure = result
         response.missing -= 1
         if not response.missing:
-            self._outbox.wake()
+            self._responses.wake()
 
 
 def _producer_of(records: Buffer) -> tuple[int, ...]:
     return _PRODUCER.unpack_from(records) if len(records) >= _PRODUCER.size else (-1, -1, -1)
 
 
-def _is_passing(result: Result) -> bool:
+def _is_retriable(result: Result) -> bool:
     """Whether the batch was refused, and Kafka's clients send it again."""
     return isinstance(result, LogdError) and (result.retriable or isinstance(result, ChecksumError))
 
 
-def produce(session: Session, frames: list[Buffer], outbox: Outbox) -> Rest | None:
-    return session.state(_Producing).produce(session, iter(frames), outbox)
+def produce(session: Session, frames: list[Buffer], responses: ResponseQueue) -> Rest | None:
+    return session.state(_Producing).produce(session, iter(frames), responses)
 
 
 APIS: Final = {"Produce": FramesApi(produce)}

@@ -41,7 +41,7 @@ def place_partitions(
     `start` says where the leaders of a new topic begin; those of an existing one go on where they
     are. Needs 1 <= replication_factor <= len(nodes), a node in service, and ids that differ.
     """
-    order = _by_turns(nodes)
+    order = _alternating_racks(nodes)
     in_service = [node for node in order if not node.fenced]
     if existing:
         start = _position(in_service, existing[0].replicas[0])
@@ -49,8 +49,8 @@ def place_partitions(
     choice = _Choice(order, existing, len(existing) + count)
     placed = []
     for number in range(len(existing), len(existing) + count):
-        further, turn = divmod(start + number, len(leaders))
-        chosen = [order[at] for at in choice.replicas(replication_factor, leaders[turn], further)]
+        further, leader = divmod(start + number, len(leaders))
+        chosen = [order[at] for at in choice.replicas(replication_factor, leaders[leader], further)]
         replicas = tuple(node.node_id for node in chosen)
         isr = tuple(node.node_id for node in chosen if not node.fenced)
         placed.append(PartitionImage(number, replicas[0], LeaderEpoch(0), replicas, isr, 0))
@@ -97,13 +97,13 @@ def _misassigned(message: str, hint: str) -> InvalidRequestError:
     return InvalidRequestError(message, hint=hint, code=ErrorCode.INVALID_REPLICATION_FACTOR)
 
 
-def _by_turns(nodes: Sequence[NodeImage]) -> list[NodeImage]:
+def _alternating_racks(nodes: Sequence[NodeImage]) -> list[NodeImage]:
     """Take the nodes from one rack after the other, so that neighbours are in other racks."""
     racks: dict[str, list[NodeImage]] = {}
     for node in sorted(nodes, key=lambda node: node.node_id):
         racks.setdefault(node.rack, []).append(node)
-    turns = zip_longest(*racks.values())
-    return [node for turn in turns for node in turn if node is not None]
+    rows = zip_longest(*racks.values())
+    return [node for row in rows for node in row if node is not None]
 
 
 def _position(order: Sequence[NodeImage], node_id: NodeId) -> int:

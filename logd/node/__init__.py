@@ -14,7 +14,7 @@ backups                            the same for backups and restores
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 writer                             the write path of one stream, with its byte budget
-write_pass, answer_pass            what the writes of all connections share in a turn of the loop
+write_pass, answer_pass            what the writes of all connections share in one loop iteration
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs

@@ -1,6 +1,6 @@
 """A listening TCP socket, for edges that handle their own connections.
 
-An `asyncio.Server` that is closed between an accept and the next turn of its loop forgets the
+An `asyncio.Server` that is closed between an accept and the next iteration of its loop forgets the
 connection without closing it, and the client waits for ever. `Acceptor` hands it over at once.
 """
 
@@ -21,7 +21,7 @@ _logger = logging.getLogger("logd.node")
 
 #: Without a file descriptor for one more connection, the next attempt is so much later.
 _ACCEPT_PAUSE_S = 1.0
-#: In one turn of the loop. Setting up so many connections takes about a millisecond.
+#: In one iteration of the loop. Setting up so many connections takes about a millisecond.
 _ACCEPTS_MAX = 8
 #: `fileno()` of a socket that was closed.
 _CLOSED = -1

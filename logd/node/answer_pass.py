@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Final
 
 #: Each is a system call; together they take about 2 ms.
-SENDS_PER_TURN: Final = 192
+SENDS_PER_ITERATION: Final = 192
 
 
 class AnswerPass:
@@ -28,9 +28,9 @@ class AnswerPass:
         return asyncio.get_running_loop()
 
     def add(self, send: Callable[[], None], is_complete: bool) -> None:
-        """Call `send` in a later turn of the loop.
+        """Call `send` in a later iteration of the loop.
 
-        `is_complete`: no other result could join it. The first of a turn then leaves at once.
+        `is_complete`: no other result could join it. The first of an iteration then leaves at once.
         """
         if not self._is_due:
             self._is_due = True
@@ -43,7 +43,7 @@ class AnswerPass:
     def _run(self) -> None:
         sends = self._sends
         try:
-            for _ in range(min(len(sends), SENDS_PER_TURN)):
+            for _ in range(min(len(sends), SENDS_PER_ITERATION)):
                 sends.popleft()()
         finally:
             self._is_due = bool(sends)

@@ -184,9 +184,9 @@ class MessageSession:
         size = routed.size * len(routed.queues)
         if self._blocked or size > _AT_ONCE_BYTES_MAX or not self.budget.try_acquire(size):
             return False
-        outboxes = self._broker.messages
+        messages = self._broker.messages
         for record, queues in routed.variants():
-            parcel = outboxes.open_parcel(queues[0].queue_id)
+            parcel = messages.open_parcel(queues[0].queue_id)
             if (
                 type(parcel) is RoutedParcel
                 and parcel.size + routed.size <= PARCEL_BYTES_MAX
@@ -196,7 +196,7 @@ class MessageSession:
             else:
                 parcel = RoutedParcel(queues)
                 parcel.add(routed, record)
-                outboxes.send(parcel.pending, parcel)
+                messages.send(parcel.pending, parcel)
         return True
 
     async def send(self, messages: Sequence[RoutedMessage], *, together: bool = False) -> None:

@@ -16,7 +16,7 @@ from logd_wire.records import Headers, WireRecord
 
 from logd.model.messages import ranked
 from logd.model.topology import QueueRef
-from logd.runtime.messages.outbox import Parcel, Sender, is_overflow
+from logd.runtime.messages.producer import Parcel, Sender, is_overflow
 from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.signal import Signal
 

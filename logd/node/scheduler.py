@@ -1,7 +1,7 @@
-"""The driver of `logd.fairness`: it reads connections and steps their tasks, turn by turn.
+"""The driver of `logd.fairness`: it reads connections and steps their tasks, slice by slice.
 
-    a socket is readable  -+-> the turn has time, and nobody waits: at once
-    a task is woken       -+-> otherwise: the fair queue -> a later turn
+    a socket is readable  -+-> the slice has time, and nobody waits: at once
+    a task is woken       -+-> otherwise: the fair queue -> a later slice
 
 The sockets are in an edge-triggered epoll of the scheduler's own, which the event loop watches. It
 reports new bytes once, so `Share.has_input` remembers them until a read has emptied the socket.
@@ -21,7 +21,7 @@ from logd.fairness import (
     FIRST_READ_BYTES,
     READ_BYTES_MAX,
     READ_REQUESTS,
-    TURN_NS,
+    SLICE_NS,
     Account,
     FairQueue,
     next_read_bytes,
@@ -36,7 +36,7 @@ _REQUEST_NS: Final = 10_000
 #: A shorter read is charged its wall time, because asking for CPU time is a system call. During a
 #: longer one, another thread or process may have run.
 _UNINTERRUPTED_NS: Final = 100_000
-#: The bounds of the gap after a busy turn. The time keeps long work of others from adding up.
+#: The bounds of the gap after a busy slice. The time keeps long work of others from adding up.
 _GAP_ITERATIONS: Final = 10
 _GAP_NS: Final = 2_000_000
 _LOAD_SPAN_NS: Final = 30_000_000
@@ -58,13 +58,13 @@ class Share(Account):
         self.identify("", "")
         self.requests = self.bytes_in = self.bytes_out = self.writes = self.cost_ns = 0
         self.has_input = self.has_hung_up = self.is_paused = False
-        #: Its tasks that wait for a turn, in the order in which they were woken.
+        #: Its tasks that wait for a slice, in the order in which they were woken.
         self.parked: list[_Parked] = []
         self._scheduler = scheduler
         self._queue = scheduler.queue
         self._read: Read | None = None
         self._fileno = -1
-        self._read_bytes = FIRST_READ_BYTES if scheduler.has_turns else READ_BYTES_MAX
+        self._read_bytes = FIRST_READ_BYTES if scheduler.has_slices else READ_BYTES_MAX
         self._charged_requests = self._requests_before_read = self._bytes_before_read = 0
         self._read_last = False
 
@@ -78,7 +78,7 @@ class Share(Account):
 
     @property
     def awaits_read(self) -> bool:
-        """Whether bytes of its client wait for a turn. That is no stall of the client."""
+        """Whether bytes of its client wait for a slice. That is no stall of the client."""
         return self.has_input and not self.is_paused
 
     def attach(self, fileno: int, read: Read) -> None:
@@ -87,7 +87,7 @@ class Share(Account):
         self._fileno, self._read = fileno, read
 
     def detach(self) -> None:
-        """Before the socket is closed; idempotent. The connection's tasks still get their turns."""
+        """Before the socket is closed; idempotent. The connection's tasks are still served."""
         if self._read is not None:
             self._read, self.has_input = None, False
             self._scheduler.unregister(self._fileno)
@@ -103,8 +103,8 @@ class Share(Account):
     async def run(
         self, work: Callable[[*Ts], Awaitable[T]], *arguments: *Ts, urgent: bool = False
     ) -> T:
-        """Await `work`, and charge its steps. They wait for their turns, unless it is `urgent`."""
-        if not self._scheduler.has_turns:
+        """Await `work`, and charge its steps. They wait for their slices, unless it is `urgent`."""
+        if not self._scheduler.has_slices:
             return await work(*arguments)
         result: T = await _Steps(self, work(*arguments).__await__(), urgent=urgent)
         return result
@@ -118,7 +118,7 @@ class Share(Account):
         elif self._queue.admit(self):
             return None
         self.parked.append(_Parked())
-        self._scheduler.ask_for_turn()
+        self._scheduler.ask_for_slice()
         return self.parked[-1]
 
     def charge(self, cpu_ns: int) -> None:
@@ -147,13 +147,15 @@ class Share(Account):
         requests = self.requests - self._requests_before_read
         received = self.bytes_in - self._bytes_before_read
         self._requests_before_read, self._bytes_before_read = self.requests, self.bytes_in
-        if (requests > READ_REQUESTS or received >= self._read_bytes) and self._scheduler.has_turns:
+        if (
+            requests > READ_REQUESTS or received >= self._read_bytes
+        ) and self._scheduler.has_slices:
             self._read_bytes = next_read_bytes(self._read_bytes, received, requests)
         try:
             # The end of a stream has no event of its own if it came together with the last bytes.
             has_more = self._read(self._read_bytes) or self.has_hung_up
         except Exception as error:
-            # The other connections of this turn would lose their events.
+            # The other connections of this slice would lose their events.
             presentable(error, f"the connection from {self.peer}")
             has_more = False
         if has_more:
@@ -167,28 +169,28 @@ class Share(Account):
 
 
 class Scheduler:
-    """Serves connections on the running loop. Without `has_turns`, nobody ever waits.
+    """Serves connections on the running loop. Without `has_slices`, nobody ever waits.
 
     It holds a descriptor only while it has connections, so it needs no start or stop.
     """
 
     _epoll: select.epoll
 
-    def __init__(self, *, has_turns: bool = True) -> None:
-        self.has_turns = has_turns
-        self.queue: FairQueue[Share] = FairQueue(TURN_NS if has_turns else math.inf)
+    def __init__(self, *, has_slices: bool = True) -> None:
+        self.has_slices = has_slices
+        self.queue: FairQueue[Share] = FairQueue(SLICE_NS if has_slices else math.inf)
         #: By their descriptors.
         self.connections: dict[int, Share] = {}
         #: The time for which connections waited while the loop's thread lacked a core or the GIL.
         self.stalled_ns = 0
-        #: The thread's CPU time at the start of this turn, plus what the turn has charged.
+        #: The thread's CPU time at the start of this slice, plus what the slice has charged.
         self.charged_until_ns = 0
         #: Gets the busy share of the loop, each time that it has worked for `_LOAD_SPAN_NS`.
         self.on_load: Callable[[float], None] = lambda _: None
         self._load_busy_ns = self._load_wall_ns = 0
         self._off_cpu_ns: int | None = None
         self._unfinished: dict[Share, None] = {}
-        self._is_turn_due = False
+        self._is_slice_due = False
 
     @property
     def busy_ns(self) -> int:
@@ -216,21 +218,21 @@ class Scheduler:
     def come_back_to(self, share: Share) -> None:
         """Its socket may hold bytes that no further event will announce."""
         self._unfinished[share] = None
-        self.ask_for_turn()
+        self.ask_for_slice()
 
-    def ask_for_turn(self) -> None:
-        if not self._is_turn_due:
-            self._is_turn_due = True
-            asyncio.get_running_loop().call_soon(self._turn)
+    def ask_for_slice(self) -> None:
+        if not self._is_slice_due:
+            self._is_slice_due = True
+            asyncio.get_running_loop().call_soon(self._slice)
 
     def _on_events(self) -> None:
-        if not self._is_turn_due:
-            self._is_turn_due = True
-            self._turn()
+        if not self._is_slice_due:
+            self._is_slice_due = True
+            self._slice()
 
-    def _turn(self) -> None:
+    def _slice(self) -> None:
         queue = self.queue
-        queue.begin_turn()
+        queue.begin_slice()
         try:
             ready, self.charged_until_ns = self._ready(), thread_time_ns()
             for share in ready:
@@ -240,28 +242,28 @@ class Scheduler:
                 for share in queue.due():
                     share.serve()
         finally:
-            # Only here is the next turn asked for, so it follows the callbacks of this one's work.
-            self._is_turn_due = bool(queue.waiting or self._unfinished)
-            if self._is_turn_due:
-                asyncio.get_running_loop().call_soon(self._turn_after_gap, _GAP_ITERATIONS)
-            if self._is_turn_due or self._off_cpu_ns is not None:
+            # Only here is the next slice asked for, so it follows the callbacks of this one's work.
+            self._is_slice_due = bool(queue.waiting or self._unfinished)
+            if self._is_slice_due:
+                asyncio.get_running_loop().call_soon(self._slice_after_gap, _GAP_ITERATIONS)
+            if self._is_slice_due or self._off_cpu_ns is not None:
                 self._count_stall()
             if self.charged_until_ns + self.stalled_ns - self._load_busy_ns > _LOAD_SPAN_NS:
                 self._report_load()
 
-    def _turn_after_gap(self, iterations: int) -> None:
-        """Begin the next turn; after a busy one, let so many iterations of the loop pass first.
+    def _slice_after_gap(self, iterations: int) -> None:
+        """Begin the next slice; after a busy one, let so many iterations of the loop pass first.
 
         A replicated write passes a dozen callbacks on its leader and followers, one in each
-        iteration. Without the gap, it would wait for a turn of the busy clients before each.
+        iteration. Without the gap, it would wait for a slice of the busy clients before each.
         """
         if iterations and self.queue.is_busy and thread_time_ns() < self.charged_until_ns + _GAP_NS:
-            asyncio.get_running_loop().call_soon(self._turn_after_gap, iterations - 1)
+            asyncio.get_running_loop().call_soon(self._slice_after_gap, iterations - 1)
         else:
-            self._turn()
+            self._slice()
 
     def _ready(self) -> dict[Share, None]:
-        """The connections with new bytes, then those that the last turn left some."""
+        """The connections with new bytes, then those that the last slice left some."""
         ready: dict[Share, None] = {}
         if connections := self.connections:
             for fileno, events in self._epoll.poll(0):
@@ -284,14 +286,14 @@ class Scheduler:
         off_cpu_ns = monotonic_ns() - thread_time_ns()
         if self._off_cpu_ns is not None:
             self.stalled_ns += max(off_cpu_ns - self._off_cpu_ns, 0)
-        self._off_cpu_ns = off_cpu_ns if self._is_turn_due else None
+        self._off_cpu_ns = off_cpu_ns if self._is_slice_due else None
 
 
 class _Parked(asyncio.Future[None]):
     """A future whose task takes its next step inside `resume`.
 
-    A plain future wakes its task in the loop's next turn. The scheduler would then have to wake
-    tasks without knowing how much of the turn the earlier ones use.
+    A plain future wakes its task in the loop's next iteration. The scheduler would then have to
+    wake tasks without knowing how much of the slice the earlier ones use.
     """
 
     def __init__(self) -> None:
@@ -313,21 +315,21 @@ class _Parked(asyncio.Future[None]):
 class _Steps(Generator[Any, None, Any]):
     """An awaitable between a task and its coroutine, which sees each step."""
 
-    __slots__ = ("_has_turn", "_is_urgent", "_share", "_steps")
+    __slots__ = ("_has_slice", "_is_urgent", "_share", "_steps")
 
     def __init__(self, share: Share, steps: Generator[Any, None, Any], *, urgent: bool) -> None:
         self._share = share
         self._steps = steps
-        self._has_turn = self._is_urgent = urgent
+        self._has_slice = self._is_urgent = urgent
 
     def __await__(self) -> _Steps:
         return self
 
     def send(self, _: None = None, /) -> Any:
-        if not self._has_turn and (parked := self._share.park()) is not None:
-            self._has_turn = True
+        if not self._has_slice and (parked := self._share.park()) is not None:
+            self._has_slice = True
             return parked
-        self._has_turn = self._is_urgent
+        self._has_slice = self._is_urgent
         begun_ns = thread_time_ns()
         try:
             return self._steps.send(None)
@@ -337,7 +339,7 @@ class _Steps(Generator[Any, None, Any]):
     __next__ = send
 
     def throw(self, *error: Any) -> Any:
-        self._has_turn = self._is_urgent
+        self._has_slice = self._is_urgent
         try:
             return self._steps.throw(*error)
         finally:

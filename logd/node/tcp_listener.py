@@ -36,7 +36,7 @@ CONTENDED_TIMEOUT_MS: Final = 2_000
 LOGIN_TIMEOUT_MS: Final = 10_000
 #: How long a client may delay a stop. The node hands its partitions over only afterwards.
 STOP_TIMEOUT_MS: Final = 200
-_SWEPT_PER_TURN: Final = 256
+_SWEPT_PER_ITERATION: Final = 256
 _HANDSHAKE_S: Final = 10.0
 _MINUTE_MS: Final = 60_000
 _WARNINGS_PER_MINUTE: Final = 100
@@ -165,13 +165,13 @@ class TcpListener(Generic[C]):
     def _forget(self, accepted: socket.socket, share: Share, task: asyncio.Task[None]) -> None:
         del self.connections[task]
         if not share.was_attached:
-            # The task was cancelled before its first turn, so no transport owns the socket.
+            # The task was cancelled before its first iteration, so no transport owns the socket.
             accepted.close()
 
     async def _sweep_for_ever(self) -> None:
         while True:
             await self.clock.sleep_ms(self.sweep_ms)
-            pieces = slices(list(self.connections), _SWEPT_PER_TURN)
+            pieces = slices(list(self.connections), _SWEPT_PER_ITERATION)
             async for tasks in Pacer(self.clock, 1).each(pieces):
                 piece = map(self.connections.get, tasks)
                 self.sweep(self.clock.monotonic_ms(), [each for each in piece if each is not None])

@@ -17,7 +17,7 @@ HandOver = Callable[[T, int, LogdError | None], object]
 
 
 class WritePass(Generic[T]):
-    """The writes that one turn of the loop has accepted, which one callback hands over.
+    """The writes that one iteration of the loop has accepted, which one callback hands over.
 
     They share the check that the node serves, and no system call between them cools the caches.
     """
@@ -34,11 +34,15 @@ class WritePass(Generic[T]):
         return asyncio.get_running_loop()
 
     def add(self, hand_over: HandOver[T], write: T) -> None:
-        """The first write of a turn goes at once. The round that it asks for follows the pass."""
+        """Hand the first write of an iteration over at once, and the others at its end.
+
+        A lone client thus waits for no pass. `_end_iteration` is scheduled before that first
+        write schedules a round, so the round begins after the pass and takes all of its writes.
+        """
         self._writes.append((hand_over, write))
         if not self._is_due:
             self._is_due = True
-            self._loop.call_soon(self._end_turn)
+            self._loop.call_soon(self._end_iteration)
             self.flush()
 
     def flush(self) -> LogdError | None:
@@ -53,7 +57,7 @@ class WritePass(Generic[T]):
             hand_over(write, now_ns, refusal)
         return refusal
 
-    def _end_turn(self) -> None:
+    def _end_iteration(self) -> None:
         self._is_due = False
         if self._writes:
             self.flush()

@@ -141,7 +141,7 @@ class Writer:
     def start(self, batches: Iterable[Batch], *, at_once: bool = False) -> Rest | None:
         """As `write`, for a callback: it does what needs no wait, which is usually all.
 
-        Unless `at_once`, the batches may reach the broker at the end of this turn of the loop.
+        Unless `at_once`, the batches may reach the broker at the end of this iteration of the loop.
         """
         self._follow_rights()
         accepted, total = [], 0

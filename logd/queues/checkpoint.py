@@ -22,7 +22,7 @@ from logd.queues.deduplication import Deduplication, Holding
 from logd.queues.dependencies import Dependencies, Dependency, Family, Terms, Tie
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
-from logd.queues.forwards import Forwards, Move, Owed
+from logd.queues.forwards import Forwards, Move, PendingForward
 from logd.queues.jobs import Holder
 from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
@@ -83,8 +83,8 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     for name, ended in (("done", state.done), ("failed", state.failed)):
         for part, column in zip(Ended.COLUMNS, ended.snapshot(), strict=True):
             yield _later(f"{name}.{part}", column)
-    for rank, lane in waiting.lanes.items():
-        pieces = _offset_set("lanes", lane)
+    for rank, ranked in waiting.by_rank.items():
+        pieces = _offset_set("lanes", ranked)
         yield "lanes", _packed([rank, len(pieces[0][1]) // 8])
         yield from pieces
     yield _later("parked", list(waiting.parked))
@@ -262,11 +262,11 @@ def _dump_forwards(forwards: Forwards) -> Iterator[Piece | Iterator[Piece]]:
         yield f"{kind}.targets", _rows((at, len(some), *some) for _, some, at in step.targets)
 
 
-def _dump_entries(name: str, entries: Mapping[int, Owed]) -> Iterator[Piece]:
+def _dump_entries(name: str, entries: Mapping[int, PendingForward]) -> Iterator[Piece]:
     return _entry_pieces(name, list(entries), list(entries.values()))
 
 
-def _entry_pieces(name: str, offsets: list[int], entries: list[Owed]) -> Iterator[Piece]:
+def _entry_pieces(name: str, offsets: list[int], entries: list[PendingForward]) -> Iterator[Piece]:
     yield from _text_pieces(name, iter(offsets), (entry.text for entry in entries))
     yield name, _rows(entry[:2] for entry in entries)
     sources = {at: each.source for at, each in zip(offsets, entries, strict=True) if each.source}
@@ -340,10 +340,12 @@ class _Columns:
         data = bytes(self.raw(name))
         return (data[at : at + ID_BYTES] for at in range(0, len(data), ID_BYTES))
 
-    def entries(self, name: str) -> dict[int, Owed]:
+    def entries(self, name: str) -> dict[int, PendingForward]:
         found = zip(self.texts(name).items(), self.rows(name, 2), strict=True)
         sources = {row[0]: row[1] for row in self.rows(f"{name}.sources", 2)}
-        return {at: Owed(turn, n, text, sources.get(at, 0)) for (at, text), (turn, n) in found}
+        return {
+            at: PendingForward(turn, n, text, sources.get(at, 0)) for (at, text), (turn, n) in found
+        }
 
     def texts(self, name: str) -> dict[int, bytes]:
         data = bytes(self.raw(f"{name}.bytes"))
@@ -368,7 +370,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     waiting.sizes = columns.offset_map("sizes")
     pages, bitmaps, start = columns.numbers("lanes.pages"), columns.raw("lanes.bitmaps"), 0
     for rank, size in columns.rows("lanes", 2):
-        waiting.add_lane(rank, OffsetSet.restored(pages[start : start + size], bitmaps, start))
+        waiting.add_rank(rank, OffsetSet.restored(pages[start : start + size], bitmaps, start))
         start += size
     waiting.add(columns.numbers("parked"))
     waiting.start(columns.numbers("started"))

@@ -21,7 +21,7 @@ REFUSED: Final = b"refused"
 RETRIED: Final = b"retried"
 
 
-class Owed(NamedTuple):
+class PendingForward(NamedTuple):
     """What a forwarded record needs beside its source."""
 
     #: Of a report: the offset of the turn with the result or error, as in `Ending`; 0: none.
@@ -38,7 +38,7 @@ class Move(NamedTuple):
     """A move that is under way."""
 
     step: Forwarding
-    entries: dict[int, Owed]
+    entries: dict[int, PendingForward]
 
 
 class Forwards:
@@ -46,7 +46,7 @@ class Forwards:
 
     def __init__(self) -> None:
         #: Only kinds that have entries.
-        self.owed: dict[Kind, OrderedDict[int, Owed]] = {}
+        self.owed: dict[Kind, OrderedDict[int, PendingForward]] = {}
         self.moves: dict[Kind, Move] = {}
         #: By the number of a turn that is not written yet: the reports that point to it.
         self._unplaced: dict[int, list[int]] = {}
@@ -54,7 +54,7 @@ class Forwards:
     def __bool__(self) -> bool:
         return bool(self.owed or self.moves)
 
-    def add(self, kind: Kind, offset: int, entry: Owed) -> None:
+    def add(self, kind: Kind, offset: int, entry: PendingForward) -> None:
         """It replaces an entry of that offset which is not in a move."""
         self.owed.setdefault(kind, OrderedDict())[offset] = entry
         if entry.turn < 0:
@@ -62,7 +62,7 @@ class Forwards:
 
     def report_gone(self, offset: int, source: int = 0) -> None:
         """A report that is still owed keeps its error."""
-        before = self.owed.get(Kind.REPORT, OrderedDict()).get(offset, Owed())
+        before = self.owed.get(Kind.REPORT, OrderedDict()).get(offset, PendingForward())
         self.add(Kind.REPORT, offset, before._replace(text=DISCARDED, source=source))
 
     def has_report(self, offset: int) -> bool:
@@ -96,4 +96,6 @@ class Forwards:
     def end(self, step: Forwarded) -> None:
         entries = self.moves.pop(step.kind).entries
         for offset in step.refused if step.kind is Kind.CHILD else ():
-            self.add(Kind.REPORT, offset, Owed(number=entries[offset].number, text=REFUSED))
+            self.add(
+                Kind.REPORT, offset, PendingForward(number=entries[offset].number, text=REFUSED)
+            )

@@ -8,7 +8,7 @@ from itertools import compress, islice
 from logd.model.work import JobKin, JobRefusal, WorkRequest
 from logd.queues import steps
 from logd.queues.dependencies import DETACHED, NO_PARENT, Terms, Tie
-from logd.queues.forwards import DISCARDED, DUPLICATE, RETRIED, Owed
+from logd.queues.forwards import DISCARDED, DUPLICATE, RETRIED, PendingForward
 from logd.queues.jobs import Jobs
 from logd.queues.steps import Kind, Member
 
@@ -41,15 +41,17 @@ def _join(state: Jobs, job: int, member: Member) -> bool:
         # After a restore, a child may be sent again.
         return False
     if not member.join or job in state.flows.children:
-        forwards.add(Kind.REPORT, member.offset, Owed(text=DUPLICATE))
+        forwards.add(Kind.REPORT, member.offset, PendingForward(text=DUPLICATE))
         return False
     if before and before.source != DETACHED:
         # The former parent must not wait for ever. The job's own offset is for its later reports.
-        forwards.add(Kind.REPORT, member.offset, Owed(text=DISCARDED, source=before.source))
+        forwards.add(
+            Kind.REPORT, member.offset, PendingForward(text=DISCARDED, source=before.source)
+        )
     ties[job] = Tie(member.offset, member.flow, job in state.done, member.join)
     if job in state.done:
         turn = state.done.ending(job).turn
-        forwards.add(Kind.REPORT, job, Owed(turn=turn, source=member.offset))
+        forwards.add(Kind.REPORT, job, PendingForward(turn=turn, source=member.offset))
     return True
 
 
@@ -75,21 +77,21 @@ def end(state: Jobs, offsets: Iterable[int], turn: int, *, is_done: bool) -> Non
     for offset in offsets:
         known.doomed.pop(offset, None)
         known.terms.pop(offset, None)
-        _report(state, offset, Owed(turn=turn), is_done=is_done)
+        _report(state, offset, PendingForward(turn=turn), is_done=is_done)
 
 
 def revive(state: Jobs, offsets: Iterable[int]) -> None:
     for offset in offsets:
-        _report(state, offset, Owed(text=RETRIED))
+        _report(state, offset, PendingForward(text=RETRIED))
 
 
 def detach(state: Jobs, step: steps.Detached) -> None:
     for offset in step.offsets:
         if offset in state.alive:
-            _report(state, offset, Owed(text=DISCARDED))
+            _report(state, offset, PendingForward(text=DISCARDED))
             state.dependencies.ties[offset] = Tie(DETACHED, note=NO_PARENT)
         else:
-            state.forwards.add(Kind.REPORT, offset, Owed(text=DISCARDED))
+            state.forwards.add(Kind.REPORT, offset, PendingForward(text=DISCARDED))
 
 
 def forget(state: Jobs, offsets: Iterable[int]) -> None:
@@ -97,7 +99,7 @@ def forget(state: Jobs, offsets: Iterable[int]) -> None:
         state.forwards.report_gone(offset, tie.source)
 
 
-def _report(state: Jobs, offset: int, entry: Owed, *, is_done: bool = False) -> None:
+def _report(state: Jobs, offset: int, entry: PendingForward, *, is_done: bool = False) -> None:
     ties = state.dependencies.ties
     if (tie := ties.get(offset)) and tie.source != DETACHED:
         ties[offset] = tie._replace(is_done=is_done)

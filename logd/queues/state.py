@@ -16,7 +16,7 @@ from logd.queues import chains, open_flows, steps
 from logd.queues.deduplication import Holding
 from logd.queues.dependencies import Terms
 from logd.queues.flows import Parent
-from logd.queues.forwards import DUPLICATE, Owed
+from logd.queues.forwards import DUPLICATE, PendingForward
 from logd.queues.jobs import TIMERS_PER_WORK, Holder, Jobs, discard_keys
 from logd.queues.rate import START_MS
 from logd.queues.schedules import CHAIN, Schedule
@@ -177,12 +177,12 @@ class State(Jobs):
             if tick_ms:
                 schedule = self.schedules.by_offset[offset]
                 schedule.ticks, schedule.last_ms = schedule.ticks + 1, tick_ms
-                self.forwards.add(Kind.TICK, offset, Owed(number=tick_ms))
+                self.forwards.add(Kind.TICK, offset, PendingForward(number=tick_ms))
 
     def _staged(self, step: steps.Staged) -> None:
         self.work += 3 * len(step.policies)
         for offset, policies in enumerate(step.policies, step.first):
-            self.forwards.add(Kind.CHILD, offset, Owed(number=step.root, text=policies))
+            self.forwards.add(Kind.CHILD, offset, PendingForward(number=step.root, text=policies))
         self._see(step.first, len(step.policies))
 
     def _join_flows(self, step: steps.Arrived) -> None:
@@ -197,7 +197,7 @@ class State(Jobs):
             if offset not in self.alive:
                 # After a restore, a child may be sent again; that is no failure.
                 if member.is_child and flows.children.get(self.ids[step.ids[at]]) != member.flow:
-                    self.forwards.add(Kind.REPORT, offset, Owed(text=DUPLICATE))
+                    self.forwards.add(Kind.REPORT, offset, PendingForward(text=DUPLICATE))
                 continue
             if member.is_child:
                 flows.children[offset] = member.flow
@@ -265,7 +265,7 @@ class State(Jobs):
         if self.dependencies:
             open_flows.end(self, offsets, self._ending(0).turn, is_done=is_done)
         for offset in filter(self.flows.children.__contains__, offsets):
-            self.forwards.add(Kind.REPORT, offset, Owed(turn=self._ending(0).turn))
+            self.forwards.add(Kind.REPORT, offset, PendingForward(turn=self._ending(0).turn))
             if is_done:
                 del self.flows.children[offset]
 

@@ -31,7 +31,7 @@ _NO_JOBS: Final = OffsetSet()
 
 
 class Waiting:
-    """The waiting jobs, in one lane of offsets for each rank.
+    """The waiting jobs, in one set of offsets for each rank.
 
     `ranks`, `keys` and `sizes` cover every job that is not gone.
     """
@@ -41,13 +41,13 @@ class Waiting:
         self.ranks, self.keys, self.sizes = OffsetMap(), OffsetMap(), OffsetMap()
         #: Of the jobs that are not parked.
         self.size_bytes = 0
-        self.lanes: dict[int, OffsetSet] = {}
-        #: By rank, the jobs that have a position, sorted by it. They are not in `lanes`.
+        self.by_rank: dict[int, OffsetSet] = {}
+        #: By rank, the jobs that have a position, sorted by it. They are not in `by_rank`.
         self._lines: dict[int, Timers] = {}
         self.positions: dict[int, int] = {}
-        #: The ranks that have a lane or a line.
+        #: The ranks that have a set or a line.
         self._order: list[int] = []
-        self._in_lanes = 0
+        self._in_sets = 0
         #: The key of each job that occupies it: from its first lease until it ends.
         self.started: dict[int, int] = {}
         self._busy: dict[int, int] = {}
@@ -57,11 +57,11 @@ class Waiting:
         self._behind: dict[int, list[tuple[int, int]]] = {}
 
     def __len__(self) -> int:
-        return self._in_lanes + len(self.positions) + len(self.parked)
+        return self._in_sets + len(self.positions) + len(self.parked)
 
     def __contains__(self, offset: int) -> bool:
-        is_in_lane = offset in self.lanes.get(self.ranks.get(offset), ())
-        return is_in_lane or offset in self.parked or offset in self.positions
+        is_in_set = offset in self.by_rank.get(self.ranks.get(offset), ())
+        return is_in_set or offset in self.parked or offset in self.positions
 
     def _by_rank(self, offsets: Sequence[int]) -> Iterable[tuple[int, Sequence[int]]]:
         if not self.ranks.offsets:
@@ -71,19 +71,19 @@ class Waiting:
             groups.setdefault(self.ranks.get(offset), []).append(offset)
         return groups.items()
 
-    def add_lane(self, rank: int, lane: OffsetSet) -> None:
+    def add_rank(self, rank: int, ranked: OffsetSet) -> None:
         self._open(rank)
-        self.lanes[rank] = lane
-        self._in_lanes += len(lane)
+        self.by_rank[rank] = ranked
+        self._in_sets += len(ranked)
         if self.sizes.offsets:
-            self.size_bytes += self._size_of(lane)
+            self.size_bytes += self._size_of(ranked)
 
     def _open(self, rank: int) -> None:
-        if rank not in self.lanes and rank not in self._lines:
+        if rank not in self.by_rank and rank not in self._lines:
             insort(self._order, rank)
 
     def _close(self, rank: int) -> None:
-        if rank not in self.lanes and rank not in self._lines:
+        if rank not in self.by_rank and rank not in self._lines:
             del self._order[bisect_left(self._order, rank)]
 
     def _size_of(self, offsets: Iterable[int]) -> int:
@@ -91,11 +91,11 @@ class Waiting:
 
     def add(self, offsets: Sequence[int]) -> None:
         for rank, some in self._by_rank(offsets):
-            if rank not in self.lanes:
+            if rank not in self.by_rank:
                 self._open(rank)
-                self.lanes[rank] = OffsetSet()
-            self.lanes[rank].update(some)
-        self._in_lanes += len(offsets)
+                self.by_rank[rank] = OffsetSet()
+            self.by_rank[rank].update(some)
+        self._in_sets += len(offsets)
         if self.sizes.offsets:
             self.size_bytes += self._size_of(offsets)
 
@@ -135,26 +135,26 @@ class Waiting:
                 if offset in self.parked:
                     self._unpark(self.keys.get(offset), offset)
         for rank, some in self._by_rank(offsets):
-            lane = self.lanes[rank]
-            lane.remove(some)
-            if not lane:
-                del self.lanes[rank]
+            ranked = self.by_rank[rank]
+            ranked.remove(some)
+            if not ranked:
+                del self.by_rank[rank]
                 self._close(rank)
-        self._in_lanes -= len(offsets)
+        self._in_sets -= len(offsets)
         if self.sizes.offsets:
             self.size_bytes -= self._size_of(offsets)
 
     def _unparked(self) -> Iterator[int]:
         if not self._lines:
-            return chain.from_iterable(map(self.lanes.__getitem__, self._order))
+            return chain.from_iterable(map(self.by_rank.__getitem__, self._order))
         return (offset for rank in self._order for _, offset in self._of_rank(rank, START[0]))
 
     def _of_rank(self, rank: int, behind: int) -> Iterator[tuple[int, int]]:
         """Position and offset of the jobs of a rank that stand behind a position, in order."""
-        lane = self.lanes.get(rank, _NO_JOBS).starting_at(max(behind // _SPACING + 1, 0))
-        in_lane = ((offset * _SPACING, offset) for offset in lane)
+        ranked = self.by_rank.get(rank, _NO_JOBS).starting_at(max(behind // _SPACING + 1, 0))
+        in_set = ((offset * _SPACING, offset) for offset in ranked)
         line = self._lines.get(rank)
-        return iter(merge(in_lane, line.after((behind + 1, -1)))) if line else in_lane
+        return iter(merge(in_set, line.after((behind + 1, -1)))) if line else in_set
 
     def first(self, count: int) -> list[int]:
         """The first jobs that are not parked."""
@@ -185,10 +185,10 @@ class Waiting:
         return [self._count(each) + others[each] for each in priorities]
 
     def _count(self, rank: int) -> int:
-        return len(self.lanes.get(rank, ())) + len(self._lines.get(rank, ()))
+        return len(self.by_rank.get(rank, ())) + len(self._lines.get(rank, ()))
 
     def oldest(self) -> int | None:
-        heads = (next(iter(lane)) for lane in self.lanes.values())
+        heads = (next(iter(ranked)) for ranked in self.by_rank.values())
         # Of the jobs with a position, the next of each rank stands for all.
         firsts = (line.chunks[0][1][0] for line in self._lines.values())
         return min(chain(heads, firsts, self.parked), default=None)

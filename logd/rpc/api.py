@@ -35,7 +35,7 @@ class Certificate(NamedTuple):
 
 #: The client id, percent-encoded.
 CLIENT_ID_HEADER = "logd-client-id"
-#: Calls that keep a member or a worker alive. Their steps never wait for a turn.
+#: Calls that keep a member or a worker alive. Their steps never wait for a time slice.
 URGENT_METHODS = frozenset(
     {
         "/logd.v1.Group/Heartbeat",

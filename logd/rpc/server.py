@@ -109,7 +109,7 @@ class RpcServer:
         """`services`: full names of the services in `methods`, for health and reflection;
         `requests`: where calls are counted; `name`: the listener's setting.
 
-        Without a `scheduler`, no connection waits for a turn.
+        Without a `scheduler`, no connection waits for a time slice.
         """
         _require_fast_protobuf()
         self.calls = Calls(limits or CallLimits())
@@ -120,7 +120,7 @@ class RpcServer:
             streams_max=self.calls.limits.calls_per_connection_max + _STREAMS_MARGIN,
             sockets_max=self.calls.limits.sockets_max,
             timeouts=_TIMEOUTS,
-            new_share=partial((scheduler or Scheduler(has_turns=False)).share, port=name),
+            new_share=partial((scheduler or Scheduler(has_slices=False)).share, port=name),
         )
         share_of = self._listener.share_of
         self._probes = Probes(services, self.calls, identity, share_of)

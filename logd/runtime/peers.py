@@ -216,21 +216,21 @@ class PartitionsAdded:
 
 @dataclass(frozen=True, slots=True)
 class AskTransactions:
-    """What became of these transactions? Answered by `TransactionsTold`."""
+    """What became of these transactions? Answered by `TransactionOutcomes`."""
 
     coordinator_partition: int
     leftovers: tuple[Leftover, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class TransactionsTold:
+class TransactionOutcomes:
     serial: Serial
     #: In the order of the leftovers.
     verdicts: tuple[Verdict, ...]
 
 
 TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
-TransactionAnswer = MarkersWritten | PartitionsAdded | TransactionsTold
+TransactionAnswer = MarkersWritten | PartitionsAdded | TransactionOutcomes
 PeerCall = (
     Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds | AskDenials | TransactionCall
 )

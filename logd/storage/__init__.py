@@ -3,12 +3,12 @@
 Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
 docs/reference/on-disk-format.md describes the bytes.
 
-appending       `writing`, `copying`, `inside`, `sync`, `epochs`, `producers`, `recent`
+appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `tail_cache`
 transactions    `open_transactions`, `aborted`
-segments        `segment`, `segment_list`, `access`
+segments        `segment`, `segment_list`, `log_context`
 reading         `segment_reader`, `time_lookup`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
-opening         `fresh`, `recovery`, `tail`, `walk`, `damage`
+opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `damage`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`
 small files     `layout`, `sidecar`, `checkpoint`, `snapshots`
 the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`
@@ -45,22 +45,22 @@ from logd.storage.files import (
     write_atomic,
     write_synced,
 )
-from logd.storage.fresh import (
-    create_log,
-    forget_partition,
-    open_partition,
-    set_aside_unknown,
-)
 from logd.storage.handles import HandleBudget, HandleCache
 from logd.storage.high_watermarks import load_high_watermarks, store_high_watermarks
 from logd.storage.journal import Frame, Journal
 from logd.storage.journal_format import MARKER_BYTES
 from logd.storage.journaling import UnsyncedSpans
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
+from logd.storage.log_lifecycle import (
+    create_log,
+    forget_partition,
+    open_partition,
+    set_aside_unknown,
+)
 from logd.storage.memory_files import MemoryFiles
-from logd.storage.needed import NeededOffsets
 from logd.storage.open_transactions import OpenTransaction
 from logd.storage.partition_log import PartitionLog
+from logd.storage.pinned_offsets import PinnedOffsets
 from logd.storage.producers import KnownProducer
 from logd.storage.reader import AppendTimes, LogView
 from logd.storage.real_files import RealFiles
@@ -103,9 +103,9 @@ __all__ = [
     "LogView",
     "MemoryFiles",
     "Moment",
-    "NeededOffsets",
     "OpenTransaction",
     "PartitionLog",
+    "PinnedOffsets",
     "PlannedRun",
     "ReadResult",
     "RealFiles",

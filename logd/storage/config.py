@@ -18,7 +18,7 @@ class LogConfig:
     remembered at a time; 0 refuses idempotent batches.
 
     With `compacts` only the newest record of each key is kept; `cleaner.plan` has what the settings
-    between mean. With `is_queue` retention and cleaning keep the log's `NeededOffsets`. With
+    between mean. With `is_queue` retention and cleaning keep the log's `PinnedOffsets`. With
     `uses_append_time` a producer's records get the time of their append as their timestamp.
     """
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from logd.storage.access import LogContext
 from logd.storage.files import is_no_space, join
 from logd.storage.layout import DELETED_SUFFIX
+from logd.storage.log_context import LogContext
 from logd.storage.segment import LOG_SUFFIX, SIDECAR_SUFFIXES, Segment
 
 

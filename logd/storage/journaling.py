@@ -9,8 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from weakref import ref
 
-from logd.storage.access import LogContext
 from logd.storage.handles import Handle
+from logd.storage.log_context import LogContext
 from logd.storage.segment import LOG_SUFFIX, Segment
 from logd.storage.sync import Staged, SyncState
 from logd.storage.walk import Walker

@@ -19,15 +19,15 @@ from logd_wire.batch import TRANSACTIONAL_BIT
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 from logd_wire.timestamps import with_append_time
 
-from logd.storage.access import LogContext, new_context
 from logd.storage.cleaner.control import CleaningControl, CleaningInputs
 from logd.storage.config import LogConfig
 from logd.storage.deletion import Deletion
 from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import Files, parent_of, write_plain
+from logd.storage.first_batch import begin_inside
 from logd.storage.handles import HandleCache
-from logd.storage.inside import begin_inside
 from logd.storage.journaling import Journaling
+from logd.storage.log_context import LogContext, new_context
 from logd.storage.open_transactions import OpenTransactions
 from logd.storage.producers import KnownProducer, ProducerState
 from logd.storage.reader import LogView

@@ -20,11 +20,11 @@ from logd_wire.errors import (
 )
 
 from logd.storage.aborted import AbortedTransaction
-from logd.storage.access import LogContext, index_of, summarize
 from logd.storage.damage import Damage
-from logd.storage.recent import read_recent
+from logd.storage.log_context import LogContext, index_of, summarize
 from logd.storage.segment import Segment
 from logd.storage.segment_reader import ReadResult, read_segment
+from logd.storage.tail_cache import read_recent
 from logd.storage.time_lookup import find_time, max_time
 
 #: Append times closer together than this are one to a replica that copies them.

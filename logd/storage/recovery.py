@@ -35,9 +35,9 @@ of the batch that is cut would have its beginning missed. Segments above are unl
 the directory is synced, the file is cut and synced. Whatever a crash brings back lies at or above
 the lowered E; it is a tail like any other.
 
-**First batch of a copy.** Where a log begins inside of a batch: see `inside`. A log that is to be
-copied from elsewhere is forgotten by the ledger (durably) before its directory is deleted, so that
-an opening finds all of it beyond E, or none.
+**First batch of a copy.** Where a log begins inside of a batch: see `first_batch`. A log that is
+to be copied from elsewhere is forgotten by the ledger (durably) before its directory is deleted,
+so that an opening finds all of it beyond E, or none.
 
 **Leader epochs.** `leader-epochs` is replaced durably before the first batch of an epoch is
 written. Entries that begin behind the recovered end had no batch that survived; they are dropped.
@@ -58,7 +58,6 @@ from typing import NamedTuple
 
 from logd_wire.control import is_marker
 
-from logd.storage.access import LogContext, take_counters
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.cleaner.swap import finish_swaps
 from logd.storage.config import LogConfig
@@ -66,6 +65,7 @@ from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs, epochs_from, load_epochs, store_epochs
 from logd.storage.files import join
 from logd.storage.layout import LOG_START, Layout, read_layout, snapshot_path
+from logd.storage.log_context import LogContext, take_counters
 from logd.storage.producers import ProducerState, load_snapshot
 from logd.storage.segment import Segment, SegmentIndex, remove_segment_files
 from logd.storage.snapshots import load_for_replay

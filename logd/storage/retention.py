@@ -18,9 +18,9 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from logd.storage.access import LogContext, summarize
 from logd.storage.clock_guard import SKEW_MS_MAX
 from logd.storage.config import LogConfig
+from logd.storage.log_context import LogContext, summarize
 from logd.storage.segment import Segment
 
 #: Where now and an append time are both right, now is at most this much behind it.

@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from typing import Protocol
 
-from logd.storage.access import LogContext
 from logd.storage.cleaner.control import CleaningControl
 from logd.storage.config import LogConfig
 from logd.storage.deletion import Deletion
+from logd.storage.log_context import LogContext
 from logd.storage.retention import (
     Bounds,
     DeletedSegment,

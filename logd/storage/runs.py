@@ -20,10 +20,10 @@ from logd_wire.runs import Run, SegmentEnd, copied_run, stamp_run
 from logd.storage.config import LogConfig
 from logd.storage.files import Files, Write
 from logd.storage.producers import ProducerState
-from logd.storage.recent import Recent, with_run
 from logd.storage.segment import RELATIVE_OFFSET_MAX
 from logd.storage.segment_list import SegmentList
 from logd.storage.sync import SyncState
+from logd.storage.tail_cache import Recent, with_run
 from logd.storage.writing import Appended, BatchWriter, roll_is_due
 
 

@@ -25,7 +25,6 @@ from logd_wire.runs import RunCounts
 
 from logd.storage.aborted import ABORTED_MAGIC, ABORTED_SUFFIX, AbortedIndex, payload_bytes
 from logd.storage.files import Files, join
-from logd.storage.recent import Recent
 from logd.storage.sidecar import (
     TRANSACTIONS_VERSION,
     VERSION,
@@ -34,6 +33,7 @@ from logd.storage.sidecar import (
     read_sidecar,
     write_sidecar,
 )
+from logd.storage.tail_cache import Recent
 from logd.storage.walk import Found
 
 LOG_SUFFIX = ".log"

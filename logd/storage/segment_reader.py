@@ -16,9 +16,9 @@ from logd_wire import verify_chain
 from logd_wire.checksum import crc32c
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 
-from logd.storage.access import LogContext, index_of
 from logd.storage.damage import Damage
 from logd.storage.handles import Handle
+from logd.storage.log_context import LogContext, index_of
 from logd.storage.walk import Walker
 
 _HEAD = struct.Struct(">qiibIhi")

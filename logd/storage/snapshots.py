@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from logd.storage.access import LogContext
 from logd.storage.cleaner.state import UNKNOWN_END, load_state
 from logd.storage.layout import snapshot_path
+from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState, encode_snapshot, load_snapshot
 from logd.storage.sidecar import write_sidecar
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from logd_wire import Buffer
 from logd_wire.errors import StorageFailedError, StorageFullError
 
-from logd.storage.access import LogContext
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
+from logd.storage.log_context import LogContext
 from logd.storage.segment import Segment
 
 #: Files with unsynced bytes that a log may have; beyond that a roll syncs the oldest itself.

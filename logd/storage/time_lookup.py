@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from logd_wire import decode_batch
 
-from logd.storage.access import LogContext, index_of
 from logd.storage.damage import Damage
 from logd.storage.handles import Handle
+from logd.storage.log_context import LogContext, index_of
 from logd.storage.segment_reader import walk_segment
 from logd.storage.walk import Found
 

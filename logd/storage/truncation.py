@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from logd_wire.control import is_marker
 
-from logd.storage.access import LogContext
 from logd.storage.damage import Damage
 from logd.storage.layout import snapshot_path
+from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState
 from logd.storage.segment import (
     SIDECAR_SUFFIXES,

@@ -11,14 +11,14 @@ from logd_wire.batch import LENGTH_PREFIX_BYTES, STAMP, STAMP_BYTES
 from logd_wire.checksum import crc32c
 from logd_wire.timestamps import with_append_time
 
-from logd.storage.access import LogContext, index_of
 from logd.storage.clock_guard import SKEW_MS_MAX
 from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
-from logd.storage.recent import RECENT_BATCHES, RECENT_BYTES_MAX
+from logd.storage.log_context import LogContext, index_of
 from logd.storage.segment import HEAD_BYTES, RELATIVE_OFFSET_MAX, Segment
 from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
+from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
 
 #: Append times this far ahead of now were made by a clock that has been set back since.
 _AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX

@@ -23,8 +23,8 @@ from logd.testing.disk import CrashError
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
-#: Turns of the loop without time passing after which it is taken to spin for ever.
-TURNS_WITHOUT_TIME_MAX = 200_000
+#: Iterations of the loop without time passing after which it is taken to spin for ever.
+ITERATIONS_WITHOUT_TIME_MAX = 200_000
 #: Timers that differ by less, as sums of the same delays do, go off together.
 SAME_MOMENT_S = 1e-9
 #: A timer of this length is no heartbeat and no time limit of a request.
@@ -43,7 +43,7 @@ class DeadlockError(Exception):
 
 
 class LivelockError(Exception):
-    """The loop turns without end and virtual time does not pass."""
+    """The loop spins without end and virtual time does not pass."""
 
 
 class VirtualLoop(BaseEventLoop):
@@ -53,7 +53,7 @@ class VirtualLoop(BaseEventLoop):
     real sockets, signals and debugging is left out: turning is most of what a simulation does.
     """
 
-    #: What waits for its turn, and for its time.
+    #: What waits to be run, and for its time.
     handle_type: ClassVar[type[asyncio.Handle]] = asyncio.Handle
     timer_type: ClassVar[type[asyncio.TimerHandle]] = asyncio.TimerHandle
 
@@ -69,7 +69,7 @@ class VirtualLoop(BaseEventLoop):
     def __init__(self, start: float = 0.0) -> None:
         super().__init__()
         self._now = start
-        self._turns = 0
+        self._iterations = 0
         #: How often anybody was woken by a timer.
         self.jumps = 0
         #: Whether only routine has been called since this was set.
@@ -137,16 +137,16 @@ class VirtualLoop(BaseEventLoop):
         heapq.heapify(self._scheduled)
 
     def _run_once(self) -> None:
-        """One turn: what is ready, and the timers of this moment; none is: of the next one."""
+        """One iteration: what is ready, and the timers of this moment; none is: of the next one."""
         timers, ready = self._scheduled, self._ready
         while timers and timers[0][2]._cancelled:
             heapq.heappop(timers)
         if ready or self._stopping or (timers and timers[0][0] <= self._now + SAME_MOMENT_S):
-            self._turns += 1
-            if self._turns > TURNS_WITHOUT_TIME_MAX:
+            self._iterations += 1
+            if self._iterations > ITERATIONS_WITHOUT_TIME_MAX:
                 raise LivelockError(f"livelock at {self._now:.6f} s\n{describe_tasks(self)}")
         elif timers:
-            self._turns = 0
+            self._iterations = 0
             self.jumps += 1
             self._now = timers[0][0]
         else:
@@ -157,7 +157,7 @@ class VirtualLoop(BaseEventLoop):
             # No timer goes off early: whoever finds that it did would set it again, for ever.
             self._now = max(self._now, when)
             ready.append(timer)
-        # What these call is for the next turn.
+        # What these call is for the next iteration.
         for _ in range(len(ready)):
             if not ready:
                 # `block_on` has run the rest.
@@ -227,7 +227,7 @@ class VirtualLoop(BaseEventLoop):
                     break
                 for task in tasks:
                     task.cancel()
-                self._turns = 0
+                self._iterations = 0
                 self.run_until_complete(_settle())
             self.run_until_complete(self.shutdown_asyncgens())
         finally:

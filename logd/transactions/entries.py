@@ -49,12 +49,13 @@ class Entry(NamedTuple):
     """Everything that is stored for one id. Times are the wall clock's."""
 
     state: State
-    #: What the client has to say next.
+    #: The producer id and epoch that the client has to send in its next request.
     producer: ProducerEpoch
     timeout_ms: int
     changed_ms: int
-    #: What it said before the last change, while it may not have heard the answer.
-    said: ProducerEpoch | None = None
+    #: The id and epoch that the client sent before the last bump. The answer to that request may
+    #: have been lost, so a request with these is taken for a retry, and is not fenced.
+    previous_producer: ProducerEpoch | None = None
     #: The last transaction that had a partition and has ended.
     last: Ended | None = None
     #: When the transaction that is ongoing or being prepared began.

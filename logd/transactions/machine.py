@@ -107,7 +107,7 @@ class Transactions:
             return self._store(name, entry, wall_ms, Initialized(entry.producer, None))
         entry = self.entry(name)
         if producer is not None:
-            if producer == entry.said:
+            if producer == entry.previous_producer:
                 records, present = self._tell_again(name, entry, wall_ms)
                 return Decision(records, Initialized(present, entry.last))
             self._check_holder(name, entry, producer)
@@ -116,7 +116,7 @@ class Transactions:
             entry = _ended(entry, commit=False, raises_epoch=True)
         else:
             entry = entry._replace(state=State.EMPTY, producer=_raised(entry.producer))
-        entry = self._usable(entry._replace(said=producer, timeout_ms=timeout_ms))
+        entry = self._usable(entry._replace(previous_producer=producer, timeout_ms=timeout_ms))
         return self._store(name, entry, wall_ms, Initialized(entry.producer, entry.last))
 
     def add(
@@ -147,7 +147,7 @@ class Transactions:
             )
         if not entry.partitions:
             self._deadlines[name] = now_ms + entry.timeout_ms
-            entry = entry._replace(state=State.ONGOING, said=None, started_ms=wall_ms)
+            entry = entry._replace(state=State.ONGOING, previous_producer=None, started_ms=wall_ms)
         entry = entry._replace(partitions=tuple(sorted([*entry.partitions, *new])))
         # Until `last` is marked the id shows its Prepare state, which a backup knows by this time.
         return self._store(name, entry, entry.changed_ms if entry.unmarked else wall_ms, None)
@@ -177,7 +177,7 @@ class Transactions:
         entry = self.entry(name)
         state = entry.state.completed
         is_done = state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT)
-        if raises_epoch and producer == entry.said:
+        if raises_epoch and producer == entry.previous_producer:
             if is_done:
                 return Decision(*self._tell_again(name, entry, wall_ms))
             if state is State.COMPLETE_COMMIT:
@@ -189,7 +189,7 @@ class Transactions:
         elif raises_epoch and not commit:
             # A batch may still be on its way, and must not join the next transaction.
             entry = entry._replace(
-                state=State.COMPLETE_ABORT, producer=_raised(producer), said=producer
+                state=State.COMPLETE_ABORT, producer=_raised(producer), previous_producer=producer
             )
         elif is_done and not raises_epoch:
             return Decision((), producer)
@@ -380,7 +380,7 @@ def _ended(entry: Entry, *, commit: bool, raises_epoch: bool) -> Entry:
     return entry._replace(
         state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT,
         producer=_raised(producer) if raises_epoch else producer,
-        said=producer if raises_epoch else None,
+        previous_producer=producer if raises_epoch else None,
         last=Ended(producer, commit, raises_epoch),
         partitions=(),
         unmarked=entry.partitions,

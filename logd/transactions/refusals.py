@@ -52,7 +52,7 @@ def unknown(transactional_id: str) -> LogdError:
 
 def stale(transactional_id: str, entry: Entry, producer: ProducerEpoch) -> LogdError:
     """Return the refusal of a request that does not name the present producer id and epoch."""
-    if producer == entry.said and entry.state.completed is State.COMPLETE_ABORT:
+    if producer == entry.previous_producer and entry.state.completed is State.COMPLETE_ABORT:
         return TransactionAbortedError(
             f"the transaction of {named(transactional_id)} in epoch {producer.epoch} is aborted: by"
             f" its timeout of {entry.timeout_ms} ms, by an operator, or by its producer",

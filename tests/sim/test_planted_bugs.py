@@ -40,7 +40,7 @@ BUGS = (
     ),
     Bug(
         "the ledger is ignored",
-        "logd/storage/fresh.py",
+        "logd/storage/log_lifecycle.py",
         "            durable_end=durable_end,\n",
         "            durable_end=None,\n",
         "kill",

@@ -63,14 +63,14 @@ COPYING_MUTANTS = (
     ),
     Mutant(
         "first-batch-not-synced",
-        "inside",
+        "first_batch",
         "    write_synced(files, segment.path + COPY_SUFFIX, batch)\n",
         "    write_plain(files, segment.path + COPY_SUFFIX, batch)\n",
         also=("import write_synced", "import write_plain"),
     ),
     Mutant(
         "log-deleted-before-the-ledger-knows",
-        "fresh",
+        "log_lifecycle",
         "    ledger.append({key: FORGOTTEN})\n    ledger.sync()\n"
         "    directory.delete_partition(key)\n",
         "    directory.delete_partition(key)\n"
@@ -78,7 +78,7 @@ COPYING_MUTANTS = (
     ),
     Mutant(
         "ledger-forgets-a-log-unsynced",
-        "fresh",
+        "log_lifecycle",
         "    ledger.append({key: FORGOTTEN})\n    ledger.sync()\n",
         "    ledger.append({key: FORGOTTEN})\n",
     ),

@@ -21,7 +21,7 @@ _BUGS = {
     "no-connection-is-light": ("if account.lightness > 0:", "if False:"),
     "every-connection-is-light": ("if account.lightness > 0:", "if True:"),
     "new-connections-crowd-the-light": ("express = self._new if", "express = self._light if"),
-    "turns-stay-long": ("self._turn + _SHORT_TURNS", "0"),
+    "turns-stay-long": ("self._slice + _SHORT_SLICES", "0"),
 }
 MUTANTS = tuple(Mutant(name, "fair_queue", *change) for name, change in _BUGS.items())
 TABLE = Table("logd/fairness", MUTANTS, "tests/sim/fairness")

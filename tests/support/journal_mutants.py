@@ -156,7 +156,9 @@ MUTANTS = (
         "pass",
         CRASHES,
     ),
-    Mutant("deletion-without-a-floor", "storage/fresh", "journal.void(key)", "pass", CRASHES),
+    Mutant(
+        "deletion-without-a-floor", "storage/log_lifecycle", "journal.void(key)", "pass", CRASHES
+    ),
     Mutant(
         "journaled-behind-unsynced-bytes",
         "storage/partition_log",

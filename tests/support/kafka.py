@@ -15,7 +15,7 @@ from logd.app import running_node
 from logd.kafka.apis import APIS
 from logd.kafka.codec import codec_of
 from logd.kafka.edge import Call, CallbackApi, FramesApi, KafkaEdge
-from logd.kafka.outbox import Outbox
+from logd.kafka.responses import ResponseQueue
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
 from logd.model.node_config import load_node_config
@@ -90,11 +90,11 @@ async def call_in(session, api, version, /, **fields):
     schema, served = SCHEMAS[api], APIS[api]
     if isinstance(served, FramesApi):
         sent = []
-        outbox = Outbox(session.edge.clock, AnswerPass(), sent.extend, sent.append)
-        if rest := served.handler(session, [frame(api, version, **fields)], outbox):
+        responses = ResponseQueue(session.edge.clock, AnswerPass(), sent.extend, sent.append)
+        if rest := served.handler(session, [frame(api, version, **fields)], responses):
             await rest
-        await outbox.drain()
-        outbox.close()
+        await responses.drain()
+        responses.close()
         return response_of(schema, version, b"".join(sent)[8:])
     if isinstance(served, CallbackApi):
         replied = asyncio.get_running_loop().create_future()

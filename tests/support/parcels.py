@@ -1,8 +1,8 @@
-"""Sends a record through a node's outboxes, below the checks of its services."""
+"""Sends a record through a node's producers, below the checks of its services."""
 
 import asyncio
 
-from logd.runtime.messages.outbox import Parcel
+from logd.runtime.messages.producer import Parcel
 
 
 class _Awaited(Parcel):

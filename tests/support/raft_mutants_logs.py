@@ -119,7 +119,7 @@ LOGS: tuple[Mutant, ...] = (
     ),
     Mutant(
         "an acknowledgement outlives its term",
-        in_core("member", "        self.outbox.forget_acknowledgements()\n", ""),
+        in_core("member", "        self.outgoing.forget_acknowledgements()\n", ""),
         directed="an_acknowledgement_does_not_outlive_its_term",
     ),
     Mutant(

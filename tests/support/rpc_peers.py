@@ -41,7 +41,7 @@ from logd.runtime.peers import (
     SnapshotChunk,
     Submit,
     Submitted,
-    TransactionsTold,
+    TransactionOutcomes,
     WriteMarkers,
 )
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaSource
@@ -123,7 +123,7 @@ class FakePeerHandler:
             case AddToTransaction():
                 return PartitionsAdded((Serial(3, 4),) * len(call.additions))
             case AskTransactions():
-                return TransactionsTold(Serial(3, 4), (Verdict.OPEN,) * len(call.leftovers))
+                return TransactionOutcomes(Serial(3, 4), (Verdict.OPEN,) * len(call.leftovers))
             case AskBounds():
                 return BoundsTold(tuple(Bounds(0, 7, 9) for _ in call.queries))
 
@@ -206,6 +206,6 @@ def addresses_of(found: list[Member]) -> Mapping[NodeId, str]:
     return {NodeId(each.number): each.address for each in found}
 
 
-def outbox(transport: RpcPeerTransport, to: int) -> Any:
+def send_queue(transport: RpcPeerTransport, to: int) -> Any:
     """What waits to be written to one peer."""
-    return transport._links[NodeId(to)]._outbox
+    return transport._links[NodeId(to)]._send_queue

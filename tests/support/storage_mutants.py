@@ -124,7 +124,7 @@ MUTANTS = (
     ),
     Mutant(
         "digest-not-checked",
-        "access",
+        "log_context",
         "    if sealed_crc in (None, segment.header_crc):",
         "    if sealed_crc is None or sealed_crc >= 0:",
     ),
@@ -386,7 +386,7 @@ MUTANTS = (
     ),
     Mutant(
         "an-unread-checkpoint-needs-nothing",
-        "needed",
+        "pinned_offsets",
         "= (0,)",
         "= (1 << 62,)",
         "tests/unit/storage/test_queue_cleaning.py",

@@ -44,9 +44,9 @@ def reassign(
     topic = admin.describe_topic(name)
     numbers = [part.partition for part in topic.partitions] if number is None else [number]
     targets: dict[tuple[str, int], Sequence[int] | None] = {}
-    for turn, each in enumerate(numbers):
+    for index, each in enumerate(numbers):
         # Of a whole topic everybody gets a share of the leaderships.
-        first = turn % len(to) if to and number is None else 0
+        first = index % len(to) if to and number is None else 0
         targets[name, each] = None if to is None else [*to[first:], *to[:first]]
     moved = admin.reassign_partitions(targets)
     _tell(invocation, moved)

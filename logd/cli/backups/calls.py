@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 #: Partitions that are copied at once.
-LANES: Final = 4
+PARTITIONS_AT_ONCE: Final = 4
 _SHOWN_BYTES: Final = 256 * KIB
 _PAUSE_MS_MAX: Final = 1_000
 #: Every call is safe to repeat, also when its outcome is unknown.
@@ -128,19 +128,19 @@ class Calls:
             await self.clock.sleep_ms(pause_ms)
 
 
-async def in_lanes(
-    work: Callable[[T], Awaitable[None]], items: Iterable[T], lanes: int = LANES
+async def in_parallel(
+    work: Callable[[T], Awaitable[None]], items: Iterable[T], at_once: int = PARTITIONS_AT_ONCE
 ) -> None:
-    """Do the work for each item, `lanes` at once. The first error ends all, and is raised."""
+    """Do the work for each item, `at_once` at a time. The first error ends all, and is raised."""
     waiting = iter(items)
 
-    async def lane() -> None:
+    async def work_through() -> None:
         for item in waiting:
             await work(item)
 
     try:
         async with asyncio.TaskGroup() as tasks:
-            for _ in range(lanes):
-                tasks.create_task(lane())
+            for _ in range(at_once):
+                tasks.create_task(work_through())
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from None

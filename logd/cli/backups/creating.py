@@ -17,7 +17,7 @@ from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import MIB
 
-from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_lanes
+from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_parallel
 from logd.cli.backups.folder import Backup, ChunkWriter, Folder, SavedLog, log_name
 from logd.cli.backups.transactions import CopiedMarkers, wait_for_commits
 from logd.metadata import TopicImage, replay
@@ -229,18 +229,18 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
     groups = [each for each in copies if each.topic.internal]
     others = [each for each in copies if not each.topic.internal]
     _load_earlier(folder, groups, progress)
-    await in_lanes(_LogCopy.cut, groups, _ENDS_AT_ONCE)
+    await in_parallel(_LogCopy.cut, groups, _ENDS_AT_ONCE)
     of_groups = Progress(lambda _: None, progress.say)
-    await in_lanes(lambda each: each.copy(of_groups), groups)
+    await in_parallel(lambda each: each.copy(of_groups), groups)
     queues = [each for each in others if is_queue(each.topic.config)]
-    await in_lanes(_LogCopy.cut, queues, _ENDS_AT_ONCE)
+    await in_parallel(_LogCopy.cut, queues, _ENDS_AT_ONCE)
     for _ in range(2 if has_transactions else 1):
         if has_transactions:
             await wait_for_commits(calls)
-        await in_lanes(_LogCopy.cut, others, _ENDS_AT_ONCE)
+        await in_parallel(_LogCopy.cut, others, _ENDS_AT_ONCE)
     _load_earlier(folder, others, progress)
     progress.begin("copying", sum(each.missing_bytes for each in others))
-    await in_lanes(lambda each: each.copy(progress), others)
+    await in_parallel(lambda each: each.copy(progress), others)
     copied_bytes = of_groups.done + progress.done
     is_first_use = not has_transactions and any(each.saved.has_transactions for each in others)
     if is_first_use and TRANSACTION_TOPIC_ID in (await calls.read_image()).topics:

@@ -20,7 +20,7 @@ from logd_wire.errors import LogdError, TopicExistsError
 from logd_wire.limits import BATCH_RECORDS_MAX, KIB, MIB
 from logd_wire.words import counted
 
-from logd.cli.backups.calls import Calls, Progress, in_lanes
+from logd.cli.backups.calls import Calls, Progress, in_parallel
 from logd.cli.backups.folder import Backup, Folder, log_name
 from logd.cli.backups.transactions import Outcomes
 from logd.cli.exits import UsageProblem
@@ -94,7 +94,7 @@ class Restoration:
         self._progress.begin("restoring", backup.size)
         topics = backup.image.topics_by_name()
         logs = ((topic, state.partition) for topic in topics for state in topic.partitions)
-        await in_lanes(lambda each: self._restore_log(*each), logs)
+        await in_parallel(lambda each: self._restore_log(*each), logs)
         await self._step(RestoreStep.FINISH, last)
         return True
 

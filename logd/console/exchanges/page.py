@@ -14,7 +14,7 @@ from logd_wire.words import counted
 from logd.console.exchanges.drawing import Edge, draw
 from logd.console.queues.links import line
 from logd.console.queues.pages import queue_names
-from logd.console.web import Paged, Problem, Response, Visit
+from logd.console.web import Paged, PageRequest, Problem, Response
 from logd.reports.exchanges import alternate_of, features, is_default, shown_name, table_of
 
 _BINDINGS_A_PAGE: Final = 30
@@ -22,9 +22,9 @@ _BINDINGS_A_PAGE: Final = 30
 _LISTED_MAX: Final = 100
 
 
-def _headers(visit: Visit) -> dict[str, Any]:
+def _headers(request: PageRequest) -> dict[str, Any]:
     try:
-        return table_of(visit.text("headers"))
+        return table_of(request.text("headers"))
     except ValueError as error:
         raise Problem(400, f"The headers {error}.") from None
 
@@ -33,24 +33,26 @@ def _option(flag: str, table: dict[str, Any]) -> list[str]:
     return [flag, json.dumps(table, ensure_ascii=False)] if table else []
 
 
-async def exchanges(visit: Visit) -> Response:
-    every, (stored, seen) = await asyncio.gather(visit.admin.list_exchanges(), queue_names(visit))
-    name, key, wanted = visit.text("exchange"), visit.text("key"), visit.text("q").casefold()
+async def exchanges(request: PageRequest) -> Response:
+    every, (stored, seen) = await asyncio.gather(
+        request.admin.list_exchanges(), queue_names(request)
+    )
+    name, key, wanted = request.text("exchange"), request.text("key"), request.text("q").casefold()
     listed = [each for each in every if wanted in shown_name(each.name).casefold()]
     drawn = [each for each in listed if not is_default(each.name)]
     route = route_line = None
     if name:
         drawn = [each for each in every if shown_name(each.name) == name]
         if not drawn:
-            drawn = [(await _described(visit, name)).exchange]
-    if name and visit.texts("key"):
-        route = await visit.admin.route(name, key, headers=(headers := _headers(visit)))
+            drawn = [(await _described(request, name)).exchange]
+    if name and request.texts("key"):
+        route = await request.admin.route(name, key, headers=(headers := _headers(request)))
         options = _option("--headers", headers)
         route_line = line("route", name, key, options=options, group="exchange")
         drawn += _reached(every, drawn[0], route)
-    paged = await _edges(visit, drawn, route)
+    paged = await _edges(request, drawn, route)
     names = [shown_name(each.name) for each in sorted(every, key=_usefulness)]
-    return visit.page(
+    return request.page(
         "exchanges/page.html",
         listed=sorted(listed, key=_usefulness)[:_LISTED_MAX],
         more=max(0, len(listed) - _LISTED_MAX),
@@ -67,10 +69,10 @@ async def exchanges(visit: Visit) -> Response:
     )
 
 
-async def _described(visit: Visit, name: str) -> ExchangeDescription:
+async def _described(request: PageRequest, name: str) -> ExchangeDescription:
     if not name.isprintable():
         raise Problem(404, f"There is no exchange {name!r}.")
-    return await visit.admin.describe_exchange(name)
+    return await request.admin.describe_exchange(name)
 
 
 def _usefulness(info: ExchangeInfo) -> tuple[bool, bool]:
@@ -87,7 +89,7 @@ def _reached(
 
 
 async def _edges(
-    visit: Visit, drawn: Sequence[ExchangeInfo], route: MessageRoute | None
+    request: PageRequest, drawn: Sequence[ExchangeInfo], route: MessageRoute | None
 ) -> Paged[Edge]:
     """One page of their bindings. Only the exchanges on it are asked for theirs."""
     places = [
@@ -95,17 +97,19 @@ async def _edges(
         for info in drawn
         for index in range(info.binding_count + bool(info.alternate_exchange))
     ]
-    paged = visit.paged(places, _BINDINGS_A_PAGE)
+    paged = request.paged(places, _BINDINGS_A_PAGE)
     asked = list(dict.fromkeys(info for info, _ in paged.items))
-    found = await asyncio.gather(*(_edges_of(visit, info, route) for info in asked))
+    found = await asyncio.gather(*(_edges_of(request, info, route) for info in asked))
     of = dict(zip(asked, found, strict=True))
     edges = [edge for info, index in paged.items for edge in of[info][index : index + 1]]
     return Paged(edges, paged.number, paged.pages, paged.total)
 
 
-async def _edges_of(visit: Visit, info: ExchangeInfo, route: MessageRoute | None) -> list[Edge]:
+async def _edges_of(
+    request: PageRequest, info: ExchangeInfo, route: MessageRoute | None
+) -> list[Edge]:
     try:
-        bindings = (await visit.admin.describe_exchange(info.name)).bindings
+        bindings = (await request.admin.describe_exchange(info.name)).bindings
     except UnknownTopicError:
         return []
     matched = (
@@ -120,12 +124,12 @@ async def _edges_of(visit: Visit, info: ExchangeInfo, route: MessageRoute | None
     return edges
 
 
-async def publish(visit: Visit) -> Response:
-    name, key, headers = visit.required("exchange"), visit.text("key"), _headers(visit)
+async def publish(request: PageRequest) -> Response:
+    name, key, headers = request.required("exchange"), request.text("key"), _headers(request)
     # A browser sends each line break of a text area as CR LF.
-    body = visit.text("body").replace("\r\n", "\n")
-    properties = {"content_type": kind} if (kind := visit.text("content_type")) else {}
-    route = await visit.admin.publish(
+    body = request.text("body").replace("\r\n", "\n")
+    properties = {"content_type": kind} if (kind := request.text("content_type")) else {}
+    route = await request.admin.publish(
         name, key, body.encode(errors="replace"), headers=headers, properties=properties
     )
     if not route.routed:
@@ -137,9 +141,9 @@ async def publish(visit: Visit) -> Response:
     options = _option("--headers", headers) + _option("--properties", properties)
     same = line("publish", name, key, body, options=options, group="exchange")
     reach = f" to {counted(route.queue_count, 'queue')}" if route.queue_count else ""
-    to = visit.url("exchanges", exchange=name, key=key, headers=visit.text("headers") or None)
+    to = request.url("exchanges", exchange=name, key=key, headers=request.text("headers") or None)
     # An argument cannot hold a zero byte, and a lone dash stands for stdin.
     can_be_typed = "\0" not in key + body and body != "-"
-    return visit.done(
+    return request.done(
         f"Published the message{reach}.", to=to, command=same if can_be_typed else None
     )

@@ -14,7 +14,7 @@ from logd_client import GroupLag, OffsetChange, TopicPartition
 from logd_wire.words import counted
 
 from logd.console.places import now_ms, partition_numbers, spelled
-from logd.console.web import Problem, Response, Visit, command_on, quoted
+from logd.console.web import PageRequest, Problem, Response, command_on, quoted
 from logd.reports.places import parse_group_place
 from logd.reports.times import format_time
 
@@ -62,44 +62,46 @@ class Plan:
         return f"{again}, and {self.skipped:,} will be skipped." if self.skipped else f"{again}."
 
 
-async def preview(visit: Visit) -> Response:
+async def preview(request: PageRequest) -> Response:
     """`/groups/NAME/seek?to=PLACE`, which changes nothing."""
-    plan = await _plan(visit)
+    plan = await _plan(request)
     refusal = None
     try:
-        await _require_rights(visit, plan)
+        await _require_rights(request, plan)
     except Problem as problem:
         refusal = problem
-    return visit.page("groups/seek.html", plan=plan, refusal=refusal, paged=visit.paged(plan.moves))
+    return request.page(
+        "groups/seek.html", plan=plan, refusal=refusal, paged=request.paged(plan.moves)
+    )
 
 
-async def seek(visit: Visit) -> Response:
+async def seek(request: PageRequest) -> Response:
     """Apply the moves that a preview has `promised`, or else those of `to` at this moment."""
-    plan = await _plan(visit)
-    await _require_rights(visit, plan)
+    plan = await _plan(request)
+    await _require_rights(request, plan)
     title = f"Move group {plan.group}?"
-    if ask := visit.confirm(
+    if ask := request.confirm(
         title, plan.effect, command=plan.command, button="Move group", promised=plan.promised
     ):
         return ask
     offsets = {each.change.partition: each.change.after for each in plan.moves}
-    await visit.admin.alter_group_offsets(plan.group, offsets, dry_run=False)
-    to = visit.url("groups", plan.group)
-    return visit.done(f"Moved group {plan.group}. {plan.effect}", to=to, command=plan.command)
+    await request.admin.alter_group_offsets(plan.group, offsets, dry_run=False)
+    to = request.url("groups", plan.group)
+    return request.done(f"Moved group {plan.group}. {plan.effect}", to=to, command=plan.command)
 
 
-async def _require_rights(visit: Visit, plan: Plan) -> None:
+async def _require_rights(request: PageRequest, plan: Plan) -> None:
     """A seek commits offsets, which needs the right to read as that group."""
-    await visit.require("READ", "group", plan.group)
+    await request.require("READ", "group", plan.group)
     for topic in plan.topics:
-        await visit.require("READ", "topic", topic)
+        await request.require("READ", "topic", topic)
 
 
-async def _plan(visit: Visit) -> Plan:
-    admin, group = visit.admin, visit.path["name"]
+async def _plan(request: PageRequest) -> Plan:
+    admin, group = request.admin, request.path["name"]
     lags = {each.partition: each for each in await admin.group_lag(group)}
-    to, topic = spelled(visit.required("to")), visit.text("topic")
-    chosen = await _chosen(visit, topic, [each for each in lags if each.topic])
+    to, topic = spelled(request.required("to")), request.text("topic")
+    chosen = await _chosen(request, topic, [each for each in lags if each.topic])
     is_offset = bool(re.fullmatch(r"[0-9]{1,18}", to))
     place = {"to": dict.fromkeys(chosen, int(to))} if is_offset else _place(to)
     if isinstance(moment := place.get("to"), datetime):
@@ -107,7 +109,7 @@ async def _plan(visit: Visit) -> Plan:
         place = _place(to)
     changes = await admin.alter_group_offsets(group, **place, topics=[topic] if topic else ())
     planned = changes = [each for each in changes if each.partition in chosen]
-    if promised := visit.form.get("promised"):
+    if promised := request.form.get("promised"):
         changes = _as_promised(promised, planned, lags)
     moves = []
     for change in changes:
@@ -121,7 +123,7 @@ async def _plan(visit: Visit) -> Plan:
     if not moves:
         hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
         raise Problem(400, "There is nothing to move", hint=hint)
-    if is_offset or changes != planned or visit.text("partition").strip():
+    if is_offset or changes != planned or request.text("partition").strip():
         return Plan(group, to, moves, _command_with_offsets(group, moves))
     options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")
     return Plan(group, to, moves, command_on(("group", "seek"), group, *options))
@@ -146,13 +148,15 @@ def _as_promised(
     return changes
 
 
-async def _chosen(visit: Visit, topic: str, read: list[TopicPartition]) -> set[TopicPartition]:
+async def _chosen(
+    request: PageRequest, topic: str, read: list[TopicPartition]
+) -> set[TopicPartition]:
     """The partitions that the form names, of `topic` or else among those that were `read`."""
     if topic:
-        count = len((await visit.admin.describe_topic(topic)).partitions)
+        count = len((await request.admin.describe_topic(topic)).partitions)
         read = [TopicPartition(topic, number) for number in range(count)]
     count = max((each.partition for each in read), default=0) + 1
-    numbers = set(partition_numbers(visit.text("partition"), count) or range(count))
+    numbers = set(partition_numbers(request.text("partition"), count) or range(count))
     return {each for each in read if each.partition in numbers}
 
 

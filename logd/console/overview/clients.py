@@ -6,17 +6,17 @@ from typing import Final
 
 from logd_wire.words import counted
 
-from logd.console.web import Response, Visit
+from logd.console.web import PageRequest, Response
 from logd.reports.clients import connection_count, is_saturated
 
 _ROWS: Final = 100
 
 
-async def clients(visit: Visit) -> Response:
+async def clients(request: PageRequest) -> Response:
     """The page, for all nodes or for that of `?node=`."""
-    node_id = visit.integer("node", high=2**31 - 1)
-    found = await visit.admin.list_clients(node_id, limit=_ROWS)
-    return visit.page(
+    node_id = request.integer("node", high=2**31 - 1)
+    found = await request.admin.list_clients(node_id, limit=_ROWS)
+    return request.page(
         "overview/clients.html",
         found=found,
         node_id=node_id,

@@ -11,7 +11,7 @@ from logd_wire.errors import AuthError, LogdError
 from logd_wire.words import counted
 
 from logd.console.sampling import activity
-from logd.console.web import Problem, Response, Visit
+from logd.console.web import PageRequest, Problem, Response
 from logd.reports.activity import Activity
 from logd.reports.attention import CERTIFICATE_MS_MIN, is_disk_low
 from logd.reports.diagnosis import problems_of
@@ -37,12 +37,12 @@ class _Listed(NamedTuple):
     refused: bool = False
 
 
-async def cluster(visit: Visit) -> Response:
+async def cluster(request: PageRequest) -> Response:
     """The page. A list that cannot be read says so, and leaves the rest to be shown."""
-    show = visit.text("show")
+    show = request.text("show")
     if show and show not in _LISTS:
         raise Problem(404, "The cluster has no such list.", hint=f"It has {', '.join(_LISTS)}.")
-    seen, admin = await activity(visit), visit.admin
+    seen, admin = await activity(request), request.admin
     if (failure := seen.failures.get("cluster")) and (failure.refused or seen.cluster is None):
         raise failure.error.with_traceback(None)
 
@@ -61,14 +61,14 @@ async def cluster(visit: Visit) -> Response:
         "rules": rules,
     }
     now_ms = time.time_ns() // 1_000_000
-    return visit.page(
+    return request.page(
         "overview/cluster.html",
         seen=seen,
         counted=counted,
         nodes=seen.nodes(),
         show=show,
         lists=lists,
-        paged=visit.paged(lists[show].rows) if show else None,
+        paged=request.paged(lists[show].rows) if show else None,
         first_rows=_FIRST_ROWS,
         security=secured.rows[0] if secured.rows else None,
         states=states_of(seen.cluster.members) if seen.cluster else {},

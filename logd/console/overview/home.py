@@ -10,7 +10,7 @@ from logd_wire.words import counted
 
 from logd.console.charts import chart, sparkline
 from logd.console.sampling import activity
-from logd.console.web import Response, Visit
+from logd.console.web import PageRequest, Response
 from logd.reports.activity import Activity, QueueFigures, TopicFigures
 from logd.reports.attention import findings, first_of_each_kind
 from logd.reports.history import Series
@@ -21,18 +21,18 @@ _ROWS: Final = 5
 _LINES: Final = 4
 
 
-async def home(visit: Visit) -> Response:
+async def home(request: PageRequest) -> Response:
     """The overview. `?attention=all` lists every finding, a page at a time."""
-    seen = await activity(visit)
-    if visit.outage is not None and not (seen.unreachable and seen.at_ms):
-        raise visit.outage
+    seen = await activity(request)
+    if request.outage is not None and not (seen.unreachable and seen.at_ms):
+        raise request.outage
     found = findings(seen, time.time_ns() // 1_000_000)
-    is_whole = visit.text("attention") == "all"
-    paged = visit.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
+    is_whole = request.text("attention") == "all"
+    paged = request.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
     nodes, topics = seen.nodes(), seen.busiest_topics()
     groups, queues = seen.groups_by_lag(), seen.busiest_queues()
     counts = [each.counts for each in queues if each.counts]
-    response = visit.page(
+    response = request.page(
         "overview/home.html",
         status=503 if seen.unreachable else 200,
         seen=seen,

@@ -13,7 +13,7 @@ from logd_wire.words import counted
 from logd.console.queues.actions import change_jobs
 from logd.console.queues.links import NamedQueue, conditions
 from logd.console.queues.operations import Operation, Operations, Work
-from logd.console.web import Clients, Problem, Response, Visit
+from logd.console.web import Clients, PageRequest, Problem, Response
 from logd.reports.job_search import job_conditions
 from logd.reports.messages import task_of
 
@@ -31,8 +31,8 @@ _DID: Final = {"retry": "Retried", "discard": "Discarded"}
 _By = Literal["pattern", "error", "type"]
 
 
-def grouped_by(visit: Visit) -> _By:
-    if (by := visit.text("by", "pattern")) not in get_args(_By):
+def grouped_by(request: PageRequest) -> _By:
+    if (by := request.text("by", "pattern")) not in get_args(_By):
         raise Problem(400, f"`by` is {by[:40]!r}.", hint="Use `pattern`, `error` or `type`.")
     return cast("_By", by)
 
@@ -47,9 +47,9 @@ class _Newest:
         self.found.clear()
 
 
-async def newest_groups(visit: Visit, queue: NamedQueue, mark: FailureMark) -> Failures:
+async def newest_groups(request: PageRequest, queue: NamedQueue, mark: FailureMark) -> Failures:
     """The groups of the newest failures. The caller has just read a job with the same rights."""
-    by, cache = grouped_by(visit), visit.clients.shared(_Newest).found
+    by, cache = grouped_by(request), request.clients.shared(_Newest).found
     key = (queue.name, by, mark, time.monotonic() // _CACHED_S)
     if key in cache:
         return cache[key]
@@ -61,14 +61,14 @@ async def newest_groups(visit: Visit, queue: NamedQueue, mark: FailureMark) -> F
     return found
 
 
-async def all_groups(visit: Visit) -> Response:
+async def all_groups(request: PageRequest) -> Response:
     """Count every failed job. A new load of the page counts again, once it has shown a result."""
-    queue, by = NamedQueue(visit), grouped_by(visit)
+    queue, by = NamedQueue(request), grouped_by(request)
     await queue.counts()
     # An earlier result is only for one who may still read jobs.
     await queue.admin.page("failed", limit=1)
     line = queue.line("failures", options=("--by", by))
-    operations = visit.clients.shared(Operations)
+    operations = request.clients.shared(Operations)
     found = next((each for each in operations.of(queue.name) if each.line == line), None)
 
     async def count(operation: Operation) -> None:
@@ -81,33 +81,33 @@ async def all_groups(visit: Visit) -> Response:
             by=by, on_progress=advance, until=operation.until, task_of=task_of
         )
 
-    if found is None or found.state == "stopped" or _is_stale(visit, found):
+    if found is None or found.state == "stopped" or _is_stale(request, found):
         mark = await queue.admin.failure_mark()
         found = operations.start(Operation(queue.name, "count", line, mark.count, mark.text), count)
         await found.wait(_COUNT_PATIENCE_S)
     found.seen_s, found.shown = time.monotonic(), found.task.done()
     if found.error:
         raise found.error
-    groups = visit.paged(found.failures.groups if found.failures else (), 50)
-    return visit.page("queues/failures.html", queue=queue, operation=found, groups=groups, by=by)
+    groups = request.paged(found.failures.groups if found.failures else (), 50)
+    return request.page("queues/failures.html", queue=queue, operation=found, groups=groups, by=by)
 
 
-def _is_stale(visit: Visit, count: Operation) -> bool:
-    is_new_load = not visit.wants_events and not visit.text("page")
+def _is_stale(request: PageRequest, count: Operation) -> bool:
+    is_new_load = not request.wants_events and not request.text("page")
     is_old = time.monotonic() - count.seen_s > UNSEEN_S
     return count.task.done() and (is_old or (count.shown and (is_new_load or bool(count.error))))
 
 
-async def retry(visit: Visit) -> Response:
+async def retry(request: PageRequest) -> Response:
     """Retry the jobs of `id`, those that meet `where`, or all that have failed.
 
     `until` is the mark of the page that showed them. Later failures then stay.
     """
-    if ids := visit.texts("id"):
-        return await change_jobs(visit, "retry", ids)
-    queue, where = NamedQueue(visit), conditions(visit)
+    if ids := request.texts("id"):
+        return await change_jobs(request, "retry", ids)
+    queue, where = NamedQueue(request), conditions(request)
     total, wanted = (await queue.counts()).failed, job_conditions(where)
-    until = visit.text("until") or None
+    until = request.text("until") or None
 
     async def work(operation: Operation) -> None:
         def advance(retried: int, selected: int) -> None:
@@ -118,24 +118,24 @@ async def retry(visit: Visit) -> Response:
         await queue.admin.retry_failed(where=wanted, on_progress=advance, until=until)
 
     line = queue.where_line("retry", where)
-    return await _run(visit, queue, Operation(queue.name, "retry", line, total, until), work)
+    return await _run(request, queue, Operation(queue.name, "retry", line, total, until), work)
 
 
-async def discard(visit: Visit) -> Response:
+async def discard(request: PageRequest) -> Response:
     """As `retry`, after a question. The answer has the mark of the jobs that it counted."""
-    if ids := visit.texts("id"):
-        return await change_jobs(visit, "discard", ids)
-    queue, where = NamedQueue(visit), conditions(visit)
+    if ids := request.texts("id"):
+        return await change_jobs(request, "discard", ids)
+    queue, where = NamedQueue(request), conditions(request)
     total, line = (await queue.counts()).failed, queue.where_line("discard", where)
     wanted = job_conditions(where)
     await queue.require("DELETE")
-    if visit.form.get("confirm") != "yes":
+    if request.form.get("confirm") != "yes":
         await queue.require("READ")
         mark = await queue.admin.failure_mark()
         question, text = await _question(queue, where, mark)
-        if ask := visit.confirm(question, text, command=line, button="Discard", until=mark.text):
+        if ask := request.confirm(question, text, command=line, button="Discard", until=mark.text):
             return ask
-    until = visit.text("until") or None
+    until = request.text("until") or None
 
     async def work(operation: Operation) -> None:
         def advance(discarded: int, read: int) -> None:
@@ -146,7 +146,7 @@ async def discard(visit: Visit) -> Response:
         else:
             operation.changed = await queue.admin.purge("failed")
 
-    return await _run(visit, queue, Operation(queue.name, "discard", line, total, until), work)
+    return await _run(request, queue, Operation(queue.name, "discard", line, total, until), work)
 
 
 async def _question(queue: NamedQueue, where: list[str], mark: FailureMark) -> tuple[str, str]:
@@ -169,34 +169,36 @@ async def _question(queue: NamedQueue, where: list[str], mark: FailureMark) -> t
     return f"Discard {counted(found.counted, 'failed job')} of {queue.name}?", text
 
 
-async def _run(visit: Visit, queue: NamedQueue, operation: Operation, work: Work) -> Response:
-    operation = visit.clients.shared(Operations).start(operation, work)
+async def _run(
+    request: PageRequest, queue: NamedQueue, operation: Operation, work: Work
+) -> Response:
+    operation = request.clients.shared(Operations).start(operation, work)
     await operation.wait(PATIENCE_S)
     if operation.error and not operation.changed:
         raise operation.error
     if operation.state == "done":
         message = f"{_DID[operation.kind]} {counted(operation.changed, 'job')}."
-        return visit.done(message, to=queue.url(), command=operation.line)
+        return request.done(message, to=queue.url(), command=operation.line)
     return Response(status_code=303, headers={"location": queue.url("operations", operation.id)})
 
 
-def _named(visit: Visit, queue: NamedQueue) -> Operation:
-    for each in visit.clients.shared(Operations).of(queue.name):
-        if each.id == visit.path["id"] and each.kind in _DID:
+def _named(request: PageRequest, queue: NamedQueue) -> Operation:
+    for each in request.clients.shared(Operations).of(queue.name):
+        if each.id == request.path["id"] and each.kind in _DID:
             return each
     raise Problem(404, "There is no such operation.", hint="The console keeps only the latest.")
 
 
-async def progress(visit: Visit) -> Response:
-    queue = NamedQueue(visit)
-    operation = _named(visit, queue)
+async def progress(request: PageRequest) -> Response:
+    queue = NamedQueue(request)
+    operation = _named(request, queue)
     did = _DID[operation.kind]
-    return visit.page("queues/operation.html", queue=queue, operation=operation, did=did)
+    return request.page("queues/operation.html", queue=queue, operation=operation, did=did)
 
 
-async def stop(visit: Visit) -> Response:
-    queue = NamedQueue(visit)
-    operation = _named(visit, queue)
+async def stop(request: PageRequest) -> Response:
+    queue = NamedQueue(request)
+    operation = _named(request, queue)
     operation.task.cancel()
     await operation.wait(PATIENCE_S)
     return Response(status_code=303, headers={"location": queue.url("operations", operation.id)})

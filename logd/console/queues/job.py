@@ -12,7 +12,7 @@ from logd_wire.errors import SerializationError
 
 from logd.console.queues.flow import tree_around
 from logd.console.queues.links import TONES, NamedQueue, job_page
-from logd.console.web import Response, Visit
+from logd.console.web import PageRequest, Response
 from logd.reports.messages import as_bytes, message_of
 
 #: A history is searched in the log behind its job. In a larger partition a page waits only briefly
@@ -23,22 +23,22 @@ _HISTORY_S: Final = 0.15
 _CHILDREN_A_PAGE: Final = 25
 
 
-async def job(visit: Visit) -> Response:
-    queue = NamedQueue(visit)
-    found = await queue.job(visit.path["id"])
-    traced = await _with_history(visit, queue, found)
+async def job(request: PageRequest) -> Response:
+    queue = NamedQueue(request)
+    found = await queue.job(request.path["id"])
+    traced = await _with_history(request, queue, found)
     found = traced or found
-    children = visit.paged(found.children, _CHILDREN_A_PAGE)
-    return visit.page(
+    children = request.paged(found.children, _CHILDREN_A_PAGE)
+    return request.page(
         "queues/job.html",
         queue=queue,
         job=found,
         has_history=traced is not None,
         children=children,
-        tree=await tree_around(visit.admin, found, tuple(children.items)),
+        tree=await tree_around(request.admin, found, tuple(children.items)),
         fraction=_fraction(found),
         tones=TONES,
-        job_page=partial(job_page, visit),
+        job_page=partial(job_page, request),
         **_headers(found),
     )
 
@@ -55,20 +55,22 @@ def _headers(found: JobInfo) -> dict[str, Any]:
     return {"message": message, "properties": properties, "headers": [*headers, *message.others]}
 
 
-async def _with_history(visit: Visit, queue: NamedQueue, found: JobInfo) -> StoredJob | None:
+async def _with_history(
+    request: PageRequest, queue: NamedQueue, found: JobInfo
+) -> StoredJob | None:
     """None if the search is long, and was not asked for."""
-    partition = (await visit.admin.describe_topic(queue.name)).partitions[found.partition]
-    is_small, is_asked = partition.size_bytes <= SMALL_BYTES, bool(visit.text("history"))
+    partition = (await request.admin.describe_topic(queue.name)).partitions[found.partition]
+    is_small, is_asked = partition.size_bytes <= SMALL_BYTES, bool(request.text("history"))
     if not (is_small or is_asked or partition.end_offset - found.offset <= NEAR_RECORDS):
         return None
     # A page does not follow the cluster if that would repeat a long search.
-    visit.live = is_small or not is_asked
+    request.live = is_small or not is_asked
     reading = queue.admin.get_at(found.position, history=True)
-    is_patient = is_small or is_asked or visit.wants_events
+    is_patient = is_small or is_asked or request.wants_events
     try:
         return await asyncio.wait_for(reading, None if is_patient else _HISTORY_S)
     except TimeoutError:
-        visit.live = False
+        request.live = False
         return None
 
 

@@ -9,7 +9,7 @@ from logd_client.aio import StoredJob
 from logd_client.queue_values import JobInfo, JobNotFoundError, QueueCounts
 from logd_wire.errors import ConfigError, InvalidRequestError, UnknownTopicError
 
-from logd.console.web import Problem, Visit, command
+from logd.console.web import PageRequest, Problem, command
 from logd.reports.job_search import as_condition
 from logd.reports.messages import priority_of, task_of
 from logd.reports.queues import fingerprint, is_position
@@ -38,10 +38,10 @@ def line(verb: str, *arguments: str, options: Sequence[str] = (), group: str = "
     return command(group, verb, *arguments, *options)
 
 
-def conditions(visit: Visit) -> list[str]:
+def conditions(request: PageRequest) -> list[str]:
     """The values of `where`, and the text of `search` as a condition. Raises Problem."""
-    where = visit.texts("where")
-    if typed := visit.text("search").strip():
+    where = request.texts("where")
+    if typed := request.text("search").strip():
         where = [*where, as_condition(typed)]
     if len(where) > _CONDITIONS_MAX or any(len(each) > _CONDITION_CHARACTERS_MAX for each in where):
         raise Problem(
@@ -53,23 +53,25 @@ def conditions(visit: Visit) -> list[str]:
     return where
 
 
-def job_page(visit: Visit, queue: str, job_id: str, partition: int, position: str = "") -> str:
+def job_page(
+    request: PageRequest, queue: str, job_id: str, partition: int, position: str = ""
+) -> str:
     """The URL of a job. An id that is spelled like a position gets `at`, which says what it is."""
     at = (position or _GIVEN_ID) if is_position(job_id) else None
-    return visit.url("queues", queue, "jobs", job_id, partition=partition or None, at=at)
+    return request.url("queues", queue, "jobs", job_id, partition=partition or None, at=at)
 
 
 class NamedQueue:
-    """The queue in the path of a visit."""
+    """The queue in the path of a request."""
 
     #: For templates.
     task_of, priority_of = staticmethod(task_of), staticmethod(priority_of)
     fingerprint = staticmethod(fingerprint)
 
-    def __init__(self, visit: Visit) -> None:
-        self._visit = visit
-        self.name = visit.path["name"]
-        self.admin = visit.admin.queue(self.name)
+    def __init__(self, request: PageRequest) -> None:
+        self._request = request
+        self.name = request.path["name"]
+        self.admin = request.admin.queue(self.name)
 
     async def counts(self) -> QueueCounts:
         """Raises Problem if there is no such queue."""
@@ -83,12 +85,12 @@ class NamedQueue:
 
     async def require(self, operation: str) -> None:
         """Raises Problem unless the visitor has this right on the queue."""
-        await self._visit.require(operation, "topic", self.name)
+        await self._request.require(operation, "topic", self.name)
 
     async def job(self, job_id: str) -> StoredJob:
         """The job at `?at=`, where a page saw it. Without that, the job of `?partition=`."""
         await self.counts()
-        at = self._visit.text("at")
+        at = self._request.text("at")
         if at and at != _GIVEN_ID:
             found = await self.admin.get_at(at)
             if job_id not in (found.id, at) and found.record is not None:
@@ -100,7 +102,7 @@ class NamedQueue:
         return found
 
     async def _job_named(self, job_id: str) -> StoredJob:
-        partition = self._visit.integer("partition", None, high=2**31 - 1)
+        partition = self._request.integer("partition", None, high=2**31 - 1)
         try:
             return await self.admin.get(job_id, partition=partition)
         except ConfigError as error:
@@ -110,12 +112,12 @@ class NamedQueue:
             return await self.admin.get(job_id, partition=0)
 
     def url(self, *segments: object, **query: object) -> str:
-        return self._visit.url("queues", self.name, *segments, **query)
+        return self._request.url("queues", self.name, *segments, **query)
 
     def job_url(self, job: JobInfo, action: str | None = None, **query: object) -> str:
         """The page of a job, or one of its actions."""
         if action is None:
-            return job_page(self._visit, self.name, job.id, job.partition, job.position)
+            return job_page(self._request, self.name, job.id, job.partition, job.position)
         place = {"partition": job.partition, "at": job.position}
         return self.url("jobs", job.id, action, **place, **query)
 

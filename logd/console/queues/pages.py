@@ -16,7 +16,7 @@ from logd.console.queues.links import TONES, NamedQueue, conditions
 from logd.console.queues.operations import Operations
 from logd.console.queues.search import find, find_in_each
 from logd.console.sampling import activity
-from logd.console.web import Paged, Problem, Response, Visit
+from logd.console.web import Paged, PageRequest, Problem, Response
 from logd.reports.activity import Activity, is_queue
 
 _QUEUES_A_PAGE: Final = 40
@@ -24,31 +24,31 @@ _QUEUES_A_PAGE: Final = 40
 _COUNTS_S: Final = 3.0
 
 
-async def queue_names(visit: Visit) -> tuple[list[str], Activity]:
+async def queue_names(request: PageRequest) -> tuple[list[str], Activity]:
     """The queues that have a page, by name, and the samples."""
     seen, topics = await asyncio.gather(
-        activity(visit), visit.admin.list_topics(brief=True, partitions=False)
+        activity(request), request.admin.list_topics(brief=True, partitions=False)
     )
     # The sampler also knows queues whose settings the visitor may not see.
     return sorted(t.shown_name for t in topics if is_queue(t) or t.shown_name in seen.queues), seen
 
 
-async def queues(visit: Visit) -> Response:
-    (every, seen), memory = await asyncio.gather(queue_names(visit), _in_memory(visit))
-    wanted = visit.text("q").casefold()
-    paged = visit.paged([name for name in every if wanted in name.casefold()], _QUEUES_A_PAGE)
-    counts = await _counts(visit, paged.items)
+async def queues(request: PageRequest) -> Response:
+    (every, seen), memory = await asyncio.gather(queue_names(request), _in_memory(request))
+    wanted = request.text("q").casefold()
+    paged = request.paged([name for name in every if wanted in name.casefold()], _QUEUES_A_PAGE)
+    counts = await _counts(request, paged.items)
     context: dict[str, Any] = {"paged": paged, "total": len(every), "counts": counts, "seen": seen}
-    return visit.page("queues/list.html", sparkline=sparkline, memory=memory, **context)
+    return request.page("queues/list.html", sparkline=sparkline, memory=memory, **context)
 
 
-async def _in_memory(visit: Visit) -> Paged[MemoryQueueInfo] | LogdError:
+async def _in_memory(request: PageRequest) -> Paged[MemoryQueueInfo] | LogdError:
     """The page `?memory=` of the queues in memory, or why the cluster does not list them."""
-    number = visit.integer("memory", 1, low=1, high=2**20)
+    number = request.integer("memory", 1, low=1, high=2**20)
     skip = (number - 1) * _QUEUES_A_PAGE
     try:
-        found, total = await visit.admin.list_memory_queues(
-            visit.text("q"), skip=skip, limit=_QUEUES_A_PAGE
+        found, total = await request.admin.list_memory_queues(
+            request.text("q"), skip=skip, limit=_QUEUES_A_PAGE
         )
     except LogdError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
@@ -57,33 +57,33 @@ async def _in_memory(visit: Visit) -> Paged[MemoryQueueInfo] | LogdError:
     return Paged(found, number, max(1, -(-total // _QUEUES_A_PAGE)), total)
 
 
-async def _counts(visit: Visit, names: Sequence[str]) -> dict[str, QueueCounts | None]:
+async def _counts(request: PageRequest, names: Sequence[str]) -> dict[str, QueueCounts | None]:
     async def one(name: str) -> QueueCounts | None:
         try:
-            return await asyncio.wait_for(visit.admin.queue(name).counts(), _COUNTS_S)
+            return await asyncio.wait_for(request.admin.queue(name).counts(), _COUNTS_S)
         except (LogdError, TimeoutError):
             return None
 
     return dict(zip(names, await asyncio.gather(*map(one, names)), strict=True))
 
 
-async def queue(visit: Visit) -> Response:
-    named, state = NamedQueue(visit), visit.text("state") or "waiting"
-    counts, seen = await asyncio.gather(named.counts(), activity(visit))
+async def queue(request: PageRequest) -> Response:
+    named, state = NamedQueue(request), request.text("state") or "waiting"
+    counts, seen = await asyncio.gather(named.counts(), activity(request))
     if state not in TONES:
         raise Problem(400, f"`state` is {state[:40]!r}.", hint=f"Use {', '.join(TONES)}.")
-    context: dict[str, Any] = {"state": state, "where": list(filter(None, conditions(visit)))}
+    context: dict[str, Any] = {"state": state, "where": list(filter(None, conditions(request)))}
     try:
-        context |= await _contents(visit, named, counts, state, context["where"])
+        context |= await _contents(request, named, counts, state, context["where"])
     except AuthError as refusal:
         # Counts need only DESCRIBE, but whoever asks for jobs by state is refused.
-        if visit.text("state"):
+        if request.text("state"):
             raise
         context["refusal"] = refusal
     series = {key: seen.series(key, named.name) for key in ("added", "done", "failed", "waiting")}
     backlog = {"waiting": series.pop("waiting")}
-    operations = visit.clients.shared(Operations).of(named.name)
-    return visit.page(
+    operations = request.clients.shared(Operations).of(named.name)
+    return request.page(
         "queues/queue.html",
         queue=named,
         counts=counts,
@@ -91,34 +91,34 @@ async def queue(visit: Visit) -> Response:
         charts=[chart("Jobs per second", series, unit="/s"), chart("Waiting jobs", backlog)],
         running=[each for each in operations if each.state == "running" and each.kind != "count"],
         tones=TONES,
-        by=grouped_by(visit),
+        by=grouped_by(request),
         **context,
     )
 
 
 async def _contents(
-    visit: Visit, named: NamedQueue, counts: QueueCounts, state: str, where: list[str]
+    request: PageRequest, named: NamedQueue, counts: QueueCounts, state: str, where: list[str]
 ) -> dict[str, Any]:
     """What needs the right READ."""
-    cursor, matches = visit.text("cursor") or None, {}
+    cursor, matches = request.text("cursor") or None, {}
     mark = await named.admin.failure_mark() if counts.failed or state == "failed" else None
-    if visit.text("search").strip() and cursor is None:
+    if request.text("search").strip() and cursor is None:
         states = [each for each in TONES if getattr(counts, each)]
         matches = await find_in_each(named.admin, states, where)
-        if not visit.text("state"):
+        if not request.text("state"):
             state = next((each for each in states if matches[each].jobs), state)
     found = matches.get(state) or await find(named.admin, state, where, cursor)
     # A page does not follow the cluster if that would repeat a long search.
-    visit.live = not (matches or (where and found.is_cut_short))
+    request.live = not (matches or (where and found.is_cut_short))
     shows_groups = not where and cursor is None
     return {
         "state": state,
         "found": found,
         "matches": matches,
         "mark": mark,
-        "failures": await newest_groups(visit, named, mark)
+        "failures": await newest_groups(request, named, mark)
         if mark and mark.count and shows_groups
         else None,
         "workers": await named.admin.workers() if counts.sessions or counts.leased else [],
-        "schedules": visit.paged(await named.admin.schedules() if counts.schedules else [], 20),
+        "schedules": request.paged(await named.admin.schedules() if counts.schedules else [], 20),
     }

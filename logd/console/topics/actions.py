@@ -20,7 +20,7 @@ from logd.console.topics.reading import Reader
 from logd.console.topics.view import offsets_at, reader_of
 from logd.console.topics.whole import consume_command, record_at
 from logd.console.typed import plain
-from logd.console.web import Problem, Response, Visit, command_on, quoted
+from logd.console.web import PageRequest, Problem, Response, command_on, quoted
 from logd.model.queue_config import is_queue
 from logd.reports.places import Bound
 from logd.reports.records import envelope
@@ -33,19 +33,19 @@ _COMMAND_CHARACTERS_MAX: Final = 1_000
 _REMOVING: Final = r"retention|cleanup|compaction|ttl|keep|length|expires|auto_delete|overflow"
 
 
-async def create(visit: Visit) -> Response:
-    name = visit.required("name").strip()
-    partitions = visit.integer("partitions", None, low=1, high=PARTITIONS_PER_TOPIC_MAX)
-    replicas = visit.integer("replicas", None, low=1, high=2**15 - 1)
-    pairs = _pairs(visit.text("config"), "retention.ms=3600000")
+async def create(request: PageRequest) -> Response:
+    name = request.required("name").strip()
+    partitions = request.integer("partitions", None, low=1, high=PARTITIONS_PER_TOPIC_MAX)
+    replicas = request.integer("replicas", None, low=1, high=2**15 - 1)
+    pairs = _pairs(request.text("config"), "retention.ms=3600000")
     config = {setting: plain(value) for setting, value in pairs}
-    await visit.admin.create_topic(
+    await request.admin.create_topic(
         name, partitions=partitions, replication_factor=replicas or -1, config=config
     )
     options = [*(("-p", partitions) if partitions else ()), *(("-r", replicas) if replicas else ())]
     options += [word for pair in config.items() for word in ("-c", "=".join(pair))]
     shown = command_on(("topic", "create"), name, *options)
-    return visit.done(f"Created topic {name}.", to=visit.url("topics", name), command=shown)
+    return request.done(f"Created topic {name}.", to=request.url("topics", name), command=shown)
 
 
 def _pairs(text: str, example: str) -> list[tuple[str, str]]:
@@ -60,45 +60,47 @@ def _pairs(text: str, example: str) -> list[tuple[str, str]]:
     return pairs
 
 
-async def produce(visit: Visit) -> Response:
+async def produce(request: PageRequest) -> Response:
     # A producer would create a topic that does not exist.
-    topic = await visit.admin.describe_topic(visit.path["name"])
-    partition = visit.integer("partition", None, low=0, high=len(topic.partitions) - 1)
-    pairs = _pairs(visit.text("headers"), "source=shop")
+    topic = await request.admin.describe_topic(request.path["name"])
+    partition = request.integer("partition", None, low=0, high=len(topic.partitions) - 1)
+    pairs = _pairs(request.text("headers"), "source=shop")
     headers = tuple((name, _encoded(value)) for name, value in pairs)
-    key = _encoded(visit.text("key")) or None
-    record = Record(topic.name, -1, -1, key, _value(visit), headers, -1)
+    key = _encoded(request.text("key")) or None
+    record = Record(topic.name, -1, -1, key, _value(request), headers, -1)
     if key is not None and record.value is None and partition is None:
-        return await _delete_everywhere(visit, topic, record)
-    return await _send(visit, record, [partition], _produce_command(record, partition))
+        return await _delete_everywhere(request, topic, record)
+    return await _send(request, record, [partition], _produce_command(record, partition))
 
 
-async def _delete_everywhere(visit: Visit, topic: TopicInfo, tombstone: RawRecord) -> Response:
+async def _delete_everywhere(
+    request: PageRequest, topic: TopicInfo, tombstone: RawRecord
+) -> Response:
     """Send a tombstone to each partition that has its key, whichever partitioner placed that."""
     key = tombstone.key or b""
-    await visit.require("WRITE", "topic", topic.name)
-    found, doubt = await partitions_with(visit, topic, key)
+    await request.require("WRITE", "topic", topic.name)
+    found, doubt = await partitions_with(request, topic, key)
     if doubt or not found:
         found.add(partition_for_key(key, len(topic.partitions)))
     shown = " && ".join(_produce_command(tombstone, number) for number in sorted(found))
     note = doubt and f" {doubt} If another partition has the key, name that partition."
-    return await _send(visit, tombstone, sorted(found), shown, note)
+    return await _send(request, tombstone, sorted(found), shown, note)
 
 
-async def delete_key(visit: Visit) -> Response:
+async def delete_key(request: PageRequest) -> Response:
     """Send a tombstone for a record's key to that record's partition."""
-    topic, record = await record_at(visit)
+    topic, record = await record_at(request)
     if record.key is None or is_queue(topic.config):
         why = "A queue's records are jobs." if record.key is not None else "The record has no key."
         raise Problem(400, "There is no key to delete", hint=why)
-    await visit.require("WRITE", "topic", topic.name)
+    await request.require("WRITE", "topic", topic.name)
     tombstone = record._replace(value=None, headers=(), timestamp_ms=-1)
     shown = _produce_command(tombstone, record.partition)
     effect = "Compaction then removes every value of this key there, also those behind this record."
     if "compact" not in topic.config.get("cleanup.policy", ""):
         effect = "Readers take it for a deletion. This topic is not compacted, so its records stay."
     if ask := _confirm(
-        visit,
+        request,
         topic,
         f"Delete the key {clip(record.key, 100)}?",
         f"This adds a tombstone to partition {record.partition} of {topic.shown_name}. {effect}",
@@ -106,28 +108,28 @@ async def delete_key(visit: Visit) -> Response:
         button="Delete key",
     ):
         return ask
-    return await _send(visit, tombstone, [record.partition], shown)
+    return await _send(request, tombstone, [record.partition], shown)
 
 
 def _confirm(
-    visit: Visit, topic: TopicInfo, question: str, text: str, **rest: str
+    request: PageRequest, topic: TopicInfo, question: str, text: str, **rest: str
 ) -> Response | None:
-    """`Visit.confirm`, whose answer counts only for this topic, not for a later one of its name."""
-    if visit.form.get("topic_id", topic.id) != topic.id:
+    """`PageRequest.confirm`, whose answer does not count for a later topic of the same name."""
+    if request.form.get("topic_id", topic.id) != topic.id:
         raise Problem(
             409,
             f"{topic.shown_name} has been deleted and created again since the question",
             hint="Nothing was changed.",
         )
-    return visit.confirm(question, text, topic_id=topic.id, **rest)
+    return request.confirm(question, text, topic_id=topic.id, **rest)
 
 
 def _encoded(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def _value(visit: Visit) -> bytes | None:
-    text, form = visit.text("value"), visit.text("format")
+def _value(request: PageRequest) -> bytes | None:
+    text, form = request.text("value"), request.text("format")
     if form == "null":
         return None
     if form != "hex":
@@ -161,18 +163,22 @@ def _produce_command(record: RawRecord, partition: int | None) -> str:
     return shown
 
 
-async def produce_again(visit: Visit) -> Response:
+async def produce_again(request: PageRequest) -> Response:
     """Append a copy of a record to its partition, with the present time."""
-    topic, record = await record_at(visit)
+    topic, record = await record_at(request)
     sent = command_on(("produce",), topic.name, "-p", record.partition, "-J")
-    return await _send(visit, record, [record.partition], f"{consume_command(record)} | {sent}")
+    return await _send(request, record, [record.partition], f"{consume_command(record)} | {sent}")
 
 
 async def _send(
-    visit: Visit, record: RawRecord, partitions: Sequence[int | None], shown: str, note: str = ""
+    request: PageRequest,
+    record: RawRecord,
+    partitions: Sequence[int | None],
+    shown: str,
+    note: str = "",
 ) -> Response:
     limit_ms = _SEND_S * 1000
-    async with visit.clients.producer(
+    async with request.clients.producer(
         max_block_ms=limit_ms, delivery_timeout_ms=limit_ms
     ) as sender:
         sent = [
@@ -182,30 +188,30 @@ async def _send(
             for each in partitions
         ]
     places = ", and ".join(f"offset {each.offset} of partition {each.partition}" for each in sent)
-    return visit.done(
+    return request.done(
         f"Produced a record at {places}.{note}",
-        to=visit.url("topics", record.topic),
+        to=request.url("topics", record.topic),
         command=shown,
     )
 
 
-async def trim(visit: Visit) -> Response:
-    topic = await visit.admin.describe_topic(visit.path["name"])
-    await visit.require("DELETE", "topic", topic.name)
-    before = spelled(visit.required("before"))
+async def trim(request: PageRequest) -> Response:
+    topic = await request.admin.describe_topic(request.path["name"])
+    await request.require("DELETE", "topic", topic.name)
+    before = spelled(request.required("before"))
     selection = selection_of(before)
     if selection.until is not None:
         raise Problem(400, f"{before} is a range", hint="Give the first record to keep.")
-    numbers = partition_numbers(visit.text("partition"), len(topic.partitions))
+    numbers = partition_numbers(request.text("partition"), len(topic.partitions))
     chosen = chosen_partitions(topic, numbers)
-    found = await _looked_up(visit, topic.name, chosen, selection.since)
+    found = await _looked_up(request, topic.name, chosen, selection.since)
     points = trim_points(topic.name, chosen, selection.since, found)
-    points = _within_question(points, visit.text("asked"))
+    points = _within_question(points, request.text("asked"))
     records = counted(removed_by(points, chosen), "record")
     options = ("--before", before, *partition_options(numbers))
     shown = command_on(("topic", "trim"), topic.name, *options)
     if ask := _confirm(
-        visit,
+        request,
         topic,
         f"Trim {topic.shown_name}?",
         f"This removes {records} for good, from {counted(len(chosen), 'partition')}.",
@@ -214,23 +220,23 @@ async def trim(visit: Visit) -> Response:
         asked=".".join(map(str, points.values())),
     ):
         return ask
-    await visit.admin.delete_records(topic.name, points)
-    return visit.done(f"Removed {records}.", to=visit.url("topics", topic.name), command=shown)
+    await request.admin.delete_records(topic.name, points)
+    return request.done(f"Removed {records}.", to=request.url("topics", topic.name), command=shown)
 
 
 async def _looked_up(
-    visit: Visit, name: str, chosen: Sequence[PartitionInfo], before: Bound
+    request: PageRequest, name: str, chosen: Sequence[PartitionInfo], before: Bound
 ) -> dict[int, int]:
     """The offsets of a bound that needs a look at the records."""
     partitions = [TopicPartition(name, each.partition) for each in chosen]
     if counts_records(before):
-        async with reader_of(visit, name) as reader:
+        async with reader_of(request, name) as reader:
             ends = await reader.consumer.end_offsets(partitions)
             pairs = zip(chosen, partitions, strict=True)
             spans = {each.partition: range(each.start_offset, ends[at]) for each, at in pairs}
             return await reader.starts_of_last(spans, -before.value)
     # The ends in `chosen` are high watermarks, so the search for a time must reach them too.
-    async with visit.clients.consumer(isolation_level="read_uncommitted") as consumer:
+    async with request.clients.consumer(isolation_level="read_uncommitted") as consumer:
         return await offsets_at(Reader(consumer, name), partitions, before)
 
 
@@ -244,18 +250,18 @@ def _within_question(points: dict[int, int], asked: str) -> dict[int, int]:
     return {n: min(points[n], int(offset)) for n, offset in zip(points, offsets, strict=True)}
 
 
-async def change_setting(visit: Visit) -> Response:
+async def change_setting(request: PageRequest) -> Response:
     """Set one setting. An empty value restores its default."""
-    name, setting = visit.path["name"], visit.required("setting")
-    value = plain(visit.text("value")) or None
+    name, setting = request.path["name"], request.required("setting")
+    value = plain(request.text("value")) or None
     options = ("--delete-config", setting) if value is None else ("-c", f"{setting}={value}")
     shown = command_on(("topic", "alter"), name, *options)
     change = f"{setting} to {value or 'its default'}"
     if re.search(_REMOVING, setting):
-        await visit.admin.alter_topic_config(name, {setting: value}, validate_only=True)
-        topic = await visit.admin.describe_topic(name)
+        await request.admin.alter_topic_config(name, {setting: value}, validate_only=True)
+        topic = await request.admin.describe_topic(name)
         if ask := _confirm(
-            visit,
+            request,
             topic,
             f"Set {change}?",
             f"Records of {name} that the new value does not keep are removed for good.",
@@ -263,19 +269,19 @@ async def change_setting(visit: Visit) -> Response:
             button="Change setting",
         ):
             return ask
-    await visit.admin.alter_topic_config(name, {setting: value})
-    return visit.done(f"Set {change}.", to=visit.url("topics", name), command=shown)
+    await request.admin.alter_topic_config(name, {setting: value})
+    return request.done(f"Set {change}.", to=request.url("topics", name), command=shown)
 
 
-async def add_partitions(visit: Visit) -> Response:
-    topic = await visit.admin.describe_topic(visit.path["name"])
-    await visit.require("ALTER", "topic", topic.name)
-    visit.required("partitions")
+async def add_partitions(request: PageRequest) -> Response:
+    topic = await request.admin.describe_topic(request.path["name"])
+    await request.require("ALTER", "topic", topic.name)
+    request.required("partitions")
     least = len(topic.partitions) + 1
-    total = visit.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
+    total = request.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
     shown = command_on(("topic", "alter"), topic.name, "-p", total)
     if ask := _confirm(
-        visit,
+        request,
         topic,
         f"Grow {topic.shown_name} to {total:,} partitions?",
         "Keys may go to other partitions from then on, and partitions cannot be removed.",
@@ -283,18 +289,18 @@ async def add_partitions(visit: Visit) -> Response:
         button="Add partitions",
     ):
         return ask
-    await visit.admin.add_partitions(topic.name, total)
-    to = visit.url("topics", topic.name)
-    return visit.done(f"{topic.shown_name} has {total:,} partitions.", to=to, command=shown)
+    await request.admin.add_partitions(topic.name, total)
+    to = request.url("topics", topic.name)
+    return request.done(f"{topic.shown_name} has {total:,} partitions.", to=to, command=shown)
 
 
-async def delete(visit: Visit) -> Response:
-    topic = await visit.admin.describe_topic(visit.path["name"])
-    await visit.require("DELETE", "topic", topic.name)
+async def delete(request: PageRequest) -> Response:
+    topic = await request.admin.describe_topic(request.path["name"])
+    await request.require("DELETE", "topic", topic.name)
     count = summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
     if ask := _confirm(
-        visit,
+        request,
         topic,
         f"Delete topic {topic.shown_name}?",
         f"This removes {'its records' if count is None else counted(count, 'record')} for good, "
@@ -303,5 +309,7 @@ async def delete(visit: Visit) -> Response:
         button="Delete topic",
     ):
         return ask
-    await visit.admin.delete_topic(topic.name)
-    return visit.done(f"Deleted topic {topic.shown_name}.", to=visit.url("topics"), command=shown)
+    await request.admin.delete_topic(topic.name)
+    return request.done(
+        f"Deleted topic {topic.shown_name}.", to=request.url("topics"), command=shown
+    )

@@ -10,24 +10,26 @@ from logd_client import TopicInfo
 from logd_wire.errors import AuthenticationError, LogdError
 
 from logd.console.topics.reading import BUFFER_BYTES, Reader
-from logd.console.web import Visit
+from logd.console.web import PageRequest
 
 SCAN_S: Final = 10.0
 
 
-async def partitions_with(visit: Visit, topic: TopicInfo, key: bytes) -> tuple[set[int], str]:
+async def partitions_with(
+    request: PageRequest, topic: TopicInfo, key: bytes
+) -> tuple[set[int], str]:
     """The partitions that have a record of `key`, and a sentence if there may be more."""
     found: set[int] = set()
     if len(topic.partitions) == 1:
         return found, ""
     spans = {each.partition: range(each.start_offset, each.end_offset) for each in topic.partitions}
     # The key may lie in or behind an open transaction.
-    consumer = visit.clients.consumer(
+    consumer = request.clients.consumer(
         isolation_level="read_uncommitted",
         auto_offset_reset="earliest",
         fetch_max_bytes=BUFFER_BYTES,
     )
-    with visit.slot():
+    with request.slot():
         try:
             async with (
                 consumer,

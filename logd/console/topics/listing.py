@@ -10,7 +10,7 @@ from logd_client import TopicInfo
 from logd_wire.errors import UnknownTopicError
 
 from logd.console.sampling import activity
-from logd.console.web import Response, Visit
+from logd.console.web import PageRequest, Response
 from logd.model.queue_config import is_queue
 from logd.reports.topics import summary_document
 
@@ -18,17 +18,17 @@ from logd.reports.topics import summary_document
 _ORDERS: Final = {"size": "size_bytes", "records": "records", "rate": "rate"}
 
 
-async def topics_page(visit: Visit) -> Response:
+async def topics_page(request: PageRequest) -> Response:
     """`/topics`. Only the topics of one page are measured; samples choose them for an order."""
-    every = await visit.admin.list_topics(
-        include_internal=bool(visit.text("internal")), brief=True, partitions=False
+    every = await request.admin.list_topics(
+        include_internal=bool(request.text("internal")), brief=True, partitions=False
     )
-    seen = await activity(visit)
-    text, figure = visit.text("q").casefold(), _ORDERS.get(visit.text("sort"))
+    seen = await activity(request)
+    text, figure = request.text("q").casefold(), _ORDERS.get(request.text("sort"))
     names = [topic.name for topic in every if text in topic.shown_name.casefold()]
     if figure:
         names.sort(key=lambda name: getattr(seen.topics.get(name), figure, 0) or 0, reverse=True)
-    paged = visit.paged(names)
+    paged = request.paged(names)
     readers = Counter(topic for group in seen.groups.values() for topic in group.topics)
     rows = [
         {
@@ -38,20 +38,20 @@ async def topics_page(visit: Visit) -> Response:
             "rate": figures.rate if (figures := seen.topics.get(topic.name)) else None,
             "groups": readers[topic.name] if seen.knows("groups") else None,
         }
-        for topic in await _measured(visit, paged.items)
+        for topic in await _measured(request, paged.items)
     ]
     if figure:
         rows.sort(key=lambda row: row[figure] or 0, reverse=True)
-    return visit.page("topics/list.html", paged=paged, rows=rows, seen=seen)
+    return request.page("topics/list.html", paged=paged, rows=rows, seen=seen)
 
 
-async def _measured(visit: Visit, names: Sequence[str]) -> list[TopicInfo]:
+async def _measured(request: PageRequest, names: Sequence[str]) -> list[TopicInfo]:
     try:
-        return await visit.admin.describe_topics(names, brief=True)
+        return await request.admin.describe_topics(names, brief=True)
     except UnknownTopicError:
         # One has been deleted since the list.
         left = {
             each.name: each
-            for each in await visit.admin.list_topics(include_internal=True, brief=True)
+            for each in await request.admin.list_topics(include_internal=True, brief=True)
         }
         return [left[name] for name in names if name in left]

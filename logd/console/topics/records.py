@@ -16,7 +16,7 @@ from logd.console.sampling import activity
 from logd.console.topics.matching import Excerpt
 from logd.console.topics.reading import Scan
 from logd.console.topics.view import PARTITIONS_MAX, Gaps, View, reader_of
-from logd.console.web import Response, Visit
+from logd.console.web import PageRequest, Response
 from logd.reports.topics import summary_document
 
 #: A search that takes longer sends its page first, and its matches as it finds them.
@@ -43,38 +43,38 @@ class _Found:
     error: LogdError | None = None
 
 
-async def topic_page(visit: Visit) -> Response:
+async def topic_page(request: PageRequest) -> Response:
     """`/topics/NAME`. A visitor who may not read its records still sees the rest."""
-    view = await View.of(visit)
-    if visit.wants_events:
+    view = await View.of(request)
+    if request.wants_events:
         # Only the figures follow the cluster. Records stay where the visitor reads them.
-        return visit.page("topics/about.html", **await _about(visit, view))
-    is_tail = view.backward and bool(visit.text("tail"))
-    with visit.slot():
-        found = await _first_look(visit, view)
+        return request.page("topics/about.html", **await _about(request, view))
+    is_tail = view.backward and bool(request.text("tail"))
+    with request.slot():
+        found = await _first_look(request, view)
     scan, gaps = found.scan, view.gaps(found.ends, found.spans)
     goes_on = bool(view.text and scan and not (scan.is_done or found.error or is_tail))
-    goes_on &= visit.site.searches[visit.cookie] < SEARCHES_OF_A_BROWSER
+    goes_on &= request.site.searches[request.cookie] < SEARCHES_OF_A_BROWSER
     context = {
-        **await _about(visit, view),
+        **await _about(request, view),
         **_progress(view, scan, gaps, running=goes_on, error=found.error),
         "records": found.records,
         "is_tail": is_tail,
         "ends": view.cursor(found.ends),
     }
     if scan is None or not goes_on:
-        return visit.page("topics/topic.html", status=_status_of(found.error), **context)
-    head, tail = str(visit.render("topics/topic.html", **context)).split(_GAP)
-    return visit.stream(_search_on(visit, view, scan, gaps, head=head, tail=tail), "text/html")
+        return request.page("topics/topic.html", status=_status_of(found.error), **context)
+    head, tail = str(request.render("topics/topic.html", **context)).split(_GAP)
+    return request.stream(_search_on(request, view, scan, gaps, head=head, tail=tail), "text/html")
 
 
-async def _first_look(visit: Visit, view: View) -> _Found:
+async def _first_look(request: PageRequest, view: View) -> _Found:
     found = _Found()
     try:
-        async with reader_of(visit, view.topic.name) as reader:
+        async with reader_of(request, view.topic.name) as reader:
             found.ends = await view.ends(reader)
             found.spans = await view.spans(reader, found.ends)
-            found.scan = view.scan(view.behind(visit.text("cursor"), found.spans))
+            found.scan = view.scan(view.behind(request.text("cursor"), found.spans))
             await found.scan.run(reader, FIRST_LOOK_S if view.text else _BROWSE_S)
     except AuthenticationError:
         raise
@@ -86,13 +86,13 @@ async def _first_look(visit: Visit, view: View) -> _Found:
 
 
 async def _search_on(
-    visit: Visit, view: View, scan: Scan, gaps: Gaps, *, head: str, tail: str
+    request: PageRequest, view: View, scan: Scan, gaps: Gaps, *, head: str, tail: str
 ) -> AsyncGenerator[bytes, None]:
     """The page in parts. Each has the new matches and the progress, with a link to continue."""
     yield head.encode()
     deadline = time.monotonic() + SEARCH_S
     running = True
-    async with _counted(visit), reader_of(visit, view.topic.name) as reader:
+    async with _counted(request), reader_of(request, view.topic.name) as reader:
         while running:
             error = None
             try:
@@ -102,18 +102,18 @@ async def _search_on(
             records = scan.take()
             running = not (scan.is_done or error) and time.monotonic() < deadline
             progress = _progress(view, scan, gaps, running=running, error=error)
-            yield visit.render("topics/part.html", records=records, **progress).encode()
+            yield request.render("topics/part.html", records=records, **progress).encode()
     yield tail.encode()
 
 
 @asynccontextmanager
-async def _counted(visit: Visit) -> AsyncIterator[None]:
-    one = Counter([visit.cookie])
-    visit.site.searches += one
+async def _counted(request: PageRequest) -> AsyncIterator[None]:
+    one = Counter([request.cookie])
+    request.site.searches += one
     try:
         yield
     finally:
-        visit.site.searches -= one
+        request.site.searches -= one
 
 
 def _progress(
@@ -139,9 +139,9 @@ def _status_of(error: LogdError | None) -> int:
     return 403 if isinstance(error, AuthError) else 503
 
 
-async def _about(visit: Visit, view: View) -> dict[str, Any]:
+async def _about(request: PageRequest, view: View) -> dict[str, Any]:
     topic = view.topic
-    seen = await activity(visit)
+    seen = await activity(request)
     figures = seen.topics.get(topic.name)
     groups = [each for each in seen.groups.values() if topic.name in each.topics]
     further = view.left_out[:PARTITIONS_MAX]

@@ -14,7 +14,7 @@ from typing import Final
 from markupsafe import escape
 
 from logd.console.topics.view import RECORDS_PER_PAGE, Gaps, View, reader_of
-from logd.console.web import Response, Update, Visit
+from logd.console.web import PageRequest, Response, Update
 from logd.reports.places import START, Selection
 
 #: The pause between two rounds.
@@ -23,41 +23,45 @@ PAUSE_S: Final = 0.4
 _ROUND_S: Final = 0.4
 
 
-async def tail(visit: Visit) -> Response:
+async def tail(request: PageRequest) -> Response:
     """`/topics/NAME/tail`: the records behind the cursor, or from now on, as events."""
-    view = await View.of(visit)
-    cursor = visit.request.headers.get("last-event-id") or visit.text("cursor")
+    view = await View.of(request)
+    cursor = request.http.headers.get("last-event-id") or request.text("cursor")
     ends = {each.partition: each.end_offset for each in view.partitions if each.end_offset >= 0}
     # A partition that a cursor does not know is new, and read from its start.
     seen = view.offsets_in(cursor) if cursor else ends
-    return visit.events(_updates(visit, view, seen))
+    return request.events(_updates(request, view, seen))
 
 
-async def _updates(visit: Visit, view: View, seen: dict[int, int]) -> AsyncGenerator[Update, None]:
+async def _updates(
+    request: PageRequest, view: View, seen: dict[int, int]
+) -> AsyncGenerator[Update, None]:
     # A poll does not know which note its page shows.
-    noted = None if visit.is_poll else ""
+    noted = None if request.is_poll else ""
     while True:
-        news, gaps = await _round(visit, view, seen)
+        news, gaps = await _round(request, view, seen)
         if news:
             yield news
         if (note := " ".join(gaps.sentences())) != noted:
             noted = note
             yield Update("replace", "tail-gaps", escape(note))
-        if visit.is_poll:
+        if request.is_poll:
             yield Update("again", cursor=view.cursor(seen), wait_s=PAUSE_S)
         await asyncio.sleep(PAUSE_S)
         # Partitions may have been added, or have got a leader.
-        view = await View.of(visit)
+        view = await View.of(request)
 
 
-async def _round(visit: Visit, view: View, seen: dict[int, int]) -> tuple[Update | None, Gaps]:
+async def _round(
+    request: PageRequest, view: View, seen: dict[int, int]
+) -> tuple[Update | None, Gaps]:
     """The newest records behind `seen`, which it advances to the ends."""
     view = replace(view, offset="", selection=Selection(START), limit=RECORDS_PER_PAGE)
     grown = [each for each in view.partitions if each.end_offset != seen.get(each.partition, 0)]
     if not grown:
         return None, view.gaps({})
     starts = {each.partition: each.start_offset for each in grown}
-    async with reader_of(visit, view.topic.name) as reader:
+    async with reader_of(request, view.topic.name) as reader:
         ends = await replace(view, partitions=grown).ends(reader)
         scan = view.scan({n: range(max(seen.get(n, 0), starts[n]), ends[n]) for n in ends})
         await scan.run(reader, _ROUND_S)
@@ -66,5 +70,5 @@ async def _round(visit: Visit, view: View, seen: dict[int, int]) -> tuple[Update
     seen.update(ends)
     if not records and not skipped:
         return None, view.gaps(ends)
-    html = visit.render("topics/news.html", view=view, records=records, skipped=skipped)
+    html = request.render("topics/news.html", view=view, records=records, skipped=skipped)
     return Update("prepend", "records", html, cursor=view.cursor(seen)), view.gaps(ends)

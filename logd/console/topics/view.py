@@ -14,7 +14,7 @@ from logd_wire.words import counted
 from logd.console.places import partition_numbers, partition_options, selection_of, spelled
 from logd.console.topics.matching import Search
 from logd.console.topics.reading import BUFFER_BYTES, Reader, Scan, Spans
-from logd.console.web import Problem, Visit, command_on
+from logd.console.web import PageRequest, Problem, command_on
 from logd.reports.places import START, Bound, BoundKind, Selection, place
 
 #: A cursor has a number for each partition, and must fit into a URL.
@@ -25,9 +25,9 @@ RECORDS_PER_PAGE_MAX: Final = 500
 
 
 @asynccontextmanager
-async def reader_of(visit: Visit, topic: str) -> AsyncIterator[Reader]:
+async def reader_of(request: PageRequest, topic: str) -> AsyncIterator[Reader]:
     """A reader with the visitor's rights. It has no group, so it cannot commit."""
-    consumer = visit.clients.consumer(
+    consumer = request.clients.consumer(
         # Retention may remove the start of a range while it is read.
         auto_offset_reset="earliest",
         fetch_max_bytes=BUFFER_BYTES,
@@ -73,13 +73,13 @@ class View:
     limit: int
 
     @classmethod
-    async def of(cls, visit: Visit, *, partitions_max: int | None = PARTITIONS_MAX) -> View:
+    async def of(cls, request: PageRequest, *, partitions_max: int | None = PARTITIONS_MAX) -> View:
         """Raises UnknownTopicError, and Problem for a query that cannot be understood."""
-        topic = await visit.admin.describe_topic(visit.path["name"])
-        numbers = partition_numbers(visit.text("partition"), len(topic.partitions))
+        topic = await request.admin.describe_topic(request.path["name"])
+        numbers = partition_numbers(request.text("partition"), len(topic.partitions))
         known = {each.partition: each for each in topic.partitions}
         chosen = [known[number] for number in numbers or sorted(known)]
-        offset, text = spelled(visit.text("offset")), visit.text("search")
+        offset, text = spelled(request.text("offset")), request.text("search")
         if len(text) > SEARCH_CHARACTERS_MAX:
             raise Problem(
                 400,
@@ -87,7 +87,7 @@ class View:
                 hint=f"Give at most {SEARCH_CHARACTERS_MAX:,} characters.",
             )
         selection = selection_of(offset) if offset else Selection(START)
-        limit = visit.integer("limit", RECORDS_PER_PAGE, low=1, high=RECORDS_PER_PAGE_MAX)
+        limit = request.integer("limit", RECORDS_PER_PAGE, low=1, high=RECORDS_PER_PAGE_MAX)
         return cls(topic, numbers, chosen[:partitions_max], offset, selection, text, limit)
 
     @property

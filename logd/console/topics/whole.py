@@ -12,7 +12,7 @@ from logd_client import TopicInfo, TopicPartition
 from logd.console.topics.matching import RawRecord
 from logd.console.topics.reading import Spans
 from logd.console.topics.view import View, reader_of
-from logd.console.web import Problem, Response, Visit, command_on
+from logd.console.web import PageRequest, Problem, Response, command_on
 from logd.model.queue_config import is_queue
 from logd.reports.messages import readable_headers
 from logd.reports.records import envelope, timestamp_type
@@ -20,13 +20,13 @@ from logd.reports.records import envelope, timestamp_type
 _PART_BYTES: Final = 256 * 1024
 
 
-async def record_at(visit: Visit) -> tuple[TopicInfo, RawRecord]:
+async def record_at(request: PageRequest) -> tuple[TopicInfo, RawRecord]:
     """The record that the path names. Raises Problem if there is none."""
-    topic = await visit.admin.describe_topic(visit.path["name"])
-    partition, offset = (_number(visit.path[part]) for part in ("partition", "offset"))
+    topic = await request.admin.describe_topic(request.path["name"])
+    partition, offset = (_number(request.path[part]) for part in ("partition", "offset"))
     if 0 <= partition < len(topic.partitions):
-        with visit.slot():
-            async with reader_of(visit, topic.name) as reader:
+        with request.slot():
+            async with reader_of(request, topic.name) as reader:
                 where = TopicPartition(topic.name, partition)
                 ends = await reader.consumer.end_offsets([where])
                 if ends[where] <= offset < topic.partitions[partition].end_offset:
@@ -41,8 +41,8 @@ async def record_at(visit: Visit) -> tuple[TopicInfo, RawRecord]:
                         return topic, records[0]
     raise Problem(
         404,
-        f"There is no record at offset {visit.path['offset']} of partition "
-        f"{visit.path['partition']}",
+        f"There is no record at offset {request.path['offset']} of partition "
+        f"{request.path['partition']}",
         hint="Retention or compaction may have removed it, or its transaction was aborted.",
     )
 
@@ -57,10 +57,10 @@ def consume_command(record: RawRecord) -> str:
     return command_on(("consume",), record.topic, "-p", record.partition, "-o", span, "-J")
 
 
-async def record_page(visit: Visit) -> Response:
+async def record_page(request: PageRequest) -> Response:
     """`/topics/NAME/records/PARTITION/OFFSET`."""
-    topic, record = await record_at(visit)
-    return visit.page(
+    topic, record = await record_at(request)
+    return request.page(
         "topics/record.html",
         topic=topic,
         record=record,
@@ -71,9 +71,9 @@ async def record_page(visit: Visit) -> Response:
     )
 
 
-async def record_value(visit: Visit) -> Response:
+async def record_value(request: PageRequest) -> Response:
     """The bytes of a record's value, as a file."""
-    topic, record = await record_at(visit)
+    topic, record = await record_at(request)
     if record.value is None:
         raise Problem(404, "This record is a tombstone", hint="It has no value to download.")
 
@@ -83,20 +83,20 @@ async def record_value(visit: Visit) -> Response:
             yield value[first : first + _PART_BYTES]
 
     name = f"{topic.name}-{record.partition}-{record.offset}.bin"
-    return visit.stream(parts(), "application/octet-stream", filename=name)
+    return request.stream(parts(), "application/octet-stream", filename=name)
 
 
-async def download(visit: Visit) -> Response:
+async def download(request: PageRequest) -> Response:
     """`/topics/NAME/download`: every record of the view, as `logd consume -J` prints it."""
-    view = await View.of(visit, partitions_max=None)
+    view = await View.of(request, partitions_max=None)
     if view.silent:
         raise Problem(
             503,
             f"The leader of partition {view.silent[0]} does not answer",
             hint="The download would be incomplete. Try again, or choose other partitions.",
         )
-    with visit.slot():
-        async with reader_of(visit, view.topic.name) as reader:
+    with request.slot():
+        async with reader_of(request, view.topic.name) as reader:
             ends = await view.ends(reader)
             spans = await view.spans(reader, ends)
             # A refusal must come as a page, before the file begins.
@@ -105,16 +105,16 @@ async def download(visit: Visit) -> Response:
                 pass
     held_back = view.gaps(ends, spans).held_back
     name = f"{view.topic.name}{'.partial' if held_back else ''}.jsonl"
-    answer = visit.stream(_lines(visit, view, spans), "application/x-ndjson", filename=name)
+    answer = request.stream(_lines(request, view, spans), "application/x-ndjson", filename=name)
     if held_back:
         answer.headers["logd-held-back-by-transaction"] = str(held_back)
     return answer
 
 
-async def _lines(visit: Visit, view: View, spans: Spans) -> AsyncGenerator[bytes, None]:
+async def _lines(request: PageRequest, view: View, spans: Spans) -> AsyncGenerator[bytes, None]:
     search, tstype = view.search, {"tstype": timestamp_type(view.topic.config)}
     encode = json.JSONEncoder(ensure_ascii=False).encode
-    async with reader_of(visit, view.topic.name) as reader, aclosing(reader.read(spans)) as found:
+    async with reader_of(request, view.topic.name) as reader, aclosing(reader.read(spans)) as found:
         async for records in found:
             if wanted := records if search is None else search.matching(records):
                 yield "".join(f"{encode(envelope(each) | tstype)}\n" for each in wanted).encode()

@@ -25,7 +25,7 @@ class _Address:
     next_ms: int
     delay_ms: int = 0
     waiting: int = 0
-    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class Backoff:
@@ -37,7 +37,7 @@ class Backoff:
         self._addresses: dict[str, _Address] = {}
 
     async def attempt(self, address: str, check: Callable[[], Awaitable[bool]]) -> bool:
-        """The result of `check`, in the address's turn. Raises OverloadedError without a turn."""
+        """The result of `check`, one at a time for each address. Raises OverloadedError."""
         now_ms = self._clock.monotonic_ms
         begun_ms = now_ms()
         known = self._addresses.pop(address, None)
@@ -48,7 +48,7 @@ class Backoff:
             raise too_many_logins(f"from {address} are waiting")
         state.waiting += 1
         try:
-            async with state.turn:
+            async with state.lock:
                 if state.next_ms > begun_ms + _WAIT_MS_MAX:
                     raise too_many_logins(f"from {address} have failed")
                 if state.next_ms > now_ms():

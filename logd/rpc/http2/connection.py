@@ -31,7 +31,7 @@ from logd.tls.names import hosts_of
 
 _logger = logging.getLogger("logd.rpc")
 
-#: Beyond the DATA frame under way. It bounds the frames that one turn of the loop handles.
+#: Beyond the DATA frame under way. It bounds the frames that one loop iteration handles.
 _RECEIVE_BYTES: Final = 64 * KIB
 _PIECES_MAX: Final = 1024
 #: Between two receipts. A client pings after 1.5 s of silence.
@@ -144,7 +144,7 @@ class ServerConnection:
         return not self._backlog
 
     def flush(self) -> None:
-        """Send one turn, and pass the machine's changes on. The loop sends the rest."""
+        """Send one portion, and pass the machine's changes on. The loop sends the rest."""
         if not self._is_open:
             return
         try:

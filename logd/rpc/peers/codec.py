@@ -56,7 +56,7 @@ from logd.runtime.peers import (
     SnapshotChunk,
     Submit,
     Submitted,
-    TransactionsTold,
+    TransactionOutcomes,
     WriteMarkers,
 )
 from logd.runtime.records.log_bounds import QUERIES_MAX
@@ -425,7 +425,7 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
             return pb.HeartbeatResponse(fenced=answer.fenced)
         case ChunkTaken():
             return pb.SnapshotChunkResponse(position=answer.position)
-        case MarkersWritten() | PartitionsAdded() | TransactionsTold():
+        case MarkersWritten() | PartitionsAdded() | TransactionOutcomes():
             return transaction_codec.encode_answer(answer)
         case DenialsTold():
             return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])

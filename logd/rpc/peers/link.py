@@ -2,7 +2,7 @@
 
     waiting ──a message──▶ connected ──error, end──▶ apart ──backoff──▶ waiting
 
-In `apart` and before the first frame was written the outbox holds little; what was in a frame that
+In `apart` and before the first frame was written the queue holds little; what was in a frame that
 broke is lost.
 """
 
@@ -21,7 +21,7 @@ from logd_wire.errors import LogdError, NetworkError
 from logd.consensus.messages import Body
 from logd.model.ids import NodeId
 from logd.rpc.peers.codec import RAFT, Route, encode_body, encode_introduction
-from logd.rpc.peers.outbox import APART, CONNECTED, Outbox
+from logd.rpc.peers.send_queue import APART, CONNECTED, SendQueue
 from logd.runtime.ports import Clock, Rng
 
 logger = logging.getLogger("logd.peer")
@@ -75,7 +75,7 @@ class PeerLink:
         self._clock = clock
         self._backoff = Backoff(rng)
         self._on_break = on_break
-        self._outbox = Outbox()
+        self._send_queue = SendQueue()
         self._news = asyncio.Event()
         #: What was logged since the peer could be reached: `_GONE`, refusals.
         self._told: set[str] = set()
@@ -86,7 +86,7 @@ class PeerLink:
 
     def send(self, body: Body) -> None:
         """Send some time, in order, or not at all; never waits."""
-        self._outbox.put(body)
+        self._send_queue.put(body)
         self._news.set()
 
     async def close(self) -> None:
@@ -97,7 +97,7 @@ class PeerLink:
 
     async def _run(self) -> None:
         while True:
-            while not self._outbox:
+            while not self._send_queue:
                 self._news.clear()
                 await self._news.wait()
             await self._one_stream()
@@ -114,7 +114,7 @@ class PeerLink:
             error = LogdError(f"internal error: {defect!r}")
         finally:
             stream.cancel()
-            self._outbox.limit(APART)
+            self._send_queue.limit(APART)
         if self._is_steady:
             self._backoff.reset()
         self._tell(error)
@@ -139,14 +139,14 @@ class PeerLink:
     async def _write(self, stream: Stream, reading: asyncio.Future[Message | None]) -> None:
         frame = encode_introduction(self.route)
         while not reading.done():
-            bodies = self._outbox.take()
+            bodies = self._send_queue.take()
             if not bodies:
                 self._news.clear()
                 await self._news.wait()
                 continue
             frame.messages.extend(map(encode_body, bodies))
             await stream.write(frame)
-            self._outbox.limit(CONNECTED)
+            self._send_queue.limit(CONNECTED)
             self._written()
             frame = pb.RaftRequest()
 

@@ -34,7 +34,7 @@ from logd.runtime.peers import (
     PartitionsAdded,
     TransactionAnswer,
     TransactionCall,
-    TransactionsTold,
+    TransactionOutcomes,
     WriteMarkers,
 )
 
@@ -96,7 +96,7 @@ def encode_answer(answer: TransactionAnswer) -> Response:
             return pb.WriteMarkersResponse(results=map(_encode_result, answer.errors))
         case PartitionsAdded():
             return pb.AddToTransactionResponse(results=map(_encode_result, answer.answers))
-        case TransactionsTold():
+        case TransactionOutcomes():
             serial = _encode_serial(answer.serial)
             return pb.AskTransactionsResponse(serial=serial, verdicts=answer.verdicts)
         case _:
@@ -107,7 +107,7 @@ def decode_answer(response: Response) -> TransactionAnswer:
     """Return the answer; raises InvalidRequestError."""
     if isinstance(response, pb.AskTransactionsResponse):
         numbers = (values.number("verdict", n, maximum=max(Verdict)) for n in response.verdicts)
-        return TransactionsTold(_decode_serial(response.serial), tuple(map(Verdict, numbers)))
+        return TransactionOutcomes(_decode_serial(response.serial), tuple(map(Verdict, numbers)))
     if isinstance(response, pb.WriteMarkersResponse):
         return MarkersWritten(tuple(map(_decode_error, response.results)))
     return PartitionsAdded(

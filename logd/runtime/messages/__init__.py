@@ -6,7 +6,7 @@ and as a worker, towards the node that has the queue. docs/internals/amqp.md fol
 messages      the facade. Start here
 
 At the client's node:
-outbox        batches the messages for one queue, and appends each batch once
+producer      batches the messages for one queue, and appends each batch once
 subscription  a session that follows its queue through failovers
 relay         carries calls to the node that has a queue, which may be this one
 

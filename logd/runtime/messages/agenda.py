@@ -1,7 +1,7 @@
-"""Spreads the work of many queues over the turns of the loop.
+"""Spreads the work of many queues over the iterations of the loop.
 
 One publish may give work to thousands of queues. A callback for each would put all of it into one
-turn, during which no socket is read.
+iteration, during which no socket is read.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import Final
 
-#: The work of one turn, in messages. It is counted and not timed, so that simulations repeat.
-TURN_MESSAGES: Final = 600
+#: The work of one iteration, in messages. It is counted and not timed, so that simulations repeat.
+ITERATION_MESSAGES: Final = 600
 #: A step costs as much as so many messages, beside those that it moves.
 STEP_MESSAGES: Final = 40
 
@@ -21,7 +21,7 @@ Step = Callable[[], int]
 
 
 class Agenda:
-    """A line of steps, of which each turn of the loop runs a bounded amount.
+    """A line of steps, of which each iteration of the loop runs a bounded amount.
 
     Owners take turns, so the one step of a quiet client does not wait for a whole fanout.
     """
@@ -41,7 +41,7 @@ class Agenda:
             asyncio.get_running_loop().call_soon(self._run)
 
     def _run(self) -> None:
-        by_owner, left = self._steps, TURN_MESSAGES
+        by_owner, left = self._steps, ITERATION_MESSAGES
         try:
             while by_owner and left > 0:
                 owner, steps = by_owner.popitem(last=False)

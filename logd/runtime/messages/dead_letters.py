@@ -22,7 +22,7 @@ from logd.model.messages import dead_letter, dead_letter_targets
 from logd.model.topology import QueueRef
 from logd.queues.lengths import refuses
 from logd.queues.steps import Moved, MoveTarget, Moving
-from logd.runtime.messages.outbox import EPOCH_MAX, NewProducer
+from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import Relay, backoff_ms
 from logd.runtime.pacing import Pacer
 from logd.runtime.queues.dispatcher import Dispatcher

@@ -26,10 +26,10 @@ from logd_wire.errors import (
 )
 
 from logd.model.work import JobFailure
-from logd.queues.forwards import Move, Owed
+from logd.queues.forwards import Move, PendingForward
 from logd.queues.steps import Forwarded, Forwarding, Kind, MoveTarget, Ticked
 from logd.runtime.messages.dead_letters import read_records
-from logd.runtime.messages.outbox import EPOCH_MAX, NewProducer
+from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import QueueGoneError, Relay, backoff_ms
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Disk
@@ -37,7 +37,7 @@ from logd.runtime.queues import flows, schedules
 from logd.runtime.queues.children import Ending, read_endings
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
-from logd.runtime.queues.flows import Address, Place
+from logd.runtime.queues.flows import Address, FlowContext
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE
 from logd.runtime.records.partition import Partition
@@ -122,8 +122,8 @@ class Forwarder:
         self._dispatcher.wake()
 
     @property
-    def _place(self) -> Place:
-        return Place(self._partition.topic, self._partition.id.partition, self._relay.image())
+    def _flow_context(self) -> FlowContext:
+        return FlowContext(self._partition.topic, self._partition.id.partition, self._relay.image())
 
     async def _tick(self) -> None:
         """No tick is owed at this point, so none is overwritten."""
@@ -162,7 +162,7 @@ class Forwarder:
 
     # --- records -----------------------------------------------------------------------------
 
-    async def _make(self, kind: Kind, entries: Mapping[int, Owed]) -> _Made:
+    async def _make(self, kind: Kind, entries: Mapping[int, PendingForward]) -> _Made:
         """The records for the first entries."""
         sources = {offset: entry.source or offset for offset, entry in entries.items()}
         read = await read_records(self._dispatcher, list(dict.fromkeys(sources.values())))
@@ -171,10 +171,10 @@ class Forwarder:
         }
         endings = await self._endings({offset: entries[offset].turn for offset in records})
         made: _Made = {}
-        place = self._place
+        context = self._flow_context
         async for offset, ending in Pacer(self._relay.clock, MOVED_AT_ONCE).each(endings.items()):
             record, entry = records[offset], entries[offset]
-            made[offset] = record and _outgoing(kind, Fields(record), entry, ending, place)
+            made[offset] = record and _outgoing(kind, Fields(record), entry, ending, context)
             if record is None:
                 name = self._partition.name
                 _logger.error("%s: the %s of offset %d is lost to damage", name, kind, offset)
@@ -268,16 +268,16 @@ class Forwarder:
 
 
 def _outgoing(
-    kind: Kind, source: Fields, entry: Owed, ending: Ending | None, place: Place
+    kind: Kind, source: Fields, entry: PendingForward, ending: Ending | None, context: FlowContext
 ) -> _Outgoing:
     if kind is Kind.TICK:
-        here = Address(place.topic, place.partition, b"")
+        here = Address(context.topic, context.partition, b"")
         return _Outgoing(here, schedules.job_of_tick(source, entry.number))
-    parent = place.stored(flows.parent_of(source))
+    parent = context.stored(flows.parent_of(source))
     if kind is Kind.REPORT:
-        return _Outgoing(parent, flows.report_of(source, entry, ending, place))
-    to = place.stored(flows.destination_of(source))
-    return _Outgoing(to, flows.sent_on(source, entry, place), parent)
+        return _Outgoing(parent, flows.report_of(source, entry, ending, context))
+    to = context.stored(flows.destination_of(source))
+    return _Outgoing(to, flows.sent_on(source, entry, context), parent)
 
 
 def _ready(made: _Made) -> _Made:

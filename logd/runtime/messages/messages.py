@@ -1,6 +1,6 @@
 """Sends to and consumes from any queue of the cluster. Callers have checked rights and sizes.
 
-The facade owns an `Outbox` for each queue that is sent to, and a `Subscription` for each consumer.
+The facade owns a `QueueProducer` for each target queue, and a `Subscription` for each consumer.
 It gives each queue of this node its listeners. It also follows the metadata: it makes the queues in
 memory that belong here, and ends the subscriptions of deleted queues.
 """
@@ -28,7 +28,7 @@ from logd.runtime.messages.expiry import QueueExpiry
 from logd.runtime.messages.forwarder import Forwarder
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.memory import MemoryQueue, sized_records
-from logd.runtime.messages.outbox import NewProducer, Outbox, Parcel, Sender
+from logd.runtime.messages.producer import NewProducer, Parcel, QueueProducer, Sender
 from logd.runtime.messages.relay import QueueGoneError, Relay
 from logd.runtime.messages.relay_server import serve_relay
 from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
@@ -75,7 +75,7 @@ class Messages:
         self._encoder = SharedEncoder()
         self._arrivals = SharedDecoder(sized_records)
         self._deliveries = SharedDecoder(partial(decode_batch, verify=False))
-        self._outboxes: dict[bytes, Outbox] = {}
+        self._producers: dict[bytes, QueueProducer] = {}
         self._subscriptions: dict[bytes, dict[Subscription, None]] = {}
         self._expiries: dict[QueueExpiry, None] = {}
         self._deleting: set[bytes] = set()
@@ -95,23 +95,23 @@ class Messages:
 
     def send(self, queue_ids: Iterable[bytes], parcel: Parcel) -> None:
         """Each queue answers its parcels in order, and never within this call."""
-        outboxes = self._outboxes
+        producers = self._producers
         for queue_id in queue_ids:
-            if queue_id not in outboxes:
-                outboxes[queue_id] = Outbox(
+            if queue_id not in producers:
+                producers[queue_id] = QueueProducer(
                     queue_id, self._relay, self._new_producer, self._appends, self._encoder
                 )
-            outboxes[queue_id].add(parcel)
+            producers[queue_id].add(parcel)
 
     def open_parcel(self, queue_id: bytes) -> Parcel | None:
         """The parcel that a message to this queue may join, if both have the same queues."""
-        outbox = self._outboxes.get(queue_id)
-        return outbox.open_parcel() if outbox else None
+        producer = self._producers.get(queue_id)
+        return producer.open_parcel() if producer else None
 
     def last_parcel(self, queue_id: bytes, sender: Sender) -> Parcel | None:
         """The sender's last parcel that this queue has not answered."""
-        outbox = self._outboxes.get(queue_id)
-        return outbox.last_parcel(sender) if outbox else None
+        producer = self._producers.get(queue_id)
+        return producer.last_parcel(sender) if producer else None
 
     async def counts(self, queue: QueueRef) -> Done:
         """Waiting messages and consumers, after all that this node's clients have answered."""
@@ -198,13 +198,13 @@ class Messages:
         if topology is self._topology:
             return
         self._topology = topology
-        for queue_id in [*self._outboxes, *self._subscriptions, *in_memory]:
+        for queue_id in [*self._producers, *self._subscriptions, *in_memory]:
             queue = topology.queue_by_id(queue_id)
             if queue is None or queue.partitions > 1:
                 for each in list(self._subscriptions.get(queue_id, ())):
                     each.end(QueueGoneError())
             if queue is None:
-                self._outboxes.pop(queue_id, None)
+                self._producers.pop(queue_id, None)
                 if queue_id in in_memory:
                     in_memory.pop(queue_id).close(QueueGoneError())
         for queue_id in chain.from_iterable(topology.in_memory.get(self._own_id, {}).values()):

@@ -109,7 +109,7 @@ class RelayChannel:
 
 
 class _RemoteChannel(RelayChannel):
-    """A channel over one stream to another node. Calls of one loop turn share a write."""
+    """A channel over one stream to another node. Calls of one loop iteration share a write."""
 
     is_local = False
 

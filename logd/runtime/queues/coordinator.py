@@ -23,7 +23,7 @@ from logd.runtime.ports import Spawn
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.driver import LoadListener, QueueDriver
 from logd.runtime.queues.event_reader import EventReader
-from logd.runtime.queues.flows import Place
+from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.intake import Intake, Unchecked
 from logd.runtime.queues.job_terms import check_claims
@@ -238,18 +238,18 @@ class QueueCoordinator:
         self, partition: Partition, records: Buffer, options: Options, admit: Admit | None
     ) -> Iterable[None]:
         """Give `options` their roles; returns the steps of that which are left."""
-        place = Place(partition.topic, partition.id.partition, self._image())
+        context = FlowContext(partition.topic, partition.id.partition, self._image())
         if options.is_forwarded:
             if options.size > MOVED_AT_ONCE:
-                return check_forwarded(records, options, place)
-            options.roles = forwarded_roles(records, place)
+                return check_forwarded(records, options, context)
+            options.roles = forwarded_roles(records, context)
         elif admit is None:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")
         elif has_many_schedules(records):
             admit({}, level_of(records))
-            return check_schedules(records, options, place, self._context.clock.wall_ms)
+            return check_schedules(records, options, context, self._context.clock.wall_ms)
         else:
-            options.roles = produced_roles(records, place, admit)
+            options.roles = produced_roles(records, context, admit)
         return ()
 
     async def _add_duplicates(

@@ -34,7 +34,7 @@ from logd.runtime.queues import loading
 from logd.runtime.queues.codec import encode_checkpoint, encode_turn
 from logd.runtime.queues.delivery import JobReader
 from logd.runtime.queues.dispatcher import Dispatcher
-from logd.runtime.queues.flows import Place
+from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.link import Frame
 from logd.runtime.queues.roles import stored_options
 from logd.runtime.queues.turns import TurnScheduler
@@ -112,8 +112,8 @@ class QueueDriver(Leadership[Dispatcher]):
         return self.partition.id.topic_id in self._image().topics
 
     @property
-    def _place(self) -> Place:
-        return Place(self.partition.topic, self.partition.id.partition, self._image())
+    def _flow_context(self) -> FlowContext:
+        return FlowContext(self.partition.topic, self.partition.id.partition, self._image())
 
     @property
     def leads(self) -> bool:
@@ -159,7 +159,9 @@ class QueueDriver(Leadership[Dispatcher]):
             state.schedules.follow_calendar(steady.calendar_offset_ms())
             early = self._early = list[_Written]()
             written_end = partition.view.written_end_offset
-            catch_up = partial(loading.catch_up, queue, steady.wall_ms(), place=self._place)
+            catch_up = partial(
+                loading.catch_up, queue, steady.wall_ms(), context=self._flow_context
+            )
             if not await self._read(catch_up, state.seen_end, written_end):
                 return None
         except LogdError as error:
@@ -228,7 +230,7 @@ class QueueDriver(Leadership[Dispatcher]):
             return
         if self.partition.config.queue is not queue.config:
             queue.configure(self.config, self._context.clock.monotonic_ms())
-        options = options or stored_options(batch, queue.config, self._place)
+        options = options or stored_options(batch, queue.config, self._flow_context)
         if options.roles and self._follow_calendar(queue) and self._machine is not None:
             self._machine.wake()
         wall_ms = self._context.steady.wall_ms()

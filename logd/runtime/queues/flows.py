@@ -23,7 +23,7 @@ from logd.model.work import JobFailure
 from logd.queues.arrivals import Adoption, ChildReport, Outbound, Role
 from logd.queues.dependencies import OPEN_POLICIES
 from logd.queues.flows import POLICIES
-from logd.queues.forwards import DISCARDED, DUPLICATE, REFUSED, RETRIED, Owed
+from logd.queues.forwards import DISCARDED, DUPLICATE, REFUSED, RETRIED, PendingForward
 from logd.queues.steps import Member, Notice, Outcome
 from logd.runtime.queues.fields import Fields, digest, digits
 from logd.runtime.queues.options import ID_BYTES_MAX
@@ -57,7 +57,7 @@ class Address(NamedTuple):
     id: bytes
 
 
-class Place(NamedTuple):
+class FlowContext(NamedTuple):
     """The partition in whose log records lie, and the metadata by which their names are read."""
 
     topic: str
@@ -100,29 +100,29 @@ def _flow(fields: Fields, origin: bytes) -> int:
     return digest(fields.required("logd-flow", ID_BYTES_MAX), where) + max(digits(root), 0) % 2**62
 
 
-def _member(fields: Fields, place: Place, origin: bytes, policies: bytes) -> Member:
+def _member(fields: Fields, context: FlowContext, origin: bytes, policies: bytes) -> Member:
     member = Member(0, _flow(fields, origin), "logd-from" in fields)
     names = [child.queue for child in children_of(fields)]
     positions = {name: position for position, name in enumerate(dict.fromkeys(names))}
     if len(names) != len(policies) or len(positions) > FLOW_QUEUES_MAX:
         raise fields.invalid("logd-children", "the children of the flow")
     if "logd-open" in fields:
-        member = _opened(member, fields, place, list(positions))
+        member = _opened(member, fields, context, list(positions))
     if not names:
         return member
-    image, sender = place.image, origin.partition(b"/")[0].decode(errors="replace")
+    image, sender = context.image, origin.partition(b"/")[0].decode(errors="replace")
     ids = [image.topic_ids.get(image.stored_name(name), _MISSING) for name in (*positions, sender)]
     places = bytes(map(positions.__getitem__, names))
     return member._replace(policies=policies, places=places, queues=tuple(ids))
 
 
-def _opened(member: Member, fields: Fields, place: Place, queues: Sequence[str]) -> Member:
+def _opened(member: Member, fields: Fields, context: FlowContext, queues: Sequence[str]) -> Member:
     lines = fields.get("logd-labels").split(b"\n")
     given = {name: label for name, _, label in (line.partition(b"=") for line in lines)}
     labels = tuple(given.get(name) or name for name in map(str.encode, queues))
     if max(map(len, labels), default=0) > KIB:
         raise fields.invalid("logd-labels", f"lines QUEUE=LABEL, with labels of up to {KIB} bytes")
-    children = map(place.stored, children_of(fields))
+    children = map(context.stored, children_of(fields))
     return member._replace(
         is_open=True,
         name=digest(fields.get("logd-id")),
@@ -141,11 +141,11 @@ class _Slot(NamedTuple):
     parent: Address
     #: The parent's.
     policies: bytearray
-    place: int
+    child_index: int
     depth: int
 
 
-def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
+def roles_of_flow(records: Sequence[Fields], context: FlowContext) -> list[Role]:
     """The roles of a root and of the records behind it. Raises InvalidRecordError."""
     root = records[0]
     _check_size(records)
@@ -154,13 +154,13 @@ def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
     for fields, own in zip(records, policies, strict=True):
         if fields is root:
             job_id = root.required("logd-id", ID_BYTES_MAX)
-            address, depth = Address(place.topic, place.partition, job_id), 1
+            address, depth = Address(context.topic, context.partition, job_id), 1
         else:
-            address = place.stored(destination_of(fields))
-            depth = _fill(expected.get(address), fields, root, place)
-        _check_openness(fields, root, place)
+            address = context.stored(destination_of(fields))
+            depth = _fill(expected.get(address), fields, root, context)
+        _check_openness(fields, root, context)
         expected[address] = None
-        for child in map(place.stored, children_of(fields)):
+        for child in map(context.stored, children_of(fields)):
             if child in expected:
                 raise fields.refusal(
                     f"lists the id {child.id[:80]!r} a second time", "give each job its own id"
@@ -170,7 +170,7 @@ def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
         fields.check_room(len(own))
     if lacking := next((child for child, slot in expected.items() if slot), None):
         raise root.refusal(f"begins a flow that lacks the child {lacking.id[:80]!r}", _WHOLE)
-    member = _member(root, place, place.origin(0), bytes(policies[0]))
+    member = _member(root, context, context.origin(0), bytes(policies[0]))
     listing = member.is_open * (member.flow + member.name)
     staged = (Outbound(root.index, bytes(own), listing) for own in policies[1:])
     if "logd-adopter" in root:
@@ -178,7 +178,7 @@ def roles_of_flow(records: Sequence[Fields], place: Place) -> list[Role]:
     return [member, *staged]
 
 
-def _check_openness(fields: Fields, root: Fields, place: Place) -> None:
+def _check_openness(fields: Fields, root: Fields, context: FlowContext) -> None:
     is_open = "logd-open" in fields
     if is_open != ("logd-open" in root):
         raise fields.refusal("differs from its root in logd-open", "set it on all records or none")
@@ -190,7 +190,9 @@ def _check_openness(fields: Fields, root: Fields, place: Place) -> None:
             )
     if is_open and fields is not root:
         # Its target must not find a fault, because it would refuse the whole move.
-        _opened(Member(0, 0, is_child=True), fields, place, [c.queue for c in children_of(fields)])
+        _opened(
+            Member(0, 0, is_child=True), fields, context, [c.queue for c in children_of(fields)]
+        )
 
 
 def _check_size(records: Sequence[Fields]) -> None:
@@ -204,42 +206,42 @@ def _check_size(records: Sequence[Fields]) -> None:
             raise records[0].refusal(problem, "divide it into several flows")
 
 
-def _fill(slot: _Slot | None, fields: Fields, root: Fields, place: Place) -> int:
+def _fill(slot: _Slot | None, fields: Fields, root: Fields, context: FlowContext) -> int:
     """Enter a child in its parent's slot; returns its depth."""
     if slot is None or fields.get("logd-flow") != root.get("logd-flow"):
         raise fields.refusal("is not a child that its flow lists and still lacks", _WHOLE)
-    if place.stored(parent_of(fields)) != slot.parent:
+    if context.stored(parent_of(fields)) != slot.parent:
         raise fields.invalid("logd-parent", "the job that lists it in logd-children")
-    fields.number("logd-index", slot.place, slot.place)
+    fields.number("logd-index", slot.child_index, slot.child_index)
     if slot.depth > FLOW_DEPTH_MAX:
         problem = f"makes its flow deeper than {FLOW_DEPTH_MAX} jobs"
         raise fields.refusal(problem, "let a job of the flow add the rest")
     policies = OPEN_POLICIES if "logd-open" in root else POLICIES
-    slot.policies[slot.place] = ord(fields.word("logd-on-failure", policies.values())[0])
+    slot.policies[slot.child_index] = ord(fields.word("logd-on-failure", policies.values())[0])
     return slot.depth
 
 
 # --- what nodes send -----------------------------------------------------------------------------
 
 
-def sent_on(staged: Fields, entry: Owed, place: Place) -> WireRecord:
+def sent_on(staged: Fields, entry: PendingForward, context: FlowContext) -> WireRecord:
     policies = [("logd-policies", entry.text)] if entry.text else []
-    return staged.copy(_NOT_SENT_ON, ("logd-from", place.origin(entry.number)), *policies)
+    return staged.copy(_NOT_SENT_ON, ("logd-from", context.origin(entry.number)), *policies)
 
 
-def role_of_child(fields: Fields, place: Place) -> Member:
+def role_of_child(fields: Fields, context: FlowContext) -> Member:
     """For a result of `sent_on`."""
     fields.required("logd-id", ID_BYTES_MAX)
     parent_of(fields)
-    return _member(fields, place, fields.get("logd-from"), fields.get("logd-policies"))
+    return _member(fields, context, fields.get("logd-from"), fields.get("logd-policies"))
 
 
 def report_of(
-    child: Fields, entry: Owed, ending: bytes | JobFailure | None, place: Place
+    child: Fields, entry: PendingForward, ending: bytes | JobFailure | None, context: FlowContext
 ) -> WireRecord:
     """`ending`: the child's result or failure, if it has come so far."""
     values = {name: child.get(name) for name in ("logd-parent", "logd-index", "logd-flow")}
-    values["logd-from"] = child.get("logd-from") or place.origin(entry.number)
+    values["logd-from"] = child.get("logd-from") or context.origin(entry.number)
     values["logd-child"] = child.get("logd-id")
     values["logd-name"] = child.get("logd-name")[:KIB]
     if "logd-open" in child:
@@ -267,11 +269,14 @@ def role_of_report(fields: Fields) -> ChildReport | Notice:
         texts = texts_of(fields, "child", "reason", "error")
         why = texts["error"][:_ERROR_CHARACTERS] or texts["reason"]
         error = f"child {texts['child']} has failed: {why}"
-    flow, place = _flow(fields, fields.get("logd-from")), fields.number("logd-index", 0, 2**31 - 1)
+    flow, child_index = (
+        _flow(fields, fields.get("logd-from")),
+        fields.number("logd-index", 0, 2**31 - 1),
+    )
     if "logd-open" in fields:
         listing = flow + digest(parent_of(fields).id)
-        return Notice(0, listing, place, outcome, "logd-refused" in fields)
-    return ChildReport(parent_of(fields).id, flow, place, outcome, error)
+        return Notice(0, listing, child_index, outcome, "logd-refused" in fields)
+    return ChildReport(parent_of(fields).id, flow, child_index, outcome, error)
 
 
 def texts_of(report: Fields, *names: str) -> Mapping[str, str]:

@@ -17,9 +17,9 @@ from logd.queues.queue import Queue
 from logd.queues.state import State
 from logd.queues.steps import Turn
 from logd.runtime.queues.codec import decode_checkpoint, decode_turn
-from logd.runtime.queues.flows import Place
+from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
-from logd.storage import LogView, NeededOffsets
+from logd.storage import LogView, PinnedOffsets
 
 __all__ = ["Needed", "catch_up", "needed", "offsets_to_keep", "read_turns", "replay", "restore"]
 
@@ -64,14 +64,14 @@ def needed(view: LogView, end_offset: int) -> Needed:
     return checkpoint.needed_by(_pieces(view, offset, end_offset))
 
 
-def offsets_to_keep(view: LogView, end_offset: int) -> NeededOffsets:
+def offsets_to_keep(view: LogView, end_offset: int) -> PinnedOffsets:
     """`needed` as retention and the cleaner take it. Raises LogdError."""
     try:
         from_offset, offsets = needed(view, end_offset)
     except InconsistentLogError as error:
         raise DataLossError(f"the queue's checkpoint cannot be read: {error}") from error
     runs = ((run.start, run.stop) for run in offsets.runs())
-    return NeededOffsets.of(runs, from_offset, end_offset)
+    return PinnedOffsets.of(runs, from_offset, end_offset)
 
 
 def restore(view: LogView, end_offset: int) -> State:
@@ -106,7 +106,7 @@ def replay(state: State, view: LogView, offset: int, end_offset: int) -> int:
 
 
 def catch_up(
-    queue: Queue, wall_ms: int, view: LogView, offset: int, end_offset: int, *, place: Place
+    queue: Queue, wall_ms: int, view: LogView, offset: int, end_offset: int, *, context: FlowContext
 ) -> int:
     """Let the records of one read arrive that no turn knows; returns where to go on."""
     data, offset = view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=end_offset)
@@ -114,7 +114,7 @@ def catch_up(
         if header.is_control:
             queue.pass_over(header.next_offset)
             continue
-        options = stored_options(data[position : position + header.size], queue.config, place)
+        options = stored_options(data[position : position + header.size], queue.config, context)
         appended_ms = view.append_time_at(header.base_offset)
         queue.arrive(
             header.base_offset, options, min(appended_ms, wall_ms) if appended_ms > 0 else wall_ms

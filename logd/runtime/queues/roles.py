@@ -14,7 +14,7 @@ from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import Fields
-from logd.runtime.queues.flows import FLOW_HEADERS, Place
+from logd.runtime.queues.flows import FLOW_HEADERS, FlowContext
 from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
 from logd.runtime.queues.revised import NOTE_HEADER
@@ -48,12 +48,12 @@ class Demand(NamedTuple):
 Admit = Callable[[Mapping[str, Demand], int], None]
 
 
-def produced_roles(batch: Buffer, place: Place, admit: Admit) -> dict[int, Role]:
+def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[int, Role]:
     """Check a producer's batch. Raises LogdError."""
     records = _fields(batch)
     for fields in records:
         _check_produced(fields)
-    roles = dict(_roles(records, place))
+    roles = dict(_roles(records, context))
     demands: dict[str, Demand] = {}
     for fields in (records[at] for at, role in roles.items() if isinstance(role, Outbound)):
         queue, partition, _ = flows.destination_of(fields)
@@ -103,7 +103,7 @@ def has_many_schedules(batch: Buffer) -> bool:
 
 
 def check_schedules(
-    batch: Buffer, options: Options, place: Place, wall_ms: Callable[[], int]
+    batch: Buffer, options: Options, context: FlowContext, wall_ms: Callable[[], int]
 ) -> Iterator[None]:
     """Give `options` the roles of a batch, and yield between the steps. Raises LogdError.
 
@@ -112,38 +112,38 @@ def check_schedules(
     roles = options.roles = dict[int, Role]()
     for index, record in enumerate(iter_records(batch)):
         _check_produced(fields := Fields(record, index))
-        if isinstance(role := _single(fields, place), Declaration):
+        if isinstance(role := _single(fields, context), Declaration):
             roles[index] = with_first_tick(role, wall_ms())
         if index % SCHEDULES_AT_ONCE == 0:
             yield
 
 
-def check_forwarded(batch: Buffer, options: Options, place: Place) -> Iterator[None]:
+def check_forwarded(batch: Buffer, options: Options, context: FlowContext) -> Iterator[None]:
     """As `check_schedules`, for the batch of a move. Each of its records stands alone."""
     roles = options.roles = dict[int, Role]()
     for index, record in enumerate(iter_records(batch)):
         if index % MOVED_AT_ONCE == 0:
             yield
-        if role := _single(Fields(record, index), place):
+        if role := _single(Fields(record, index), context):
             roles[index] = role
 
 
-def forwarded_roles(batch: Buffer, place: Place) -> dict[int, Role]:
+def forwarded_roles(batch: Buffer, context: FlowContext) -> dict[int, Role]:
     """For a batch that a node has made or checked. Raises InvalidRecordError."""
-    return dict(_roles(_fields(batch), place))
+    return dict(_roles(_fields(batch), context))
 
 
-def stored_options(batch: Buffer, config: QueueConfig, place: Place) -> Options:
+def stored_options(batch: Buffer, config: QueueConfig, context: FlowContext) -> Options:
     """For a batch in the log. An older node has stored any headers, as those of plain jobs."""
     options = options_of(batch, config)
-    if options.with_terms and place.image.level >= CONTROLS_VERSION:
+    if options.with_terms and context.image.level >= CONTROLS_VERSION:
         with contextlib.suppress(InvalidRecordError):
-            read_terms(options, place.topic)
-    if place.image.level < CONTROLS_VERSION:
+            read_terms(options, context.topic)
+    if context.image.level < CONTROLS_VERSION:
         options.placements = None
-    if options.is_marked and place.image.level >= FLOWS_VERSION:
+    if options.is_marked and context.image.level >= FLOWS_VERSION:
         with contextlib.suppress(InvalidRecordError):
-            options.roles = forwarded_roles(batch, place)
+            options.roles = forwarded_roles(batch, context)
     return options
 
 
@@ -151,7 +151,7 @@ def _fields(batch: Buffer) -> list[Fields]:
     return [Fields(record, index) for index, record in enumerate(iter_records(batch))]
 
 
-def _roles(records: list[Fields], place: Place) -> Iterator[tuple[int, Role]]:
+def _roles(records: list[Fields], context: FlowContext) -> Iterator[tuple[int, Role]]:
     start = 0
     if records and chains.is_link(records[0]):
         yield from enumerate(chains.roles_of_chain(records))
@@ -162,8 +162,8 @@ def _roles(records: list[Fields], place: Place) -> Iterator[tuple[int, Role]]:
             while end < len(records) and "logd-to" in records[end]:
                 end += 1
             _check_flow(records[start:end])
-            yield from enumerate(flows.roles_of_flow(records[start:end], place), start)
-        elif role := _single(first, place):
+            yield from enumerate(flows.roles_of_flow(records[start:end], context), start)
+        elif role := _single(first, context):
             yield start, role
         start = end
 
@@ -178,7 +178,7 @@ def _check_flow(records: list[Fields]) -> None:
         _check_untimed(fields)
 
 
-def _single(fields: Fields, place: Place) -> Role | None:
+def _single(fields: Fields, context: FlowContext) -> Role | None:
     if chains.is_link(fields):
         raise fields.refusal("is a chain among other records", "send it in a batch with its job")
     kind = fields.word("logd-kind", _KINDS)
@@ -187,7 +187,7 @@ def _single(fields: Fields, place: Place) -> Role | None:
     if kind == "report":
         return flows.role_of_report(fields)
     if "logd-from" in fields:
-        return flows.role_of_child(fields, place)
+        return flows.role_of_child(fields, context)
     if kind == "child" or "logd-to" in fields or "logd-parent" in fields:
         raise _stray(fields)
     if "logd-adopter" in fields:

@@ -7,7 +7,7 @@ A round is what queued up while the last one ran, as far as `disk_queue` lets it
 
 Logs that the journal does not cover are synced in a few parallel groups. A batch is answered after
 the journal, or its log's group; `disk_rounds` has the steps. They are callbacks, not a task: each
-wake of a task would cost a lone batch a turn of the loop.
+wake of a task would cost a lone batch an iteration of the loop.
 A queue that hands its new jobs out at once gets its decision written before that sync.
 
 The ledger gets the durable ends of earlier rounds at the head of a round, so it never claims more
@@ -295,7 +295,7 @@ class DiskDriver:
             self._ledger_timer.cancel()
 
     def _stir(self) -> None:
-        """Look for work in the next turn of the loop: all that this one queues shares a round."""
+        """Look for work in the next loop iteration, so that all this one queues shares a round."""
         if self._rests:
             self._rests = False
             self._loop.call_soon(self._next, context=self._context)

@@ -32,7 +32,7 @@ WriteListener = Callable[[Buffer, Appended, Any], None]
 RunListener = Callable[[bytes, int, int, int], None]
 LISTENED_BYTES_MAX: Final = 32 * KIB
 Decide = Callable[[], None]
-#: Gets a result or its error, once and on the loop. A future would cost a turn of the loop more.
+#: Gets a result or its error, once and on the loop. A future would cost one more loop iteration.
 Reply = Callable[[T | LogdError], None]
 #: A verified batch, its header, acks, reply and options. The options are what its submitter has
 #: read from the batch, for the write listeners.

@@ -51,7 +51,7 @@ RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
 STEP_POSITIONS: Final = 128
 #: An answer also counts for the request that follows it. A piece thus brings no more requests than
-#: a turn reads, and a crowd waits here, where its answers grow, and not in front of producers.
+#: a slice reads, and a crowd waits here, where its answers grow, and not in front of producers.
 _NEXT_REQUEST_WORK: Final = 26
 
 

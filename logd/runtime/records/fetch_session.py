@@ -54,9 +54,9 @@ SLOW_WRITE_MS = 1_000
 RECENT_BYTES_MAX = 32 * KIB
 RECENT_MS = 1_000
 #: Each frame has a fixed cost on both sides, so a backlog is pushed in few large ones:
-#: so many for each push, or more where a partition would wait over `TURN_PUSHES` for its turn.
+#: so many for each push, or more where a partition would wait longer than `WAITED_PUSHES_MAX`.
 FRAMES_PER_PUSH = 4
-TURN_PUSHES = 64
+WAITED_PUSHES_MAX = 64
 SHARE_BYTES_MIN = 4 * KIB
 #: Partitions that one push reads at most.
 READS_MAX = 256
@@ -397,7 +397,7 @@ class FetchSession:
     def _plan(self, ready: list[Subscription], room: int) -> tuple[list[Read], int]:
         """Share `room` bytes among the partitions that have data; the rest waits its turn."""
         behind = max(len(self._behind), 1)
-        large = min(room // FRAMES_PER_PUSH, room * TURN_PUSHES // behind)
+        large = min(room // FRAMES_PER_PUSH, room * WAITED_PUSHES_MAX // behind)
         share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
         reads = []
         for item in ready:

@@ -1,4 +1,4 @@
-"""Passes a partition's news on to its readers, to a crowd in several turns. See decision 70."""
+"""Passes a partition's news to its readers, to a crowd over several iterations. See decision 70."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Serves a node's waiting readers from callbacks, a piece in each turn. See decision 70."""
+"""Serves a node's waiting readers from callbacks, a piece per loop iteration. See decision 70."""
 
 from __future__ import annotations
 

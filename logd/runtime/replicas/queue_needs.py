@@ -11,12 +11,12 @@ from logd_wire.errors import LogdError
 from logd.runtime.ports import Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
-from logd.storage import LogView, Moment, NeededOffsets
+from logd.storage import LogView, Moment, PinnedOffsets
 
 _logger = logging.getLogger("logd.partitions")
 
 #: Reads a queue's log below an offset, on a reader thread. Raises LogdError.
-FindNeeded = Callable[[LogView, int], NeededOffsets]
+FindNeeded = Callable[[LogView, int], PinnedOffsets]
 
 
 class QueueNeeds:

@@ -23,9 +23,9 @@ from logd.runtime.peers import Addition, Claim
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.partition import Partition
+from logd.runtime.transactions.coordinator_client import CoordinatorClient
+from logd.runtime.transactions.hanging import AGE_MS, HangingTransactions
 from logd.runtime.transactions.led_logs import LedLogs, check_begun
-from logd.runtime.transactions.leftovers import AGE_MS, Leftovers
-from logd.runtime.transactions.questions import Questions
 
 #: How long a batch waits for the coordinator.
 HOLD_MS: Final = 1_000
@@ -46,7 +46,7 @@ _FINAL: Final = frozenset(
 _NO_ANSWER: Final = "its coordinator has not answered"
 
 
-class Entrant(NamedTuple):
+class PendingWrite(NamedTuple):
     """A batch, or a commit of offsets, that asks to be part of a transaction."""
 
     claim: Claim
@@ -76,7 +76,7 @@ class _Producer:
     #: Epoch and sequence of a refused batch that the client sends again. No later one may pass it:
     #: a log takes any sequence from a producer that it does not know.
     missing: tuple[int, int] | None = None
-    held: deque[Entrant] = field(default_factory=deque)
+    held: deque[PendingWrite] = field(default_factory=deque)
     is_served: bool = False
     timer: asyncio.TimerHandle | None = None
     #: Why the held ones are still held.
@@ -94,16 +94,16 @@ class Admissions:
     def __init__(
         self,
         logs: LedLogs,
-        questions: Questions,
-        leftovers: Leftovers,
+        coordinators: CoordinatorClient,
+        hanging: HangingTransactions,
         *,
         held_bytes_max: int,
         clock: Clock,
         spawn: Spawn,
     ) -> None:
         self._logs = logs
-        self._questions = questions
-        self._leftovers = leftovers
+        self._coordinators = coordinators
+        self._hanging = hanging
         self._budget = ByteBudget(held_bytes_max)
         self._clock = clock
         self._spawn = spawn
@@ -152,20 +152,20 @@ class Admissions:
 
     # --- batches and offsets -----------------------------------------------------------------
 
-    def offer(self, partition: Partition, entrant: Entrant) -> None:
+    def offer(self, partition: Partition, write: PendingWrite) -> None:
         """Call `enter` or `refuse`: at once, or within `HOLD_MS` and in the order of the offers."""
-        producer = self._known(partition, entrant.claim.producer_id)
+        producer = self._known(partition, write.claim.producer_id)
         if producer is None:
-            key = (partition.id, entrant.claim.producer_id)
+            key = (partition.id, write.claim.producer_id)
             producer = self._producers[key] = _Producer(key, self._clock.monotonic_ms())
-        if producer.admitted == entrant.claim and not producer.held:
-            self._enter(producer, partition, entrant)
-        elif entrant.size and not self._budget.try_acquire(entrant.size):
+        if producer.admitted == write.claim and not producer.held:
+            self._enter(producer, partition, write)
+        elif write.size and not self._budget.try_acquire(write.size):
             why = "too many batches wait for their coordinators"
-            self._refuse(producer, entrant, _not_yet(entrant.claim, why))
+            self._refuse(producer, write, _not_yet(write.claim, why))
             self._forget_if_done(producer)
         else:
-            producer.held.append(entrant)
+            producer.held.append(write)
             if producer.timer is None:
                 loop = asyncio.get_running_loop()
                 producer.timer = loop.call_later(HOLD_MS / 1000, self._give_up, producer)
@@ -173,36 +173,36 @@ class Admissions:
                 producer.is_served = True
                 self._spawn(self._serve(producer), "transaction gate")
 
-    def _enter(self, producer: _Producer, partition: Partition, entrant: Entrant) -> None:
-        epoch, missing = entrant.claim.epoch, producer.missing
+    def _enter(self, producer: _Producer, partition: Partition, write: PendingWrite) -> None:
+        epoch, missing = write.claim.epoch, producer.missing
         try:
-            if missing is not None and missing[0] == epoch and missing[1] < entrant.sequence:
-                raise _not_yet(entrant.claim, f"the batch with sequence {missing[1]} comes first")
-            entrant.enter(partition)
+            if missing is not None and missing[0] == epoch and missing[1] < write.sequence:
+                raise _not_yet(write.claim, f"the batch with sequence {missing[1]} comes first")
+            write.enter(partition)
             producer.missing = None
         except LogdError as error:
-            self._refuse(producer, entrant, error)
+            self._refuse(producer, write, error)
 
-    def _refuse(self, producer: _Producer, entrant: Entrant, error: LogdError) -> None:
-        epoch, missing = entrant.claim.epoch, producer.missing
-        is_lowest = missing is None or (-epoch, entrant.sequence) < (-missing[0], missing[1])
-        is_sent_again = error.retriable and entrant.sequence >= 0
+    def _refuse(self, producer: _Producer, write: PendingWrite, error: LogdError) -> None:
+        epoch, missing = write.claim.epoch, producer.missing
+        is_lowest = missing is None or (-epoch, write.sequence) < (-missing[0], missing[1])
+        is_sent_again = error.retriable and write.sequence >= 0
         if is_sent_again and is_lowest and self._logs.takes_any_sequence(*producer.key):
-            producer.missing = (epoch, entrant.sequence)
-        entrant.refuse(error)
+            producer.missing = (epoch, write.sequence)
+        write.refuse(error)
 
-    def _take_held(self, producer: _Producer) -> Entrant:
-        entrant = producer.held.popleft()
-        self._budget.release(entrant.size)
+    def _take_held(self, producer: _Producer) -> PendingWrite:
+        write = producer.held.popleft()
+        self._budget.release(write.size)
         if not producer.held and producer.timer is not None:
             producer.timer.cancel()
             producer.timer = None
-        return entrant
+        return write
 
     def _give_up(self, producer: _Producer) -> None:
         """Refuse what is held. The question stays under way, for the client's next attempt."""
-        for entrant in [self._take_held(producer) for _ in range(len(producer.held))]:
-            self._refuse(producer, entrant, _not_yet(entrant.claim, producer.obstacle))
+        for write in [self._take_held(producer) for _ in range(len(producer.held))]:
+            self._refuse(producer, write, _not_yet(write.claim, producer.obstacle))
 
     async def _serve(self, producer: _Producer) -> None:
         try:
@@ -219,7 +219,7 @@ class Admissions:
             self._forget_if_done(producer)
 
     async def _step(self, producer: _Producer, claim: Claim) -> None:
-        """Let the first entrant in, or ask once. Raises what it is refused with."""
+        """Let the first write in, or ask once. Raises what it is refused with."""
         partition = self._logs.find(producer.key[0])
         if self.is_admitted(partition, claim):
             self._enter(producer, partition, self._take_held(producer))
@@ -238,12 +238,12 @@ class Admissions:
         leader_epoch = partition.leader_epoch
         producer.used_ms, producer.ended_epoch = self._clock.monotonic_ms(), -1
         if producer.epoch < 0 and (older := self._logs.older(partition, producer_id, epoch)):
-            number = self._questions.partition_of(claim)
-            await self._leftovers.end_if_known(partition, older, number)
-        serial = await self._questions.add(Addition(claim, partition.id, leader_epoch))
+            number = self._coordinators.partition_of(claim)
+            await self._hanging.end_if_known(partition, older, number)
+        serial = await self._coordinators.add(Addition(claim, partition.id, leader_epoch))
         # Before it has begun to lead, its log may lack what it has copied.
         check_begun(partition, leader_epoch)
-        await self._leftovers.abort_older(partition, producer_id, epoch)
+        await self._hanging.abort_older(partition, producer_id, epoch)
         if producer.ended_epoch < epoch and producer.leader_epoch == leader_epoch:
             producer.admitted, producer.epoch, producer.serial = claim, epoch, serial
             producer.obstacle = _NO_ANSWER
@@ -258,7 +258,7 @@ class Admissions:
         taken = producer and producer.serial
         await self._logs.mark(partition, marker, serial.epoch)
         if producer is None:
-            await self._leftovers.abort_older(partition, marker.producer_id, marker.ended_epoch)
+            await self._hanging.abort_older(partition, marker.producer_id, marker.ended_epoch)
         elif producer.admitted is None and producer.serial is taken:
             # Only now: had the write failed, a late marker would find the transaction open.
             if producer.epoch <= marker.ended_epoch:

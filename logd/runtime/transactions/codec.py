@@ -19,8 +19,9 @@ from logd.model.transactions import ProducerEpoch
 from logd.transactions import Ended, Entry, Record, State
 
 VERSION: Final = 1
-#: Version, state; producer id and epoch of `producer`, `said` and `last` (-1: none); whether `last`
-#: committed, and raised the epoch; timeout, changed, started; the number of topics in both lists.
+#: Version, state; producer id and epoch of `producer`, `previous_producer` and `last` (-1: none);
+#: whether `last` committed, and raised the epoch; timeout, changed, started; the number of topics
+#: in both lists.
 _FIXED: Final = struct.Struct(">BBqhqhqh??iqqHH")
 #: Topic id, and how many partition numbers of four bytes follow.
 _TOPIC: Final = struct.Struct(">16sH")
@@ -49,7 +50,7 @@ def encode_record(record: Record) -> tuple[bytes, bytes | None]:
         VERSION,
         _STATES.index(entry.state),
         *entry.producer,
-        *(entry.said or _NOBODY),
+        *(entry.previous_producer or _NOBODY),
         *last.producer,
         last.committed,
         last.raised_epoch,
@@ -93,7 +94,7 @@ def decode_record(key: bytes | None, value: bytes | None) -> Record:
 
 def _decode_entry(value: bytes) -> Entry:
     fields = _FIXED.unpack_from(value)
-    _, state, producer_id, epoch, said_id, said_epoch, last_id, last_epoch = fields[:8]
+    _, state, producer_id, epoch, previous_id, previous_epoch, last_id, last_epoch = fields[:8]
     committed, raised, timeout_ms, changed_ms, started_ms, ongoing, owed = fields[8:]
     partitions: tuple[TopicPartitionId, ...] = ()
     unmarked, end = partitions, _FIXED.size
@@ -103,14 +104,14 @@ def _decode_entry(value: bytes) -> Entry:
     if end != len(value):
         raise ValueError(f"{len(value) - end} bytes are left over")
     producer = _new(ProducerEpoch, (producer_id, epoch))
-    said = None if said_id < 0 else _new(ProducerEpoch, (said_id, said_epoch))
+    previous = None if previous_id < 0 else _new(ProducerEpoch, (previous_id, previous_epoch))
     last = None
     if last_id >= 0:
         last = _new(Ended, (_new(ProducerEpoch, (last_id, last_epoch)), committed, raised))
     state = _STATES[state]
     return _new(
         Entry,
-        (state, producer, timeout_ms, changed_ms, said, last, started_ms, partitions, unmarked),
+        (state, producer, timeout_ms, changed_ms, previous, last, started_ms, partitions, unmarked),
     )
 
 

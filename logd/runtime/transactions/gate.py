@@ -3,7 +3,7 @@
     batch -> checks -> admitted? -- no --> held, while the coordinator is asked -> the disk's queue
     marker -> its leader epoch and serial -> the disk's queue -> committed -> the coordinator
 
-`admission` has the rules, `questions` the calls to coordinators, `leftovers` the repair.
+`admission` has the rules, `coordinator_client` the calls to coordinators, `hanging` the repair.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.outcomes import Answer
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import other_epoch
-from logd.runtime.transactions.admission import Admissions, Entrant
+from logd.runtime.transactions.admission import Admissions, PendingWrite
 from logd.runtime.transactions.coordinator import TransactionCoordinator
+from logd.runtime.transactions.coordinator_client import CoordinatorClient, mismatch
+from logd.runtime.transactions.hanging import SWEEP_INTERVAL_MS, HangingTransactions
 from logd.runtime.transactions.led_logs import LedLogs, check_begun
-from logd.runtime.transactions.leftovers import SWEEP_INTERVAL_MS, Leftovers
-from logd.runtime.transactions.questions import Questions, mismatch
 
 #: How long one marker may take to be committed, and a call that has many.
 MARKER_TIMEOUT_MS: Final = 4_000
@@ -74,12 +74,14 @@ class TransactionGate:
         self._cluster = cluster
         self._clock = clock
         self._spawn = spawn
-        self._questions = Questions(coordinator, lambda: cluster.image, self._call, spawn)
-        self._leftovers = Leftovers(logs, self._questions)
+        self._coordinators = CoordinatorClient(
+            coordinator, lambda: cluster.image, self._call, spawn
+        )
+        self._hanging = HangingTransactions(logs, self._coordinators)
         self.admissions = Admissions(
             logs,
-            self._questions,
-            self._leftovers,
+            self._coordinators,
+            self._hanging,
             held_bytes_max=config.limits.produce_bytes // 4,
             clock=clock,
             spawn=spawn,
@@ -97,7 +99,7 @@ class TransactionGate:
         while True:
             await self._clock.sleep_ms(SWEEP_INTERVAL_MS)
             self.admissions.forget_idle()
-            await self._leftovers.sweep(self.admissions.is_active)
+            await self._hanging.sweep(self.admissions.is_active)
 
     # --- batches and offsets -----------------------------------------------------------------
 
@@ -121,14 +123,14 @@ class TransactionGate:
         except LogdError as error:
             error.message = f"batch for {partition.name}: {error.message}"
             raise
-        entrant = Entrant(
+        write = PendingWrite(
             Claim(transactional, header.producer_id, header.producer_epoch),
             header.base_sequence,
             len(records),
             lambda led: led.submit(records, leader_epoch, acks, reply, header),
             reply,
         )
-        self.admissions.offer(partition, entrant)
+        self.admissions.offer(partition, write)
 
     async def admit(
         self, key: TopicPartitionId, transactional: Transactional, producer_id: int, epoch: int
@@ -141,7 +143,7 @@ class TransactionGate:
         while not self.admissions.is_admitted(partition := self._logs.find(key), claim):
             entered: asyncio.Future[object] = asyncio.get_running_loop().create_future()
             reply = reply_to(entered)
-            self.admissions.offer(partition, Entrant(claim, -1, 0, reply, reply))
+            self.admissions.offer(partition, PendingWrite(claim, -1, 0, reply, reply))
             await entered
 
     # --- markers -----------------------------------------------------------------------------
@@ -164,7 +166,7 @@ class TransactionGate:
     async def _mark(self, call: WriteMarkers, addressed: AddressedMarker) -> LogdError | None:
         marker, leader_epoch = addressed
         try:
-            self._questions.hear(call.coordinator_partition, call.serial)
+            self._coordinators.check_epoch(call.coordinator_partition, call.serial)
             partition = self._logs.find(marker.partition)
             if leader_epoch != partition.leader_epoch:
                 # Another leader may have admitted the producer's next transaction since.
@@ -193,9 +195,9 @@ class TransactionGate:
                 errors = await asyncio.gather(*(self._mark(call, each) for each in call.markers))
                 return MarkersWritten(tuple(errors))
             case AddToTransaction():
-                return await self._questions.answer_additions(call)
+                return await self._coordinators.answer_additions(call)
             case AskTransactions():
-                return await self._questions.answer_leftovers(call)
+                return await self._coordinators.answer_leftovers(call)
             case _:
                 assert_never(call)
 

@@ -9,7 +9,6 @@ from typing import NamedTuple, Protocol
 
 from logd_wire.errors import StorageFailedError, StorageFullError
 
-from logd.storage.access import LogContext
 from logd.storage.cleaner.plan import (
     CleaningPlan,
     CleaningRequest,
@@ -33,7 +32,8 @@ from logd.storage.config import LogConfig
 from logd.storage.deletion import Deletion
 from logd.storage.files import is_no_space
 from logd.storage.journaling import Journaling
-from logd.storage.needed import NeededOffsets
+from logd.storage.log_context import LogContext
+from logd.storage.pinned_offsets import PinnedOffsets
 from logd.storage.producers import ProducerState
 from logd.storage.reader import LogView
 from logd.storage.retention import Moment
@@ -79,7 +79,7 @@ class CleaningControl:
         self._log = log
         self.state: CleanState = load_state(context.files, context.directory, context.identity)
         #: Counts only for a queue. Any thread may replace it, by what is committed and durable.
-        self.needed = NeededOffsets()
+        self.needed = PinnedOffsets()
         self._queue = QueuePlanner(context, self.state)
 
     def status(self, moment: Moment, limit_offset: int, *, asked: bool = False) -> CleaningStatus:
@@ -241,7 +241,7 @@ class CleaningControl:
     def lower(self, end_offset: int) -> None:
         """The log is about to be cut: it will be clean below `end_offset` at most."""
         # After a loss of committed records, new jobs take offsets that were no longer needed.
-        self.needed = NeededOffsets()
+        self.needed = PinnedOffsets()
         context = self._context
         self.state = lower_state(
             context.files, context.directory, context.identity, self.state, end_offset

@@ -15,9 +15,9 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any, NamedTuple
 
-from logd.storage.access import LogContext, summarize
 from logd.storage.cleaner.state import NO_HORIZON, CleanState
 from logd.storage.config import LogConfig
+from logd.storage.log_context import LogContext, summarize
 from logd.storage.retention import Moment
 from logd.storage.segment import Segment
 
@@ -121,7 +121,7 @@ class CleaningPlan:
     segment_bytes: int
     index_interval: int
     map_bytes: int
-    #: Of a queue: the edges of `NeededOffsets`, which decide in place of keys. Its sources need
+    #: Of a queue: the edges of `PinnedOffsets`, which decide in place of keys. Its sources need
     #: not be adjacent.
     needed: list[int] | None = None
     #: The aborted transactions that overlap the sources, by marker. Each is three numbers in a row:

@@ -14,12 +14,12 @@ from typing import Final, NamedTuple
 
 from logd_wire.limits import MIB
 
-from logd.storage.access import LogContext
 from logd.storage.cleaner.plan import CleaningStatus, LogShape, Verdict
 from logd.storage.cleaner.result import CleaningResult
 from logd.storage.cleaner.state import CleanState
 from logd.storage.config import LogConfig
-from logd.storage.needed import NeededOffsets
+from logd.storage.log_context import LogContext
+from logd.storage.pinned_offsets import PinnedOffsets
 from logd.storage.retention import Bounds, Moment, expired
 from logd.storage.segment import Segment
 
@@ -50,7 +50,7 @@ class QueuePlanner:
         shape: LogShape,
         config: LogConfig,
         moment: Moment,
-        needed: NeededOffsets,
+        needed: PinnedOffsets,
         *,
         asked: bool,
     ) -> tuple[CleaningStatus, list[Segment]]:
@@ -86,7 +86,7 @@ class QueuePlanner:
         )
         return status, sources
 
-    def _needed_share(self, segment: Segment, needed: NeededOffsets) -> tuple[float, int | None]:
+    def _needed_share(self, segment: Segment, needed: PinnedOffsets) -> tuple[float, int | None]:
         """The share of the segment's offsets that is needed, and when it was last cleaned."""
         start, end = _span(segment)
         kept = self._kept.get((start, end))

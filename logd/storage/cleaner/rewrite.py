@@ -50,7 +50,7 @@ from logd.storage.cleaner.state import NO_HORIZON
 from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs
 from logd.storage.files import Files, is_no_space, join
-from logd.storage.needed import NeededOffsets
+from logd.storage.pinned_offsets import PinnedOffsets
 from logd.storage.segment import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_name
 from logd.storage.walk import Found, Walker
 
@@ -345,7 +345,7 @@ class _QueueCleaning(_Cleaning):
     def __init__(self, files: Files, plan: CleaningPlan, pace: Pace) -> None:
         assert plan.needed is not None, "it is the plan of a queue"
         super().__init__(files, replace(plan, map_bytes=KIB), pace)
-        self._needed = NeededOffsets(plan.needed)
+        self._needed = PinnedOffsets(plan.needed)
 
     def run(self) -> CleaningResult:
         groups = grouped(self._plan.sources, self._plan.segment_bytes)

@@ -18,11 +18,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from logd.storage.aborted import AbortedIndex
-from logd.storage.access import LogContext
 from logd.storage.cleaner.result import CleanedFile
 from logd.storage.deletion import Deletion
 from logd.storage.files import Files, join
 from logd.storage.layout import CLEANED_SUFFIX, Layout, swap_name
+from logd.storage.log_context import LogContext
 from logd.storage.segment import SIDECAR_SUFFIXES, Segment, remove_segment_files
 
 

@@ -5,7 +5,7 @@ from logd_wire.errors import NotEnoughReplicasError, RecordTooLargeError
 
 from logd.amqp import methods
 from logd.model.amqp_properties import encode_properties
-from logd.runtime.messages import outbox
+from logd.runtime.messages import producer
 from logd.runtime.messages.local_queues import LocalQueues
 from tests.support.amqp_edge import amqp_node, publishing
 from tests.support.loops import until
@@ -34,7 +34,7 @@ def refuse(monkeypatch):
             reply(error)
 
         monkeypatch.setattr(LocalQueues, "append", append)
-        monkeypatch.setattr(outbox, "RETRY_TIMEOUT_MS", 0)
+        monkeypatch.setattr(producer, "RETRY_TIMEOUT_MS", 0)
 
     return with_error
 

@@ -25,11 +25,15 @@ def changes(monkeypatch):
     """What a POST to /probe has done. GET /probe fails."""
     done = []
 
-    async def change(visit):
-        if ask := visit.confirm("Sure?", visit.text("name"), command="logd probe", button="Yes"):
+    async def change(request):
+        if ask := request.confirm(
+            "Sure?", request.text("name"), command="logd probe", button="Yes"
+        ):
             return ask
-        done.append(visit.texts("name"))
-        return visit.done(f"Did {visit.text('name')}", to=visit.url("gone"), command="logd probe")
+        done.append(request.texts("name"))
+        return request.done(
+            f"Did {request.text('name')}", to=request.url("gone"), command="logd probe"
+        )
 
     async def fail(_visit):
         raise ZeroDivisionError("a secret")

@@ -26,20 +26,20 @@ def services(monkeypatch):
     """The shared service of each visit to /who. POST /who creates a topic; /tail never ends."""
     seen = []
 
-    async def who(visit):
-        seen.append(visit.clients.shared(Service))
-        return Response((await visit.admin.whoami()).principal)
+    async def who(request):
+        seen.append(request.clients.shared(Service))
+        return Response((await request.admin.whoami()).principal)
 
-    async def create(visit):
-        await visit.admin.create_topic("made")
+    async def create(request):
+        await request.admin.create_topic("made")
         return Response("made")
 
-    async def tail(visit):
+    async def tail(request):
         async def updates():
             while True:
                 yield Update("prepend", "list", "x")
 
-        return visit.events(updates())
+        return request.events(updates())
 
     added = [get("/who", who), post("/who", create), get("/tail", tail)]
     monkeypatch.setattr("logd.console.app.ROUTES", [*added, *routes.ROUTES])

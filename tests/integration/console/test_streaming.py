@@ -27,8 +27,8 @@ def source(monkeypatch):
         finally:
             state.closed.set()
 
-    async def tail(visit):
-        return visit.events(updates(visit.request.headers.get("last-event-id", "")))
+    async def tail(request):
+        return request.events(updates(request.http.headers.get("last-event-id", "")))
 
     async def live(_visit):
         if isinstance(page := state.pages.pop(0) if state.pages else "last", Exception):

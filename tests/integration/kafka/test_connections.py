@@ -11,7 +11,7 @@ import pytest
 
 from logd.kafka.apis import APIS
 from logd.kafka.connection import OWED_MAX, Phase
-from logd.kafka.outbox import Outbox, Owed
+from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.kafka.stream import Stream
 from logd.node.answer_pass import AnswerPass
@@ -78,19 +78,19 @@ async def test_requests_that_arrive_together_are_answered_in_few_writes(kafka, m
 
 @pytest.mark.parametrize(("count", "at_once"), [(1, True), (2, False)])
 async def test_only_a_lone_response_leaves_without_a_turn_of_the_loop(count, at_once):
-    class Response(Owed):
+    class Response(PendingResponse):
         def frame(self):
             return b"r"
 
     writes, responses = [], [Response(1, 1) for _ in range(count)]
-    outbox = Outbox(SystemClock(), AnswerPass(), writes.append, writes.append)
+    queue = ResponseQueue(SystemClock(), AnswerPass(), writes.append, writes.append)
     for each in responses:
-        outbox.add(each)
+        queue.add(each)
     for each in responses:
         each.missing = 0
-        outbox.wake()
+        queue.wake()
     assert bool(writes) == at_once
-    await outbox.drain()
+    await queue.drain()
     assert writes == [[b"r" * count]]
 
 
@@ -205,7 +205,7 @@ async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
 
 
 async def test_the_sweep_reaches_the_connections_of_every_piece(kafka, monkeypatch):
-    monkeypatch.setattr("logd.node.tcp_listener._SWEPT_PER_TURN", 2)
+    monkeypatch.setattr("logd.node.tcp_listener._SWEPT_PER_ITERATION", 2)
     monkeypatch.setitem(PHASE_TIMEOUTS_MS, Phase.RECEIVING, 0)
     clients = [await kafka.connect() for _ in range(5)]
     await eventually(lambda: kafka.server.connections == 5)

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 import uvloop
 
-from logd.fairness import READ_REQUESTS, TURN_NS
+from logd.fairness import READ_REQUESTS, SLICE_NS
 from logd.node.shares import Shares
 from logd.node.socket_transport import SocketTransport
 from logd.rpc.api import URGENT_METHODS
@@ -150,14 +150,14 @@ async def test_a_defect_ends_only_its_own_connection(rig):
     await until(lambda: broken.events == ["lost"] and other.received == REQUEST)
 
 
-@pytest.mark.parametrize(("callback_ns", "turns"), [(0, 2), (TURN_NS, 11)])
+@pytest.mark.parametrize(("callback_ns", "turns"), [(0, 2), (SLICE_NS, 11)])
 def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, monkeypatch):
     cpu_ns = steps = 0
     monkeypatch.setattr("logd.node.scheduler.thread_time_ns", lambda: cpu_ns)
 
     async def busy_step():
         nonlocal cpu_ns, steps
-        cpu_ns, steps = cpu_ns + 2 * TURN_NS, steps + 1
+        cpu_ns, steps = cpu_ns + 2 * SLICE_NS, steps + 1
 
     async def main():
         nonlocal cpu_ns
@@ -179,7 +179,7 @@ async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
     share, done = rig.connect().share, []
 
     async def step(name):
-        share.charge(TURN_NS)
+        share.charge(SLICE_NS)
         done.append(name)
 
     tasks = [asyncio.create_task(share.run(step, number)) for number in range(10)]

@@ -24,7 +24,7 @@ from logd.model.ids import ClusterId, LogIndex, NodeId, Term
 from logd.rpc.api import Methods, ServerStream, StreamMethod
 from logd.rpc.peers import codec
 from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
-from logd.rpc.peers.outbox import CONNECTED
+from logd.rpc.peers.send_queue import CONNECTED
 from logd.rpc.server import RpcServer
 from logd.runtime.peers import (
     Identified,
@@ -42,7 +42,7 @@ from tests.support.rpc_peers import (
     identity,
     members,
     message,
-    outbox,
+    send_queue,
 )
 from tests.support.rpc_server import ClientStream, call, eventually
 
@@ -79,8 +79,8 @@ async def test_two_members_hear_each_other_in_order() -> None:
             if number % 50 == 0:
                 await asyncio.sleep(0)
             if number % 16 == 15:
-                await eventually(lambda: not outbox(one.transport, 2))
-                await eventually(lambda: not outbox(two.transport, 1))
+                await eventually(lambda: not send_queue(one.transport, 2))
+                await eventually(lambda: not send_queue(two.transport, 1))
         await eventually(lambda: len(two.handler.arrived) == 300)
         await eventually(lambda: len(one.handler.arrived) == 300)
         assert two.handler.arrived == sent
@@ -173,13 +173,13 @@ async def test_a_member_that_never_reads_takes_a_bounded_queue_and_nobody_elses_
         one.transport.set_addresses(addresses_of([two, three]))
         await _connect(one, two)
         one.send(3, heartbeat(0))
-        await eventually(lambda: not outbox(one.transport, 3))
+        await eventually(lambda: not send_queue(one.transport, 3))
         for number in range(600):
             one.send(3, append(number, 100 * KIB))
             if number % 6 == 0:
                 one.send(2, heartbeat(number // 6))
                 await asyncio.sleep(0.001)
-        waiting = outbox(one.transport, 3)
+        waiting = send_queue(one.transport, 3)
         assert waiting.bytes <= CONNECTED.bytes_max
         assert waiting.dropped > 300
         # Votes and heartbeats outlast the entries.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from logd.fairness import TURN_NS
+from logd.fairness import SLICE_NS
 from tests.sim.fairness.world import US, Connection, World
 
 
@@ -41,6 +41,6 @@ def test_no_connection_starves_in_a_large_client_among_many_others():
 def test_turns_are_long_only_while_no_quiet_client_waits_for_an_answer():
     world = World(0)
     world.connections = [Connection("crowd", 100 * US) for _ in range(300)]
-    assert [world.take_turn() for _ in range(30)][-1] > 4 * TURN_NS
+    assert [world.take_slice() for _ in range(30)][-1] > 4 * SLICE_NS
     world.queue.add(Connection("quiet", 50 * US, rest=1_000))
-    assert max(world.take_turn() for _ in range(5)) < 2 * TURN_NS
+    assert max(world.take_slice() for _ in range(5)) < 2 * SLICE_NS

@@ -5,25 +5,25 @@ from __future__ import annotations
 import random
 from collections import Counter
 
-from logd.fairness import OVERDUE_TURNS, TURN_NS, Account, FairQueue
-from logd.fairness.fair_queue import ADDED_TURN_NS_MAX, EXPRESS_NS_MAX
+from logd.fairness import OVERDUE_SLICES, SLICE_NS, Account, FairQueue
+from logd.fairness.fair_queue import ADDED_SLICE_NS_MAX, EXPRESS_NS_MAX
 
 US = 1_000
-TURNS = 1_500
-#: All connections open at once. Shares and quiet waits count from this turn on.
-SETTLED_TURN = 500
+SLICES = 1_500
+#: All connections open at once. Shares and quiet waits count from this slice on.
+SETTLED_SLICE = 500
 STEP_NS_MAX = 900 * US
 #: The overdue connection, each express line and the ring may overrun by a step.
-TURN_NS_MAX = TURN_NS + ADDED_TURN_NS_MAX + 2 * EXPRESS_NS_MAX + 4 * STEP_NS_MAX
-#: A quiet request has a read and two steps, and each comes in the turn after the last.
+SLICE_NS_MAX = SLICE_NS + ADDED_SLICE_NS_MAX + 2 * EXPRESS_NS_MAX + 4 * STEP_NS_MAX
+#: A quiet request has a read and two steps, and each comes in the slice after the last.
 QUIET_STEPS = 3
-QUIET_TURNS_MAX = 2
+QUIET_SLICES_MAX = 2
 OPENING_STEPS = 3
 KINDS = ("flood", "crowd", "visitors", "strangers", "pauses")
 
 
 class Connection(Account):
-    """It has `steps` pieces of work at a time, and then rests for `rest` turns; None: it leaves."""
+    """It has `steps` pieces of work at a time, then rests for `rest` slices; None: it leaves."""
 
     def __init__(self, client, cost_ns, *, steps=1, rest=0):
         super().__init__(client)
@@ -45,7 +45,7 @@ class World:
         self.rng = rng = random.Random(seed)
         self.kinds = {KINDS[seed % len(KINDS)], *rng.sample(KINDS, rng.randint(0, 2))}
         self.queue = FairQueue()
-        self.turn = 0
+        self.slice = 0
         self.used_ns = Counter()
         floods = rng.randint(3, 10) if "flood" in self.kinds else 2
         #: Each has more work than its share, so the shares must be equal.
@@ -64,35 +64,35 @@ class World:
 
     def run(self):
         """Raises AssertionError."""
-        for _ in range(TURNS):
-            self.take_turn()
+        for _ in range(SLICES):
+            self.take_slice()
             self._check_waits()
         if not self.kinds & {"strangers", "pauses"}:
             self._check_shares()
 
-    def take_turn(self):
+    def take_slice(self):
         """Returns how long it took."""
         queue, spent_ns = self.queue, 0
-        queue.begin_turn()
-        ready = [each for each in self.connections if each.ready_at == self.turn]
+        queue.begin_slice()
+        ready = [each for each in self.connections if each.ready_at == self.slice]
         self.rng.shuffle(ready)
         for each in ready:
             if queue.admit(each):
                 spent_ns += self._serve(each)
         spent_ns += sum(self._serve(each) for each in queue.due())
-        assert spent_ns <= TURN_NS_MAX, f"a turn took {spent_ns} ns"
+        assert spent_ns <= SLICE_NS_MAX, f"a slice took {spent_ns} ns"
         if "pauses" not in self.kinds:
-            assert spent_ns >= TURN_NS or not queue.waiting, "the loop idles while work waits"
-        self.turn += 1
+            assert spent_ns >= SLICE_NS or not queue.waiting, "the loop idles while work waits"
+        self.slice += 1
         return spent_ns
 
     def _serve(self, connection):
-        assert connection.ready_at <= self.turn, "a connection is served without work"
+        assert connection.ready_at <= self.slice, "a connection is served without work"
         cost_ns = int(connection.cost_ns * self.rng.uniform(0.9, 1.1))
         self.queue.charge(connection, cost_ns, 5 if connection.rest == 0 else 1)
         if "pauses" in self.kinds and connection.rest == 0 and self.rng.random() < 0.002:
             self.queue.charge(connection, 500_000 * US, 0)
-        if self.turn >= SETTLED_TURN:
+        if self.slice >= SETTLED_SLICE:
             self.used_ns[connection.client] += cost_ns
         if connection.rest is None:
             self.connections.remove(connection)
@@ -102,20 +102,20 @@ class World:
         if connection.rest == 0:
             # Its next step is ready at once, as that of a connection with several tasks is.
             self.queue.add(connection)
-            connection.ready_at = self.turn
+            connection.ready_at = self.slice
             return cost_ns
         rest = 0 if connection.done % connection.steps else connection.rest or 0
-        connection.ready_at = self.turn + 1 + rest
+        connection.ready_at = self.slice + 1 + rest
         return cost_ns
 
     def _check_waits(self):
         for each in self.connections:
-            waited = self.turn - each.ready_at
-            assert waited <= OVERDUE_TURNS + len(self.connections), f"{each.client} starves"
-            if each.rest and self.turn >= SETTLED_TURN:
+            waited = self.slice - each.ready_at
+            assert waited <= OVERDUE_SLICES + len(self.connections), f"{each.client} starves"
+            if each.rest and self.slice >= SETTLED_SLICE:
                 # While a connection is new, it waits once for each other new one.
-                allowed = QUIET_TURNS_MAX + (60 if each.done < OPENING_STEPS else 0)
-                assert waited <= allowed, f"{each.client} has waited {waited} turns"
+                allowed = QUIET_SLICES_MAX + (60 if each.done < OPENING_STEPS else 0)
+                assert waited <= allowed, f"{each.client} has waited {waited} slices"
 
     def _check_shares(self):
         used = [self.used_ns[name] for name in self.busy]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd.storage.recent import RECENT_BATCHES, RECENT_BYTES_MAX
+from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
 from tests.sim.journal.rig import A, Rig, on_virtual_time
 
 

@@ -76,8 +76,8 @@ BUGS = (
     Bug(
         "priorities are served in the order of their first jobs",
         WAITING,
-        "map(self.lanes.__getitem__, self._order)",
-        "self.lanes.values()",
+        "map(self.by_rank.__getitem__, self._order)",
+        "self.by_rank.values()",
         "out-of-order",
     ),
     Bug("jobs of one key start together", WAITING, "added[key] += 1", "pass", "out-of-order"),

@@ -68,9 +68,9 @@ BUGS = (
     Bug(
         "an encoding outlives its topic",
         "logd/kafka/fetch.py",
-        "= _shared_answers(form, offsets, result)",
-        "= vars(form).setdefault((offsets, row.offset, len(result)), "
-        "_shared_answers(form, offsets, result))",
+        "= _shared_answers(layout, offsets, result)",
+        "= vars(layout).setdefault((offsets, row.offset, len(result)), "
+        "_shared_answers(layout, offsets, result))",
         "recreate",
         "foreign-bytes: kafka",
     ),

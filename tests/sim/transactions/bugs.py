@@ -147,8 +147,8 @@ BUGS = (
     Bug(
         "an empty abort keeps the epoch",
         MACHINE,
-        "producer=_raised(producer), said=producer",
-        "producer=producer, said=None",
+        "producer=_raised(producer), previous_producer=producer",
+        "producer=producer, previous_producer=None",
         "late_batches,late_additions",
         "joined|early-read",
         11,
@@ -264,7 +264,7 @@ BUGS = (
     Bug(
         "a leftover is aborted unasked",
         ADMISSION,
-        "            await self._leftovers.end_if_known(partition, older, number)\n",
+        "            await self._hanging.end_if_known(partition, older, number)\n",
         "",
         "lost_marker",
         "lost-commit",

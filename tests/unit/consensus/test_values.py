@@ -1,4 +1,4 @@
-"""Timing, heartbeat rounds, reads and the outbox: the small parts of the core."""
+"""Timing, heartbeat rounds, reads and the outgoing: the small parts of the core."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from logd.consensus import (
     VoteRequest,
     VoteResponse,
 )
-from logd.consensus.outbox import Outbox
+from logd.consensus.outgoing import OutgoingMessages
 from logd.consensus.reads import ReadQueue
 from logd.consensus.rounds import HeartbeatRounds
 from logd.model.ids import LogIndex, Term
@@ -118,43 +118,43 @@ def test_lost_leadership_fails_what_is_not_confirmed() -> None:
     assert reads.take(LogIndex(9)) == (ReadState(1, LogIndex(5)),)
 
 
-def bodies(outbox: Outbox) -> tuple[list[Body], list[Body]]:
+def bodies(outgoing: OutgoingMessages) -> tuple[list[Body], list[Body]]:
     return (
-        [item.body for item in outbox.take_now()],
-        [item.body for item in outbox.take_saved()],
+        [item.body for item in outgoing.take_now()],
+        [item.body for item in outgoing.take_saved()],
     )
 
 
 def test_nothing_piles_up_while_a_save_takes_long() -> None:
-    outbox = Outbox()
+    outgoing = OutgoingMessages()
     for round_ in range(1, 4):
         for to in (2, 3):
-            outbox.put(
+            outgoing.put(
                 message(1, to, HeartbeatRequest(Term(1), LogIndex(0), round_)), after_save=False
             )
             # On a full disk it may try to be elected for days.
-            outbox.put(
+            outgoing.put(
                 message(1, to, VoteRequest(Term(round_), point(1, 1), True, False)),
                 after_save=False,
             )
-        outbox.put(message(1, 2, AppendResponse(Term(1), LogIndex(round_))), after_save=True)
-    assert outbox
-    now, saved = bodies(outbox)
+        outgoing.put(message(1, 2, AppendResponse(Term(1), LogIndex(round_))), after_save=True)
+    assert outgoing
+    now, saved = bodies(outgoing)
     assert [body.round for body in now if isinstance(body, HeartbeatRequest)] == [3, 3]
     assert [body.term for body in now if isinstance(body, VoteRequest)] == [3, 3]
     assert saved == [AppendResponse(Term(1), LogIndex(3))]
-    assert not outbox
+    assert not outgoing
 
 
 def test_of_acknowledgements_the_further_one_is_kept() -> None:
-    outbox = Outbox()
+    outgoing = OutgoingMessages()
     for match_index in (4, 9, 6):
-        outbox.put(message(2, 1, AppendResponse(Term(3), LogIndex(match_index))), after_save=True)
-    assert bodies(outbox) == ([], [AppendResponse(Term(3), LogIndex(9))])
+        outgoing.put(message(2, 1, AppendResponse(Term(3), LogIndex(match_index))), after_save=True)
+    assert bodies(outgoing) == ([], [AppendResponse(Term(3), LogIndex(9))])
 
 
 def test_entries_and_votes_are_all_kept_in_order() -> None:
-    outbox = Outbox()
+    outgoing = OutgoingMessages()
     sent: list[Body] = [
         AppendRequest(Term(1), point(1, 1), (), LogIndex(0)),
         AppendRequest(Term(1), point(1, 2), (), LogIndex(0)),
@@ -162,13 +162,13 @@ def test_entries_and_votes_are_all_kept_in_order() -> None:
         VoteResponse(Term(2), True, True),
     ]
     for body in sent:
-        outbox.put(message(1, 2, body), after_save=True)
-    assert bodies(outbox) == ([], sent)
+        outgoing.put(message(1, 2, body), after_save=True)
+    assert bodies(outgoing) == ([], sent)
 
 
 def test_a_new_term_forgets_what_was_to_be_acknowledged() -> None:
-    outbox = Outbox()
-    outbox.put(message(2, 1, AppendResponse(Term(1), LogIndex(3))), after_save=True)
-    outbox.put(message(2, 1, HeartbeatResponse(Term(1), 3)), after_save=True)
-    outbox.forget_acknowledgements()
-    assert bodies(outbox) == ([], [HeartbeatResponse(Term(1), 3)])
+    outgoing = OutgoingMessages()
+    outgoing.put(message(2, 1, AppendResponse(Term(1), LogIndex(3))), after_save=True)
+    outgoing.put(message(2, 1, HeartbeatResponse(Term(1), 3)), after_save=True)
+    outgoing.forget_acknowledgements()
+    assert bodies(outgoing) == ([], [HeartbeatResponse(Term(1), 3)])

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from logd.kafka.fetch_cache import STALE_MS, FetchCache
-from logd.kafka.fetch_codec import codec_of, form_of
+from logd.kafka.fetch_codec import codec_of, layout_of
 from logd.kafka.fetch_requests import RequestReader
 from logd.kafka.framing import Header, decode_request, encode_response
 from logd.kafka.primitives import INT32, MalformedError, encoded_length
@@ -45,9 +45,9 @@ def by_tables(data):
 
 def by_entries(data):
     header, fields = decode_request(data, codec_of)
-    form = form_of(header.version, False)
+    layout = layout_of(header.version, False)
     fields["topics"] = [
-        (topic[form.naming], list(map(form.read_entry, topic["partitions"])))
+        (topic[layout.naming], list(map(layout.read_entry, topic["partitions"])))
         for topic in fields["topics"]
     ]
     return fields
@@ -75,8 +75,8 @@ def test_requests_are_read_or_refused_alike(version):
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("reads_committed", [False, True])
 def test_answers_have_the_same_bytes(version, reads_committed):
-    form = form_of(version, reads_committed)
-    head, records = form.answer_head(7, 2**40, 2**39, 2**33), bytes(300)
+    layout = layout_of(version, reads_committed)
+    head, records = layout.answer_head(7, 2**40, 2**39, 2**33), bytes(300)
     fields = {
         "partition_index": 7,
         "high_watermark": 2**40,
@@ -84,14 +84,14 @@ def test_answers_have_the_same_bytes(version, reads_committed):
         "log_start_offset": 2**33,
         "aborted_transactions": () if reads_committed else None,
     }
-    assert head + form.no_records == form.answer(fields)
-    length = encoded_length(INT32, len(records), form.flexible)
-    assert head + length + records + form.tags == form.answer(fields | {"records": records})
+    assert head + layout.no_records == layout.answer(fields)
+    length = encoded_length(INT32, len(records), layout.flexible)
+    assert head + length + records + layout.tags == layout.answer(fields | {"records": records})
     aborted = [{"producer_id": 2**35, "first_offset": 4}, {"producer_id": 1, "first_offset": 9}]
-    head = form.answer_head(
+    head = layout.answer_head(
         7, 2**40, 2**39, 2**33, [SimpleNamespace(**one) for one in aborted[::-1]]
     )
-    assert head + form.no_records == form.answer(fields | {"aborted_transactions": aborted})
+    assert head + layout.no_records == layout.answer(fields | {"aborted_transactions": aborted})
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -127,7 +127,7 @@ def test_frames_have_the_same_bytes(version, count, parts):
         Header(SCHEMAS["Fetch"], version, 7, ""),
         {"session_id": 9, "responses": (count, parts)},
     )
-    packed = form_of(version, False).frame(7, 9, count, parts)
+    packed = layout_of(version, False).frame(7, 9, count, parts)
     assert b"".join(packed) == b"".join(encode_response(header, fields, codec_of))
 
 
@@ -143,11 +143,11 @@ class Owner:
 def test_only_stale_owners_give_way():
     cache = FetchCache(10)
     owners = waiting, old, young, new = [Owner(cache) for _ in range(4)]
-    cache.rest(waiting, 0)
+    cache.mark_idle(waiting, 0)
     for each in (waiting, old, young):
         assert cache.admit(each, 3, 0)
-    cache.rest(old, 0)
-    cache.rest(young, 1)
+    cache.mark_idle(old, 0)
+    cache.mark_idle(young, 1)
     assert not cache.admit(new, 2, STALE_MS - 1)
     assert cache.admit(new, 4, STALE_MS + 1)
     assert [each.is_evicted for each in owners] == [False, True, False, False]

@@ -5,13 +5,13 @@ from functools import partial
 
 from logd_wire.errors import ShuttingDownError
 
-from logd.node.answer_pass import SENDS_PER_TURN, AnswerPass
+from logd.node.answer_pass import SENDS_PER_ITERATION, AnswerPass
 from logd.node.write_pass import WritePass
 from tests.support.loops import settle
 
 
 async def test_the_first_leaves_at_once_and_the_others_in_bounded_turns():
-    answers, count = AnswerPass(), 3 * SENDS_PER_TURN
+    answers, count = AnswerPass(), 3 * SENDS_PER_ITERATION
     for _ in range(2):
         sent = []
         for number in range(count):
@@ -19,7 +19,7 @@ async def test_the_first_leaves_at_once_and_the_others_in_bounded_turns():
         assert sent == [0]
         asyncio.get_running_loop().call_soon(sent.append, "other work")
         await settle()
-        assert sent.pop(1 + SENDS_PER_TURN) == "other work"
+        assert sent.pop(1 + SENDS_PER_ITERATION) == "other work"
         assert sent == list(range(count))
 
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire.batch import as_control
 
-from logd.storage import MemoryFiles, Moment, NeededOffsets
+from logd.storage import MemoryFiles, Moment, PinnedOffsets
 from logd.storage.cleaner import CleaningPlan, CleaningResult, clean
 from logd.storage.copying import append_copied
 from tests.unit.storage.compaction_kit import install, records, roll
@@ -38,7 +38,7 @@ class Queue:
 
     def need(self, *offsets, from_offset=None):
         runs = [(offset, offset + 1) for offset in sorted(offsets)]
-        self.log.cleaning.needed = NeededOffsets.of(runs, from_offset or self.end, self.end)
+        self.log.cleaning.needed = PinnedOffsets.of(runs, from_offset or self.end, self.end)
 
     def plan(self, now_ms=OLD_MS, brake="", **options):
         moment, tag = Moment(now_ms, brake), f"t{self.passes}"

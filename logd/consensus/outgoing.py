@@ -31,7 +31,7 @@ _LAST_COUNTS = (
 )
 
 
-class Outbox:
+class OutgoingMessages:
     def __init__(self) -> None:
         self._now: list[Message] = []
         self._saved: list[Message] = []

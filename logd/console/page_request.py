@@ -65,17 +65,17 @@ class Paged(Generic[T]):
     total: int
 
 
-class Visit:
+class PageRequest:
     """One request of one visitor."""
 
     #: Who the cluster takes the visitor for. Every handler but those of public routes has it.
     identity: Identity
 
-    def __init__(self, site: Site, request: Request) -> None:
+    def __init__(self, site: Site, http: Request) -> None:
         self.site = site
-        self.request = request
-        self.prefix = site.prefix or request.scope.get("root_path", "").rstrip("/")
-        self.segments = paths.split(request.scope, self.prefix)
+        self.http = http
+        self.prefix = site.prefix or http.scope.get("root_path", "").rstrip("/")
+        self.segments = paths.split(http.scope, self.prefix)
         self.path: dict[str, str] = {}
         self.form = QueryParams()
         #: Whether the page follows the cluster by itself.
@@ -83,9 +83,9 @@ class Visit:
         #: Why the cluster could not be asked for `identity`, on a route with `in_outage`.
         self.outage: Problem | None = None
         # Browsers share cookies between the ports of a host, and each port may be a console.
-        port = guard.host_and_port(request.headers.get("host", ""))[1]
+        port = guard.host_and_port(http.headers.get("host", ""))[1]
         self.cookie_name = f"logd_console_{port}".rstrip("_")
-        sent = request.cookies.get(self.cookie_name, "")
+        sent = http.cookies.get(self.cookie_name, "")
         self.cookie = sent if _COOKIE.fullmatch(sent) else new_cookie()
         self.session = site.sessions.find(self.cookie)
         self.clients = self.session.clients if self.session else site.sessions.anonymous
@@ -103,21 +103,21 @@ class Visit:
     @property
     def wants_events(self) -> bool:
         """Whether an EventSource asks."""
-        return EVENTS in self.request.headers.get("accept", "")
+        return EVENTS in self.http.headers.get("accept", "")
 
     @property
     def is_poll(self) -> bool:
         """Whether the script asks for one round of events, so that it holds no connection."""
-        return self.wants_events and POLL_HEADER in self.request.headers
+        return self.wants_events and POLL_HEADER in self.http.headers
 
     @property
     def is_cross_site(self) -> bool:
         """Whether another site has led here. The browser then holds its cookie back."""
-        return self.request.headers.get("sec-fetch-site") == "cross-site"
+        return self.http.headers.get("sec-fetch-site") == "cross-site"
 
     def texts(self, name: str) -> list[str]:
         """Every value of a field of the form, or else of the query."""
-        return self.form.getlist(name) or self.request.query_params.getlist(name)
+        return self.form.getlist(name) or self.http.query_params.getlist(name)
 
     def text(self, name: str, default: str = "") -> str:
         """The last value of a field."""
@@ -158,13 +158,18 @@ class Visit:
 
     def here(self, /, **changes: object) -> str:
         """This URL with another query."""
-        query = self.request.query_params
+        query = self.http.query_params
         kept = {name: query.getlist(name) for name in query}
         return paths.build(self.prefix, self.segments, {**kept, **changes})
 
     def render(self, template: str, /, **context: Any) -> Markup:
         """The text of a template."""
-        own = {"visit": self, "url": self.url, "here": self.here, "read_only": self.site.read_only}
+        own = {
+            "request": self,
+            "url": self.url,
+            "here": self.here,
+            "read_only": self.site.read_only,
+        }
         return Markup(environment().get_template(template).render(own | context))
 
     def page(self, template: str, /, *, status: int = 200, **context: Any) -> Response:
@@ -235,8 +240,8 @@ class Visit:
 
     def back(self) -> str:
         """The page of this console from which the visitor came, or else the first of a section."""
-        _, _, path = self.request.headers.get("referer", "").partition(
-            f"://{self.request.headers.get('host')}"
+        _, _, path = self.http.headers.get("referer", "").partition(
+            f"://{self.http.headers.get('host')}"
         )
         if self.is_own(path) and path != self.here():
             return path
@@ -287,7 +292,7 @@ class Visit:
         return not (ended or self.site.stopping)
 
 
-Handler = Callable[[Visit], Awaitable[Response]]
+Handler = Callable[[PageRequest], Awaitable[Response]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,7 +306,7 @@ class Route:
     live_s: float = 0
     #: Whether it needs no login and changes nothing in the cluster.
     public: bool = False
-    #: Whether it runs while the cluster cannot confirm the visitor; see `Visit.outage`.
+    #: Whether it runs while the cluster cannot confirm the visitor; see `PageRequest.outage`.
     in_outage: bool = False
 
 

@@ -14,10 +14,10 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd.model.transactions import COORDINATOR_PARTITIONS, Leftover, Marker, Verdict
-from logd.runtime.peers import LEFTOVERS_MAX, TransactionsTold
+from logd.runtime.peers import LEFTOVERS_MAX, TransactionOutcomes
 from logd.runtime.records.partition import Partition
+from logd.runtime.transactions.coordinator_client import CoordinatorClient
 from logd.runtime.transactions.led_logs import LedLogs
-from logd.runtime.transactions.questions import Questions
 
 _logger = logging.getLogger("logd.transactions")
 
@@ -28,19 +28,19 @@ AGE_MS: Final = 16 * 60_000
 _NO_COORDINATOR_EPOCH: Final = -1
 
 
-class Leftovers:
+class HangingTransactions:
     """Finds out what became of leftovers, and marks them."""
 
-    def __init__(self, logs: LedLogs, questions: Questions) -> None:
+    def __init__(self, logs: LedLogs, coordinators: CoordinatorClient) -> None:
         self._logs = logs
-        self._questions = questions
+        self._coordinators = coordinators
 
     async def end_if_known(self, partition: Partition, leftover: Leftover, number: int) -> None:
         """Ask the producer's coordinator, before a newer transaction makes it forget the outcome.
 
         Raises LogdError.
         """
-        told = await self._questions.verdicts(number, [leftover])
+        told = await self._coordinators.verdicts(number, [leftover])
         if told.verdicts[0] in (Verdict.COMMITTED, Verdict.ABORTED):
             await self._end(partition, leftover, told.verdicts[0], told.serial.epoch)
 
@@ -80,9 +80,9 @@ class Leftovers:
         except LogdError:
             return None
 
-    async def _ask(self, number: int, old: Sequence[Leftover]) -> TransactionsTold | None:
+    async def _ask(self, number: int, old: Sequence[Leftover]) -> TransactionOutcomes | None:
         try:
-            return await self._questions.verdicts(number, old)
+            return await self._coordinators.verdicts(number, old)
         except LogdError as error:
             _logger.debug("coordinator %d says nothing about old transactions: %s", number, error)
             return None
@@ -104,7 +104,7 @@ class Leftovers:
         )
 
 
-def _verdict_of(answers: Sequence[TransactionsTold | None], index: int) -> tuple[Verdict, int]:
+def _verdict_of(answers: Sequence[TransactionOutcomes | None], index: int) -> tuple[Verdict, int]:
     """With the epoch of the coordinator that knows. OPEN also where a silent one might."""
     for told in answers:
         if told is not None and told.verdicts[index] is not Verdict.UNKNOWN:

@@ -15,9 +15,9 @@ from __future__ import annotations
 from logd_wire import BatchHeader
 from logd_wire.checksum import crc32c
 
-from logd.storage.access import LogContext
 from logd.storage.files import write_synced
 from logd.storage.layout import COPY_SUFFIX
+from logd.storage.log_context import LogContext
 from logd.storage.segment import HEAD_BYTES, Segment, SegmentIndex, remove_segment_files
 
 

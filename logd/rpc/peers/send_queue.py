@@ -34,7 +34,7 @@ _ENTRY_BYTES: Final = 32
 _ENTRY_VALUES: Final = 4
 
 
-class OutboxLimits(NamedTuple):
+class SendQueueLimits(NamedTuple):
     """Most messages that wait, and bytes of their entries; one message may always wait."""
 
     messages_max: int
@@ -42,9 +42,9 @@ class OutboxLimits(NamedTuple):
 
 
 #: While the peer takes what is sent.
-CONNECTED: Final = OutboxLimits(1_000, 16 * MIB)
+CONNECTED: Final = SendQueueLimits(1_000, 16 * MIB)
 #: While it cannot be reached: little, because by then most of it will be out of date.
-APART: Final = OutboxLimits(16, MIB)
+APART: Final = SendQueueLimits(16, MIB)
 
 assert APART.messages_max < CONNECTED.messages_max <= FRAME_MESSAGES_MAX
 assert FRAME.bytes + 2 * ENTRY_BYTES_MAX < MESSAGE_BYTES_MAX
@@ -55,10 +55,10 @@ class _Waiting(NamedTuple):
     size: Size
 
 
-class Outbox:
+class SendQueue:
     """A queue of message bodies. `dropped` counts those that were lost."""
 
-    def __init__(self, limits: OutboxLimits = APART) -> None:
+    def __init__(self, limits: SendQueueLimits = APART) -> None:
         self._limits = limits
         self._waiting: OrderedDict[int, _Waiting] = OrderedDict()
         #: Keys of those with entries, oldest first.
@@ -86,7 +86,7 @@ class Outbox:
             self._bytes += size.bytes
         self._drop()
 
-    def limit(self, limits: OutboxLimits) -> None:
+    def limit(self, limits: SendQueueLimits) -> None:
         """Hold no more than this from now on."""
         self._limits = limits
         self._drop()

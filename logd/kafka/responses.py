@@ -16,7 +16,7 @@ from logd.node.incidents import presentable
 from logd.runtime.ports import Clock
 
 
-class Owed(ABC):
+class PendingResponse(ABC):
     """A response that is sent when it is complete, or as it stands at its deadline."""
 
     __slots__ = ("deadline_ms", "frame_bytes", "missing", "weight")
@@ -24,7 +24,7 @@ class Owed(ABC):
     def __init__(self, frame_bytes: int, results: int, deadline_ms: float = math.inf) -> None:
         self.frame_bytes = frame_bytes
         self.weight = results or 1
-        #: How many results it lacks. Who brings this to 0 calls `Outbox.wake`.
+        #: How many results it lacks. Who brings this to 0 calls `ResponseQueue.wake`.
         self.missing = results
         self.deadline_ms = deadline_ms
 
@@ -33,8 +33,8 @@ class Owed(ABC):
         """The bytes to send, if any. An exception closes the connection."""
 
 
-class Outbox:
-    """A queue that sends what one turn of the event loop has completed in one write.
+class ResponseQueue:
+    """A queue that sends what one iteration of the event loop has completed in one write.
 
     Only the oldest response can be sent, so one timer serves all deadlines.
     """
@@ -50,7 +50,7 @@ class Outbox:
         self._answers = answers
         self._write = write
         self._abort = abort
-        self._owed: deque[Owed] = deque()
+        self._pending: deque[PendingResponse] = deque()
         #: The sums over the owed responses.
         self.frame_bytes = self.weight = 0
         self._is_woken = False
@@ -59,22 +59,22 @@ class Outbox:
         self._progress: asyncio.Event | None = None
 
     def __len__(self) -> int:
-        return len(self._owed)
+        return len(self._pending)
 
-    def add(self, owed: Owed) -> None:
-        self._owed.append(owed)
-        self.frame_bytes += owed.frame_bytes
-        self.weight += owed.weight
-        if not owed.missing:
+    def add(self, response: PendingResponse) -> None:
+        self._pending.append(response)
+        self.frame_bytes += response.frame_bytes
+        self.weight += response.weight
+        if not response.missing:
             self.wake()
-        elif owed.deadline_ms < self._timer_ms and len(self._owed) == 1:
-            self._watch(owed)
+        elif response.deadline_ms < self._timer_ms and len(self._pending) == 1:
+            self._watch(response)
 
     def wake(self) -> None:
         """Have the complete responses sent."""
         if not self._is_woken:
             self._is_woken = True
-            self._answers.add(self._send, len(self._owed) == 1)
+            self._answers.add(self._send, len(self._pending) == 1)
 
     async def progress(self) -> None:
         """Wait until a response has left."""
@@ -83,15 +83,15 @@ class Outbox:
 
     async def drain(self) -> None:
         """Wait until nothing is owed."""
-        while self._owed:
+        while self._pending:
             await self.progress()
 
     def close(self) -> None:
-        self._owed.clear()
+        self._pending.clear()
         if self._timer is not None:
             self._timer.cancel()
 
-    def _watch(self, oldest: Owed) -> None:
+    def _watch(self, oldest: PendingResponse) -> None:
         if oldest.deadline_ms < self._timer_ms:
             if self._timer is not None:
                 self._timer.cancel()
@@ -105,18 +105,18 @@ class Outbox:
 
     def _send(self) -> None:
         self._is_woken = False
-        queue, clock = self._owed, self._clock
+        queue, clock = self._pending, self._clock
         frames = []
         failure = None
         while queue and (not queue[0].missing or queue[0].deadline_ms <= clock.monotonic_ms()):
-            owed = queue.popleft()
-            self.frame_bytes -= owed.frame_bytes
-            self.weight -= owed.weight
+            response = queue.popleft()
+            self.frame_bytes -= response.frame_bytes
+            self.weight -= response.weight
             if self._progress is not None:
                 self._progress.set()
                 self._progress = None
             try:
-                frames.append(owed.frame())
+                frames.append(response.frame())
             except (Exception, asyncio.CancelledError) as error:
                 failure = error
                 break

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 
-class NeededOffsets(NamedTuple):
+class PinnedOffsets(NamedTuple):
     """A set of offsets. The default holds all of them, for a log of which nothing is known.
 
     A queue never needs an offset again once it has let go of it, so an outdated set is safe.
@@ -20,7 +20,7 @@ class NeededOffsets(NamedTuple):
     as_of: int = 0
 
     @classmethod
-    def of(cls, runs: Iterable[tuple[int, int]], from_offset: int, as_of: int) -> NeededOffsets:
+    def of(cls, runs: Iterable[tuple[int, int]], from_offset: int, as_of: int) -> PinnedOffsets:
         """Ascending half-open `runs`, and everything at or above `from_offset`."""
         edges = array("q")
         for start, end in runs:

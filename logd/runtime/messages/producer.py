@@ -101,7 +101,7 @@ class _InFlightBatch:
     timeout_ms: int = 0
 
 
-class Outbox:
+class QueueProducer:
     """The idempotent producer of one node for one queue.
 
     It has a task only while it waits to try again, or for a producer id.
@@ -188,7 +188,7 @@ class Outbox:
         if relay.is_stopped:
             return
         if self._epoch > EPOCH_MAX:
-            relay.spawn(self._attempt_later(flight, 0), "outbox")
+            relay.spawn(self._attempt_later(flight, 0), "queue producer")
             return
         try:
             batch = flight.builder.build(
@@ -254,7 +254,9 @@ class Outbox:
         flight.may_split = flight.may_split and error.code not in _MAYBE_APPENDED
         flight.failures += 1
         if not self._relay.is_stopped:
-            self._relay.spawn(self._attempt_later(flight, backoff_ms(flight.failures)), "outbox")
+            self._relay.spawn(
+                self._attempt_later(flight, backoff_ms(flight.failures)), "queue producer"
+            )
 
     def _give_up(self, count: int, error: LogdError) -> None:
         if isinstance(error, QueueGoneError):

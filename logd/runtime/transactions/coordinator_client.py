@@ -1,6 +1,6 @@
 """What a partition's leader asks the coordinators of transactions, on this node or another.
 
-Questions of one turn of the loop about one transaction share a call, and a record of the
+Questions of one iteration of the loop about one transaction share a call, and a record of the
 coordinator. Other transactions have calls of their own, because an answer may wait for markers,
 until `CALLS_MAX` are under way: then all that wait share the next one.
 """
@@ -29,7 +29,7 @@ from logd.runtime.peers import (
     PartitionsAdded,
     PeerAnswer,
     TransactionCall,
-    TransactionsTold,
+    TransactionOutcomes,
 )
 from logd.runtime.ports import Spawn
 from logd.runtime.records.disk_operations import reply_to
@@ -45,7 +45,7 @@ CallNode = Callable[[NodeId, TransactionCall, int], Awaitable[PeerAnswer]]
 _Waiting = tuple[Addition, asyncio.Future[Serial]]
 
 
-class Questions:
+class CoordinatorClient:
     """Asks coordinators, and answers for those on this node."""
 
     def __init__(
@@ -67,7 +67,7 @@ class Questions:
     def partition_of(self, claim: Claim) -> int:
         return self._coordinator.partition_of(claim.transactional.transactional_id)
 
-    def hear(self, number: int, serial: Serial) -> None:
+    def check_epoch(self, number: int, serial: Serial) -> None:
         """Note who speaks for a partition of `__transaction_state`; refuse a deposed leader."""
         known = self._epochs.get(number, 0)
         if (topic := self._image().topics.get(TRANSACTION_TOPIC_ID)) is not None:
@@ -92,7 +92,7 @@ class Questions:
             self._spawn(self._send(node_id), "transaction questions")
         waiting.setdefault(addition.claim, []).append((addition, answer))
         serial = await answer
-        self.hear(number, serial)
+        self.check_epoch(number, serial)
         return serial
 
     async def _send(self, node_id: NodeId) -> None:
@@ -120,24 +120,24 @@ class Questions:
         for (_, future), answer in zip(taken, answers, strict=True):
             reply_to(future)(answer)
 
-    async def verdicts(self, number: int, leftovers: Sequence[Leftover]) -> TransactionsTold:
+    async def verdicts(self, number: int, leftovers: Sequence[Leftover]) -> TransactionOutcomes:
         """What one partition of `__transaction_state` knows of them. Raises LogdError."""
         assert len(leftovers) <= LEFTOVERS_MAX
         if not self._coordinator.is_in_use:
             # The partitions were restored without it.
-            return TransactionsTold(Serial(0, 0), (Verdict.UNKNOWN,) * len(leftovers))
+            return TransactionOutcomes(Serial(0, 0), (Verdict.UNKNOWN,) * len(leftovers))
         node_id = self._coordinator.leader_of(number)
         told = await self._call(node_id, AskTransactions(number, tuple(leftovers)), TIMEOUT_MS)
-        if not isinstance(told, TransactionsTold) or len(told.verdicts) != len(leftovers):
+        if not isinstance(told, TransactionOutcomes) or len(told.verdicts) != len(leftovers):
             raise mismatch(node_id)
-        self.hear(number, told.serial)
+        self.check_epoch(number, told.serial)
         return told
 
     # --- as a coordinator --------------------------------------------------------------------
 
-    async def answer_leftovers(self, call: AskTransactions) -> TransactionsTold:
+    async def answer_leftovers(self, call: AskTransactions) -> TransactionOutcomes:
         serial, verdicts = await self._coordinator.ask(call.coordinator_partition, call.leftovers)
-        return TransactionsTold(serial, tuple(verdicts))
+        return TransactionOutcomes(serial, tuple(verdicts))
 
     async def answer_additions(self, call: AddToTransaction) -> PartitionsAdded:
         answers: dict[Addition, Serial | LogdError] = {}
