@@ -69,6 +69,7 @@ nav:
       - migrating/bullmq.md
   - Operating:
       - operating/deploying.md
+      - operating/upgrading.md
       - operating/securing.md
       - operating/operations.md
       - operating/backups.md
