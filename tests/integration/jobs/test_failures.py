@@ -1,5 +1,7 @@
 """Paging jobs, grouping and discarding failed ones, and running a schedule at once."""
 
+import time
+import timeit
 from types import SimpleNamespace
 
 import pytest
@@ -48,6 +50,18 @@ def test_errors_of_other_workers_need_no_class_to_be_selected():
 def test_a_condition_on_a_header_is_parsed_in_linear_time():
     job = SimpleNamespace(header={"a b": b"x"}.get)
     assert condition_of("header.a b  = x")(job)
+
+    def cpu_to_refuse(text):
+        def refuse():
+            with pytest.raises(ConfigError, match="is not a condition"):
+                condition_of(text)
+
+        return min(timeit.repeat(refuse, timer=time.thread_time, repeat=3, number=1))
+
+    # A parser that reads the rest again from each space needs a thousand times as much for spaces
+    # as for letters. A ratio of CPU times depends neither on the machine nor on its load.
+    spaces, letters = (cpu_to_refuse("header.a" + each * 10_000) for each in " a")
+    assert spaces < 30 * letters
     with pytest.raises(ConfigError):
         condition_of("header.a" + " " * 300_000)
 

@@ -15,7 +15,7 @@ from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
 from logd.runtime.replicas.replica_server import NEWS_DELAY_MS
 from logd.runtime.signal import Wake
 from logd.testing import run
-from tests.integration.node.test_messages import Client
+from tests.integration.node.test_messages import TO_DEAD, Client, values
 from tests.integration.runtime.test_idle_queues import calls_in
 from tests.support.driver_bench import Bench, Target
 from tests.support.loops import settle
@@ -51,10 +51,10 @@ async def test_a_ledger_line_that_is_due_shares_the_round_of_a_batch():
     await bench.spawn.cancel_all()
 
 
-async def lone_messages(cluster, settings=None):
+async def lone_messages(cluster):
     """The node's calls while messages are sent one by one, and their duration."""
     client = Client(cluster)
-    queue = await client.declare("q", settings or {})
+    queue = await client.declare("q")
     await client.send(queue, b"first")
     await asyncio.sleep(2 * LAZY_MS / 1000)
     began_ms = cluster.clock.monotonic_ms()
@@ -72,8 +72,21 @@ def test_lone_messages_without_a_consumer_share_turns_and_start_no_task():
 
 
 def test_a_queue_with_a_maximum_length_takes_a_turn_for_each_message():
-    made, _ = run(lambda cluster: lone_messages(cluster, {"max_length": 1_000}))
-    assert made["Dispatcher.turn"] >= COUNT
+    """Each message pushes the one before it out at once, and not after the delay of arrivals."""
+
+    async def scenario(cluster):
+        client, now_ms = Client(cluster), cluster.clock.monotonic_ms
+        dropped = await client.consume(await client.declare("dead"), COUNT)
+        queue = await client.declare("q", {"max_length": 1} | TO_DEAD)
+        await client.send(queue, b"0")
+        for number in range(COUNT):
+            await asyncio.sleep(2 * LAZY_MS / 1000)
+            await client.send(queue, b"%d" % (number + 1))
+            sent_ms = now_ms()
+            assert values(await dropped.receive()) == [b"%d" % number]
+            assert now_ms() - sent_ms < ARRIVED_DELAY_MS / 2
+
+    run(scenario)
 
 
 def test_messages_without_a_consumer_get_their_turn():
