@@ -95,7 +95,7 @@ def _walk(folder: Path) -> Iterator[Source]:
 
 
 def _is_product(folder: Path) -> bool:
-    hidden = folder.name.startswith(".") and folder.name != ".ci"
+    hidden = folder.name.startswith(".") and folder.name not in (".ci", ".github")
     made = folder.name in ("__pycache__", "node_modules") or folder.suffix == ".egg-info"
     return hidden or made or folder.relative_to(ROOT).as_posix() in _PRODUCTS
 

@@ -128,6 +128,9 @@ class _Forks:
             command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            # A copy has no compiled codec. With CI set, the tests that need one would fail, and
+            # seem to have seen the bug.
+            env={**os.environ, "CI": ""},
             text=True,
             start_new_session=True,
         )
