@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from typing import Any, Final
 
 from logd_proto.v1 import queue_pb2
+from logd_wire import job_headers
 from logd_wire.errors import ClosedError, ConfigError, LogdError, SerializationError
 from logd_wire.words import printable
 
@@ -101,12 +102,12 @@ class Job:
     @property
     def id(self) -> str:
         """The id that the job was given, or `PARTITION-OFFSET`."""
-        return self._text(job_format.ID) or f"{self._run.session.partition}-{self._run.offset}"
+        return self._text(job_headers.ID) or f"{self._run.session.partition}-{self._run.offset}"
 
     @property
     def name(self) -> str:
         """The name of its task; empty if the record names none."""
-        return self._text(job_format.NAME)
+        return self._text(job_headers.NAME)
 
     @property
     def queue(self) -> str:
@@ -142,7 +143,7 @@ class Job:
 
         For any other job it is when the job was sent.
         """
-        tick = moment_of(number_in(self.headers.get(job_format.TICK)))
+        tick = moment_of(number_in(self.headers.get(job_headers.TICK)))
         return tick or moment_of(self._run.record.timestamp) or datetime.max.replace(tzinfo=UTC)
 
     @cached_property
@@ -209,9 +210,9 @@ class Job:
         """The job's own options take precedence over `policy`, unless they are malformed."""
         headers = self.headers
         with suppress(ValueError):
-            policy = policy._replace(attempts=int(headers.get(job_format.ATTEMPTS) or b""))
+            policy = policy._replace(attempts=int(headers.get(job_headers.ATTEMPTS) or b""))
         with suppress(ValueError, ConfigError):
-            backoff = Backoff.from_header(headers.get(job_format.BACKOFF) or b"")
+            backoff = Backoff.from_header(headers.get(job_headers.BACKOFF) or b"")
             policy = policy._replace(backoff=backoff)
         return policy.answer(self._run, error, self._worker.rng)
 

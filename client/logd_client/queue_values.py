@@ -8,6 +8,7 @@ from dataclasses import field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal
 
+from logd_wire import job_headers
 from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidRequestError, SerializationError
 
@@ -224,7 +225,7 @@ class JobInfo:
     def id(self) -> str:
         """The id that the job was given, if it is text; else its `position`."""
         try:
-            return (self.header("logd-id") or b"").decode() or self.position
+            return (self.header(job_headers.ID) or b"").decode() or self.position
         except UnicodeDecodeError:
             return self.position
 
@@ -236,19 +237,19 @@ class JobInfo:
     @property
     def name(self) -> str:
         """The job's task; empty if it names none."""
-        return (self.header("logd-name") or b"").decode(errors="replace")
+        return (self.header(job_headers.NAME) or b"").decode(errors="replace")
 
     @property
     def priority(self) -> int:
         """0 runs first."""
         if self.new_priority is not None:
             return self.new_priority
-        return number_in(self.header("logd-priority")) or 0
+        return number_in(self.header(job_headers.PRIORITY)) or 0
 
     @property
     def parent(self) -> tuple[str, int, str] | None:
         """Queue, partition and id of the job that waits for this one in a flow."""
-        queue, _, rest = (self.header("logd-parent") or b"").partition(b"/")
+        queue, _, rest = (self.header(job_headers.PARENT) or b"").partition(b"/")
         partition, _, job_id = rest.partition(b"/")
         if not job_id or (number := number_in(partition)) is None:
             return None
@@ -363,7 +364,7 @@ class Schedule:
         every_ms, start_ms, end_ms, limit = (
             number_in(stored.header(f"logd-{name}")) for name in ("every", "start", "end", "limit")
         )
-        phase_ms = number_in(stored.header("logd-phase"))
+        phase_ms = number_in(stored.header(job_headers.PHASE))
         return cls(
             queue=stored.queue,
             partition=stored.partition,
@@ -376,7 +377,7 @@ class Schedule:
             start=moment_of(start_ms),
             end=moment_of(end_ms),
             limit=limit,
-            next=None if stored.header("logd-retired") else moment_of(stored.due_ms),
+            next=None if stored.header(job_headers.RETIRED) else moment_of(stored.due_ms),
             phase=phase_ms / 1000 if phase_ms else None,
             overlap=overlap or "allow",
             app=app or None,

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
+from logd_wire import job_headers
 from logd_wire.errors import InvalidRequestError, RecordTooLargeError
 from logd_wire.limits import HEADER_BYTES_MAX, RECORD_BYTES_MAX
 from logd_wire.records import Headers, RecordView, WireRecord
@@ -52,13 +53,12 @@ _HISTORY: Final = (
     "x-first-death-queue",
     "x-first-death-exchange",
 )
-_TTL: Final = "logd-ttl"
-_PRIORITY: Final = "logd-priority"
 _QUORUM_PRIORITY: Final = "amqp-priority"
-_DELAY: Final = "logd-delay"
-_PRIORITY_BYTES: Final = len(_PRIORITY) + 3
+_PRIORITY_BYTES: Final = len(job_headers.PRIORITY) + 3
 #: They apply to one queue, and do not follow a dead letter.
-_OPTIONS: Final = frozenset({_TTL, _PRIORITY, _QUORUM_PRIORITY, _DELAY, "logd-id"})
+_OPTIONS: Final = frozenset(
+    {job_headers.TTL, job_headers.PRIORITY, _QUORUM_PRIORITY, job_headers.DELAY, job_headers.ID}
+)
 _AUTOMATIC: Final = ("expired", "maxlen", "delivery_limit")
 #: More than the key and all headers take, without properties and BCC.
 _ENVELOPE_BYTES: Final = 1_024
@@ -82,7 +82,7 @@ def to_record(message: Message, handling: Handling, at_ms: int) -> WireRecord:
         if handling.is_republished:
             headers += ((_REPUBLISHED, b""),)
         if handling.ttl_ms >= 0:
-            headers += ((_TTL, b"%d" % handling.ttl_ms),)
+            headers += ((job_headers.TTL, b"%d" % handling.ttl_ms),)
         if handling.bcc is not None:
             properties = without_bcc(properties)
             headers += ((BCC, encode_table({"": list(handling.bcc)})),)
@@ -105,7 +105,7 @@ def ranked(record: WireRecord, priority: int, queue: QueueRef) -> WireRecord:
     """
     config = queue.config
     if (rank := config.max_priority - priority) > 0:
-        header = (_PRIORITY, b"%d" % rank)
+        header = (job_headers.PRIORITY, b"%d" % rank)
     elif priority and config.type == QUORUM and config.max_priority < 0:
         header = (_QUORUM_PRIORITY, b"%d" % min(priority, QUORUM_PRIORITY_MAX))
     else:
@@ -122,7 +122,9 @@ def delayed(record: WireRecord) -> WireRecord:
     delay_ms, properties = take_delay(properties or b"")
     if not delay_ms:
         return record
-    made = record._replace(headers=((PROPERTIES, properties), *others, (_DELAY, b"%d" % delay_ms)))
+    made = record._replace(
+        headers=((PROPERTIES, properties), *others, (job_headers.DELAY, b"%d" % delay_ms))
+    )
     if not _fits(made):
         raise RecordTooLargeError(
             f"message size {len(record.value or b'')} with {len(properties)} bytes of properties "
@@ -260,7 +262,7 @@ class _Letter:
             dead = Message(to_bytes(exchange), to_bytes(self.key), properties, message.body)
             made = to_record(dead, Handling(bcc=bcc or None), at_ms)
             # A worker of the target finds a job's task by this header.
-            task = [each for each in record.headers if each[0] == "logd-name"][-1:]
+            task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
             made = made._replace(headers=(*made.headers, *task))
             self.with_history = made if _fits(made) else None
 

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from logd_wire import job_headers
+
 from logd.model.amqp_properties import decode_properties
 from logd.model.amqp_values import MalformedError, Typed, decode_table, plain, to_bytes
 from logd.model.messages import BCC, EXCHANGE, PROPERTIES
@@ -19,7 +21,7 @@ Headers = Sequence[tuple[str, bytes | None]]
 
 #: The node's own notes on a message, which say nothing that its properties and headers do not.
 _NOTES: Final = frozenset(
-    {PROPERTIES, EXCHANGE, BCC, "amqp-republished", "amqp-priority", "logd-priority"}
+    {PROPERTIES, EXCHANGE, BCC, "amqp-republished", "amqp-priority", job_headers.PRIORITY}
 )
 #: Where a JSON body names its task: Celery's first protocol, Dramatiq and Taskiq.
 _TASK_KEYS: Final = ("task", "actor_name", "task_name")

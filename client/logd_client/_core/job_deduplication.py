@@ -7,14 +7,11 @@ from collections.abc import Mapping, Sequence
 from hashlib import blake2b
 from typing import Final
 
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration, positive_ms
 
-DEDUPLICATION: Final = "logd-dedup"
-_TTL: Final = "logd-dedup-ttl"
-_MODE: Final = "logd-dedup-mode"
 _ID_BYTES_MAX: Final = 1024
 
 
@@ -56,9 +53,11 @@ class Deduplication:
                 )
         chosen = {b"extend": extend, b"replace": replace, b"reschedule": reschedule}
         modes = [name for name, is_on in (chosen | {b"keep-last": keep_last}).items() if is_on]
-        self._headers: Headers = ((_MODE, b",".join(modes)),) if modes else ()
+        self._headers: Headers = ((job_headers.DEDUP_MODE, b",".join(modes)),) if modes else ()
         if ttl is not None:
-            self._headers += ((_TTL, b"%d" % positive_ms("the ttl of a deduplication", ttl)),)
+            self._headers += (
+                (job_headers.DEDUP_TTL, b"%d" % positive_ms("the ttl of a deduplication", ttl)),
+            )
 
     def id_for(self, task: str, value: bytes) -> bytes:
         """The id of a job whose data are `value` in JSON."""
@@ -76,7 +75,7 @@ class Deduplication:
         return f"{task}:{blake2b(text.encode(), digest_size=16).hexdigest()}".encode()
 
     def headers(self, dedup_id: bytes) -> Headers:
-        return ((DEDUPLICATION, dedup_id), *self._headers)
+        return ((job_headers.DEDUP, dedup_id), *self._headers)
 
     def __repr__(self) -> str:
         what = repr(self._id.decode()) if self._id else f"by {', '.join(self._by) or 'arguments'}"

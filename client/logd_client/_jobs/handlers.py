@@ -9,12 +9,12 @@ import logging
 from collections.abc import Callable
 from typing import Any, Final
 
-from logd_wire import WireRecord
+from logd_wire import WireRecord, job_headers
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
-from logd_client._core.jobs.job_format import DURATION_MS_MAX, FIELDS, NAME, NOT_JSON, TIME_LIMIT
+from logd_client._core.jobs.job_format import DURATION_MS_MAX, NOT_JSON
 from logd_client._core.jobs.job_signature import Signature
 from logd_client._core.jobs.job_types import UnknownError
 from logd_client._core.jobs.job_values import restore_set_fields
@@ -93,7 +93,11 @@ class Handlers:
     def call_for(self, record: WireRecord, rng: Rng) -> tuple[Handler, dict[str, Any]]:
         """The handler of `record` and its arguments. Raises InvalidJobError or Retry."""
         _, _, _, value, headers = record
-        name = headers[0][1] if headers and headers[0][0] == NAME else dict(headers).get(NAME)
+        name = (
+            headers[0][1]
+            if headers and headers[0][0] == job_headers.NAME
+            else dict(headers).get(job_headers.NAME)
+        )
         handler = self.by_name.get(name) or self._for_unknown(name, record, rng)
         try:
             data = json_deserializer(value) if value else {}
@@ -107,13 +111,13 @@ class Handlers:
                 self._leave_to_others(error, record.timestamp, rng)
             raise error from None
         if handler.signature.may_take_models:
-            for field in _restored(arguments, dict(headers).get(FIELDS)):
+            for field in _restored(arguments, dict(headers).get(job_headers.FIELDS)):
                 # The model ignores what it does not know, so the job runs after the wait.
                 error = InvalidJobError(f"task {handler.name!r} would ignore the field {field}")
                 self._leave_to_others(error, 0, rng)
         if len(headers) > 1 or not name:
             for key, header in headers:
-                if key == TIME_LIMIT:
+                if key == job_headers.TIME_LIMIT:
                     handler = handler.limited_by(header)
         return handler, arguments
 
@@ -121,7 +125,9 @@ class Handlers:
         if not name:
             if len(self.by_name) == 1:
                 return next(iter(self.by_name.values()))
-            raise InvalidJobError(f"the record needs the header {NAME} with one of {self.names()}")
+            raise InvalidJobError(
+                f"the record needs the header {job_headers.NAME} with one of {self.names()}"
+            )
         error = InvalidJobError(
             f"the worker has no task {name[:255].decode(errors='replace')!r}, only {self.names()}"
         )

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, TypedDict, get_args
 
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
@@ -141,19 +142,19 @@ def checked_backoff(value: object) -> Backoff:
 
 
 _HEADERS: Final[dict[str, tuple[str, Callable[[Any], bytes]]]] = {
-    "id": (job_format.ID, lambda value: text_of("id", value)),
-    "delay": (job_format.DELAY, lambda value: b"%d" % duration_ms("delay", value)),
-    "ttl": (job_format.TTL, lambda value: b"%d" % duration_ms("ttl", value)),
+    "id": (job_headers.ID, lambda value: text_of("id", value)),
+    "delay": (job_headers.DELAY, lambda value: b"%d" % duration_ms("delay", value)),
+    "ttl": (job_headers.TTL, lambda value: b"%d" % duration_ms("ttl", value)),
     "priority": (
-        job_format.PRIORITY,
+        job_headers.PRIORITY,
         lambda value: b"%d" % integer("priority", value, 0, job_format.PRIORITY_MAX),
     ),
     "attempts": (
-        job_format.ATTEMPTS,
+        job_headers.ATTEMPTS,
         lambda value: b"%d" % integer("attempts", value, 1, COUNT_MAX),
     ),
-    "backoff": (job_format.BACKOFF, lambda value: checked_backoff(value).header()),
-    "time_limit": (job_format.TIME_LIMIT, lambda value: b"%d" % positive_ms("time_limit", value)),
+    "backoff": (job_headers.BACKOFF, lambda value: checked_backoff(value).header()),
+    "time_limit": (job_headers.TIME_LIMIT, lambda value: b"%d" % positive_ms("time_limit", value)),
 }
 
 
@@ -210,7 +211,7 @@ def envelope_of(
     deduplication = deduplication_of(chosen.pop("deduplication", None))
     if isinstance(due := chosen.get("delay"), datetime):
         chosen["delay"] = delay_ms_of(due, wall_ms) / 1000
-    headers = [(job_format.NAME, text_of("the name of a task", name))]
+    headers = [(job_headers.NAME, text_of("the name of a task", name))]
     for option, value in chosen.items():
         header, encode = _HEADERS[option]
         headers.append((header, encode(value)))

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Any, Final, Generic, NamedTuple, ParamSpec, Protocol, Self, TypeVar, Unpack
 
 from logd_proto.v1 import queue_pb2
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError, SerializationError
 from logd_wire.words import printable
 
@@ -16,7 +17,7 @@ from logd_client import _fork
 from logd_client._config import integer, number, switch
 from logd_client._core.job_deduplication import deduplication_of
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
-from logd_client._core.jobs.job_format import FIELDS, NOT_JSON, check_keys, to_json
+from logd_client._core.jobs.job_format import NOT_JSON, check_keys, to_json
 from logd_client._engine.jobs.app import AppEngine, Bulk
 from logd_client._engine.jobs.envelope import Envelope, Outgoing
 from logd_client._engine.jobs.flow_walk import FlowWalk
@@ -287,7 +288,7 @@ class BaseTask(Generic[Q, P]):
             if not signature.is_flat:
                 check_keys(plain, value)
                 if signature.may_take_models and (fields := signature.set_fields(data)):
-                    headers = (*envelope.headers, (FIELDS, to_json(fields)))
+                    headers = (*envelope.headers, (job_headers.FIELDS, to_json(fields)))
                     envelope = envelope._replace(headers=headers)
         except NOT_JSON as problem:
             raise _unfit(self.name, data, problem) from None

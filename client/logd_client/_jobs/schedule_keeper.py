@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from logd_wire import job_headers
 from logd_wire.errors import LogdError, UnknownTopicError
 
 from logd_client._engine.jobs.app import AppEngine
@@ -24,7 +25,7 @@ from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.options import declaration_of
 from logd_client._jobs.queue import BaseQueue
 from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Entry, Key
-from logd_client._jobs.schedules import ORIGIN, RESUME, RETIRED, module_of
+from logd_client._jobs.schedules import module_of
 from logd_client.queue_values import JobInfo
 
 logger = logging.getLogger("logd.client.worker")
@@ -134,7 +135,7 @@ class ScheduleKeeper:
             mark = old.fingerprint()
             if change.new is None:
                 self._warn(old, "has left the code, and goes once no connected worker declares it")
-            if mark in wanted and not old.header(RETIRED):
+            if mark in wanted and not old.header(job_headers.RETIRED):
                 self._once_wanted.add(mark)
             elif knows:
                 self._unwanted_ms[mark] = since_ms.get(mark, now_ms)
@@ -192,16 +193,16 @@ class ScheduleKeeper:
         broken off.
         """
         await engine.declare(self._declaration(new.queue))
-        marks, calls = {ORIGIN: old.queue}, engine.calls(old.queue)
+        marks, calls = {job_headers.ORIGIN: old.queue}, engine.calls(old.queue)
         try:
-            await self._store(engine, old.marked({RETIRED: "1"}))
+            await self._store(engine, old.marked({job_headers.RETIRED: "1"}))
         except LogdError as error:
             logger.warning("schedule %r may repeat a tick as it moves: %s", old.name, error)
         else:
             name = old.name.encode()
             pages = await calls.everywhere(lambda at: calls.jobs(at, state="scheduled", id=name))
             if due_ms := max((job.due_ms or 0 for jobs, _ in pages for job in jobs), default=0):
-                marks[RESUME] = str(due_ms)
+                marks[job_headers.RESUME] = str(due_ms)
         try:
             await self._store(engine, new.marked(marks))
         except LogdError:

@@ -6,13 +6,16 @@ from collections.abc import Collection, Iterable, Mapping
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
-from logd_client._core.jobs.job_format import NAME
+from logd_wire import job_headers
+
 from logd_client._engine.jobs.envelope import Outgoing
-from logd_client._jobs.schedules import APP, MODULE, ORIGIN, RESUME, RETIRED, TIMING, TRACE
+from logd_client._jobs.schedules import TRACE
 
 FINGERPRINT_BYTES: Final = 8
 #: They tell where a schedule comes from, and not what it does.
-_INCIDENTAL: Final = frozenset({MODULE, ORIGIN, RESUME, RETIRED, *TRACE})
+_INCIDENTAL: Final = frozenset(
+    {job_headers.MODULE, job_headers.ORIGIN, job_headers.RESUME, job_headers.RETIRED, *TRACE}
+)
 
 #: The queue and the name of a schedule.
 Key = tuple[str, str]
@@ -51,13 +54,17 @@ class Entry(NamedTuple):
 
     def ticks_like(self, other: Entry) -> bool:
         """Whether both have the same times and the same data."""
-        same_times = all(self.header(name) == other.header(name) for name in TIMING)
+        same_times = all(self.header(name) == other.header(name) for name in job_headers.TIMING)
         return same_times and self.job[1] == other.job[1]
 
     def marked(self, headers: Mapping[str, str]) -> Outgoing:
         """Its record with these headers, and without those of an earlier move."""
         envelope, value = self.job
-        kept = [it for it in envelope.headers if it[0] not in (RESUME, RETIRED, *TRACE)]
+        kept = [
+            it
+            for it in envelope.headers
+            if it[0] not in (job_headers.RESUME, job_headers.RETIRED, *TRACE)
+        ]
         added = [(name, text.encode()) for name, text in headers.items()]
         return envelope._replace(headers=(*kept, *added)), value
 
@@ -87,15 +94,17 @@ class Code(NamedTuple):
 
         An app without a name can only tell by a task that it still has, in a queue that it knows.
         """
-        if app := stored.header(APP):
+        if app := stored.header(job_headers.APP):
             return app == self.app
-        if stored.queue not in self.queues and stored.header(ORIGIN) not in self.queues:
+        if stored.queue not in self.queues and stored.header(job_headers.ORIGIN) not in self.queues:
             return False
-        if module := stored.header(MODULE):
-            return (stored.header(NAME), module) in self.tasks
+        if module := stored.header(job_headers.MODULE):
+            return (stored.header(job_headers.NAME), module) in self.tasks
         # A worker of an earlier release of logd leaves no mark.
         twins = (own for own in self.schedules.values() if own.name == stored.name)
-        return self.has_paths and any(own.content(APP) == stored.content() for own in twins)
+        return self.has_paths and any(
+            own.content(job_headers.APP) == stored.content() for own in twins
+        )
 
     def changes(self, stored: Mapping[Key, Entry]) -> list[Change]:
         """What makes the stored schedules those of the code."""
@@ -103,7 +112,7 @@ class Code(NamedTuple):
         changes = []
         for key, own in self.schedules.items():
             found = stored.get(key)
-            if found and not found.header(RETIRED):
+            if found and not found.header(job_headers.RETIRED):
                 if not _is_in_force(own, found):
                     changes.append(Change(found, own))
             elif earlier := self._predecessor(own, left):
@@ -127,23 +136,26 @@ class Code(NamedTuple):
         """
 
         def is_near(each: Entry) -> bool:
-            task = each.header(NAME)
+            task = each.header(job_headers.NAME)
             return each.queue in self.queues or any(
-                own.header(NAME) == task
-                or (own.ticks_like(each) and own.header(MODULE) == each.header(MODULE))
+                own.header(job_headers.NAME) == task
+                or (
+                    own.ticks_like(each)
+                    and own.header(job_headers.MODULE) == each.header(job_headers.MODULE)
+                )
                 for own in new
             )
 
         return [
             each
             for each in stored
-            if each.key not in self.schedules and not (self.app and each.header(APP))
-            if each.header(MODULE) or each.name == each.header(NAME)
+            if each.key not in self.schedules and not (self.app and each.header(job_headers.APP))
+            if each.header(job_headers.MODULE) or each.name == each.header(job_headers.NAME)
             if is_near(each) and not self.owns(each)
         ]
 
 
 def _is_in_force(own: Entry, stored: Entry) -> bool:
     """A replacement counts its ticks anew, so a name alone does not replace one with a limit."""
-    ignored = [APP] if own.header("logd-limit") else []
+    ignored = [job_headers.APP] if own.header(job_headers.LIMIT) else []
     return own.content(*ignored) == stored.content(*ignored)

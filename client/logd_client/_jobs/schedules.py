@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, tzinfo
 from typing import Any, Final, Literal, TypedDict
 
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
@@ -20,20 +21,9 @@ from logd_client._jobs.options import COUNT_MAX, TaskOptions, given, text_of
 from logd_client.queue_values import JobNotFoundError
 
 _EVERY_MS_MIN: Final = 1_000
-#: Of a schedule that code declares: the name of the app, and the module of the task.
-APP: Final = "logd-app"
-MODULE: Final = "logd-module"
-#: Of one that moves to another queue or name; `queue.proto` specifies them.
-RETIRED: Final = "logd-retired"
-RESUME: Final = "logd-resume"
-ORIGIN: Final = "logd-origin"
-TIMING: Final = tuple(f"logd-{name}" for name in ("cron", "tz", "every", "phase", "start", "end"))
 TRACE: Final = ("traceparent", "tracestate", "baggage")
 #: Headers that belong to a schedule, or to the request that declared it, and not to its jobs.
-_NOT_IN_JOBS: Final = frozenset(
-    [f"logd-{name}" for name in ("kind", "id", "missed", "overlap", "limit", "schedule", "tick")]
-    + [APP, MODULE, RETIRED, RESUME, ORIGIN, *TIMING, *TRACE]
-)
+_NOT_IN_JOBS: Final = job_headers.OF_SCHEDULES | {job_headers.KIND, job_headers.ID, *TRACE}
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -72,7 +62,10 @@ def module_of(function: object) -> str:
 def declared_in_code(schedule: Outgoing, app: str, function: object) -> Outgoing:
     """The schedule with the marks by which later releases of the app know it as theirs."""
     envelope, value = schedule
-    marks = [(name, text.encode()) for name, text in ((APP, app), (MODULE, module_of(function)))]
+    marks = [
+        (name, text.encode())
+        for name, text in ((job_headers.APP, app), (job_headers.MODULE, module_of(function)))
+    ]
     headers = (*envelope.headers, *(mark for mark in marks if mark[1]))
     return envelope._replace(headers=headers), value
 
@@ -105,7 +98,7 @@ def schedule_of(name: str, job: Outgoing, timing: Mapping[str, Any]) -> Outgoing
             f"the name of a schedule has {len(raw)} bytes",
             hint=f"the limit is {job_format.SCHEDULE_NAME_BYTES_MAX}",
         )
-    headers = {job_format.KIND: b"schedule", job_format.ID: raw, **_timing(timing)}
+    headers = {job_headers.KIND: b"schedule", job_headers.ID: raw, **_timing(timing)}
     return envelope._replace(id=name, headers=(*envelope.headers, *headers.items())), value
 
 
@@ -115,7 +108,7 @@ async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> O
     pages = await calls.everywhere(lambda part: calls.jobs(part, state="scheduled", id=raw))
     for record in (job.record for jobs, _ in pages for job in jobs if job.record):
         kept = [header for header in record.headers if header[0] not in _NOT_IN_JOBS]
-        headers = (*kept, ("logd-schedule", raw))
+        headers = (*kept, (job_headers.SCHEDULE, raw))
         return Envelope(queue.name, headers, record.key, declaration=queue), record.value or b""
     raise JobNotFoundError(
         f"queue {queue.name} has no schedule {name!r}", hint="see `logd queue schedules`"
@@ -129,7 +122,7 @@ def _check_job(envelope: Envelope) -> None:
         raise ConfigError(
             "a schedule cannot add flows", hint="schedule a task whose handler sends the flow"
         )
-    if envelope.id is not None or job_format.DELAY in dict(envelope.headers):
+    if envelope.id is not None or job_headers.DELAY in dict(envelope.headers):
         raise ConfigError(
             "the jobs of a schedule take neither id nor delay",
             hint="each has the id NAME@TIME, and is due at its tick",
@@ -148,7 +141,7 @@ def _timing(options: Mapping[str, Any]) -> dict[str, bytes]:
     options = _with_plain_line(options) if "cron" in options else _with_phase_ms(options)
     headers = {f"logd-{name}": _header(name, options[name]) for name in sorted(options)}
     # A default needs no header, and so no cluster level.
-    for name, default in (("logd-overlap", b"allow"), ("logd-phase", b"0")):
+    for name, default in ((job_headers.OVERLAP, b"allow"), (job_headers.PHASE, b"0")):
         if headers.get(name) == default:
             del headers[name]
     if "start" in options and "end" in options and options["end"] < options["start"]:

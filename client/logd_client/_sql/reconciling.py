@@ -7,10 +7,9 @@ from collections import defaultdict, deque
 from collections.abc import Callable
 from typing import Any, Final
 
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 from logd_wire.errors import AuthError, LogdError, NotLeaderError, UnknownTopicError
 
-from logd_client._core.jobs import job_format
 from logd_client._sql.destination import Destination
 from logd_client._sql.errors import OutboxDivergedError
 from logd_client._sql.lane import ROUND_ROWS, is_about_row
@@ -24,7 +23,7 @@ _Waiting = dict[str, deque[tuple[int, int]]]
 
 def digest(key: bytes | None, value: bytes | None, headers: Headers) -> str:
     """Identifies a row's record. An application may give several records one logd-id."""
-    record_id = dict(headers).get(job_format.ID)
+    record_id = dict(headers).get(job_headers.ID)
     found = hashlib.blake2b(repr((record_id, key, value is None)).encode(), digest_size=16)
     found.update(value or b"")
     return found.hexdigest()

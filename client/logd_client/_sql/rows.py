@@ -8,7 +8,7 @@ import time
 import uuid
 from typing import Any, Final, NamedTuple, cast
 
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 from logd_wire.errors import ConfigError, InvalidRecordError, RecordTooLargeError
 from logd_wire.limits import (
     HEADER_BYTES_MAX,
@@ -20,8 +20,6 @@ from logd_wire.limits import (
 from logd_wire.names import check_topic_name
 
 from logd_client._config import integer
-from logd_client._core.job_deduplication import DEDUPLICATION
-from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import ANY, NEVER, Codecs
 from logd_client._engine.jobs.envelope import Envelope, Outgoing
 from logd_client._engine.jobs.queue_setup import Declaration
@@ -70,7 +68,10 @@ class Row(NamedTuple):
         """The job, with what is left of its delay."""
         waited_ms = max(0, _now_ms() - self.created_ms)
         headers = tuple(
-            (name, b"%d" % max(0, int(text or 0) - waited_ms) if name == job_format.DELAY else text)
+            (
+                name,
+                b"%d" % max(0, int(text or 0) - waited_ms) if name == job_headers.DELAY else text,
+            )
             for name, text in self.wire_headers()
         )
         return _envelope_from(headers, self.key, json.loads(self.job or "")), self.value or b""
@@ -84,9 +85,9 @@ def record_row(
     if partition is not None:
         integer("partition", partition, 0, PARTITIONS_PER_TOPIC_MAX - 1)
     own = wire_headers(headers or ())
-    if not (record_id := dict(own).get(job_format.ID)):
+    if not (record_id := dict(own).get(job_headers.ID)):
         record_id = uuid.uuid4().hex.encode()
-        own = (*own, (job_format.ID, record_id))
+        own = (*own, (job_headers.ID, record_id))
     row = _row(topic, _bytes_of("key", key), _bytes_of("value", value), own)
     return record_id.decode(errors="replace"), row._replace(partition=partition)
 
@@ -97,7 +98,7 @@ def with_id(job: Outgoing) -> Outgoing:
     if envelope.id is not None:
         return job
     job_id = uuid.uuid4().hex
-    headers = (*envelope.headers, (job_format.ID, job_id.encode()))
+    headers = (*envelope.headers, (job_headers.ID, job_id.encode()))
     return envelope._replace(id=job_id, headers=headers), value
 
 
@@ -222,7 +223,7 @@ def _plain_job(envelope: Envelope) -> dict[str, Any]:
 
 
 def _envelope_from(headers: Headers, key: bytes | None, plain: dict[str, Any]) -> Envelope:
-    queue, job_id = Declaration(*plain["queue"]), dict(headers).get(job_format.ID)
+    queue, job_id = Declaration(*plain["queue"]), dict(headers).get(job_headers.ID)
     children = tuple(
         (
             _envelope_from(_headers_from(child["headers"]), _data(child["key"]), child),
@@ -238,5 +239,5 @@ def _envelope_from(headers: Headers, key: bytes | None, plain: dict[str, Any]) -
         declaration=queue,
         on_failure=plain.get("on_failure"),
         children=children,
-        deduplication_id=dict(headers).get(DEDUPLICATION),
+        deduplication_id=dict(headers).get(job_headers.DEDUP),
     )

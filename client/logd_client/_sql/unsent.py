@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 
-from logd_client._core.jobs import job_format
 from logd_client._sql.link import Link
 from logd_client._sql.rows import COLUMNS, Row
 
@@ -40,7 +39,7 @@ def _unsent(outbox: str, error: str | None, row: Row) -> UnsentRow:
     headers = row.wire_headers()
     # psycopg2 returns memoryviews.
     key, value = (None if data is None else bytes(data) for data in (row.key, row.value))
-    job = row.job and (dict(headers).get(job_format.NAME) or b"").decode()
+    job = row.job and (dict(headers).get(job_headers.NAME) or b"").decode()
     return UnsentRow(
         outbox, row.topic, row.partition, key, value, headers, job, error, row.created_ms
     )

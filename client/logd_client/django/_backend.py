@@ -12,7 +12,7 @@ from django.apps import apps
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 from logd_wire.errors import (
     ConfigError,
     InvalidRequestError,
@@ -23,7 +23,7 @@ from logd_wire.errors import (
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
 from logd_client._core.job_deduplication import deduplication_of
-from logd_client._core.jobs.job_format import NAME, to_json
+from logd_client._core.jobs.job_format import to_json
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client.app import App
 from logd_client.django import _declared, _outbox, _result_ids, _results
@@ -143,7 +143,7 @@ class Backend(BaseTaskBackend):
     def _result(
         self, queue: str, result_id: str, headers: Headers, data: object, added_ms: int
     ) -> TaskResult[Any]:
-        name = (dict(headers).get(NAME) or b"").decode(errors="replace")
+        name = (dict(headers).get(job_headers.NAME) or b"").decode(errors="replace")
         if name not in _declared.TASKS:
             _declared.discover(self._shared.imports)
         if name not in _declared.TASKS or not isinstance(data, dict | None):

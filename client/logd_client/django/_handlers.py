@@ -12,10 +12,10 @@ from traceback import format_exception
 from typing import Any, NamedTuple
 
 from django.utils import timezone
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError, LogdError, SerializationError
 
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
-from logd_client._core.jobs.job_format import NAME
 from logd_client._core.jobs.work_session import Failed, Retried, Run
 from logd_client._core.ports import Rng
 from logd_client.app import Queue
@@ -132,7 +132,7 @@ class _Named(NamedTuple):
     def start(self, job: Job, args: object, kwargs: object) -> tuple[type, TaskResult[Any]]:
         """The sender and the result for `task_started`."""
         if job.name != self.path:
-            raise InvalidJobError(f"the record needs the header {NAME}")
+            raise InvalidJobError(f"the record needs the header {job_headers.NAME}")
         if not (isinstance(args, list | None) and isinstance(kwargs, dict | None)):
             raise InvalidJobError("the data are not an array `args` and an object `kwargs`")
         backend = task_backends[self.alias]

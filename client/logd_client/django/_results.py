@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from django.conf import settings
+from logd_wire import job_headers
 
-from logd_client._core.jobs.job_format import PRIORITY
 from logd_client.django._api import Task, TaskError, TaskResult, TaskResultStatus
 from logd_client.jobs import JobFailedError
 from logd_client.queue_values import JobInfo
@@ -35,7 +35,7 @@ def sent_as(
     """`task` with the options of one job. Any producer may have written the headers."""
     priority, run_after = TOP_PRIORITY, None
     with contextlib.suppress(ValueError):
-        priority -= min(max(int(headers.get(PRIORITY) or 0), 0), 2 * TOP_PRIORITY)
+        priority -= min(max(int(headers.get(job_headers.PRIORITY) or 0), 0), 2 * TOP_PRIORITY)
     with contextlib.suppress(ValueError):
         due = datetime.fromisoformat((headers.get(RUN_AFTER) or b"").decode())
         run_after = due if due.tzinfo or not settings.USE_TZ else None

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from django.conf import settings
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError
 
 from logd_client._jobs.handlers import Handler
@@ -80,7 +81,9 @@ def warn_of_lines_in_utc(queues: Iterable[Queue]) -> None:
     """Celery reads such lines in TIME_ZONE. Doing so here would shift the stored schedules."""
     zone = settings.TIME_ZONE
     stored = ((it.id, dict(it.headers)) for queue in queues for it, _ in queue._schedules)
-    names = [str(name) for name, has in stored if "logd-cron" in has and "logd-tz" not in has]
+    names = [
+        str(name) for name, has in stored if job_headers.CRON in has and job_headers.TZ not in has
+    ]
     if names and zone not in (None, "UTC", "Etc/UTC"):
         logger.warning(
             "the cron line of %s ticks in UTC, not in TIME_ZONE %s (to follow it, add "

@@ -10,13 +10,12 @@ from functools import partial, wraps
 from importlib import import_module
 from typing import Any, Self
 
-from logd_wire import Headers
+from logd_wire import Headers, job_headers
 from logd_wire.limits import HEADERS_MAX
 from opentelemetry.trace import Span
 
 import logd_client
 from logd_client import aio
-from logd_client._core.jobs.job_format import NAME
 from logd_client._jobs.queue import NewJob
 from logd_client.otel._spans import (
     MESSAGE_COUNT,
@@ -141,7 +140,7 @@ def _with(headers: HeadersLike | None, carried: Headers) -> Headers:
 
 def _add(spans: Spans, queue: Any, job: NewJob) -> Around:
     with spans.sending(queue.name) as (span, carried):
-        span.set_attribute(TASK, (dict(job.envelope.headers)[NAME] or b"").decode())
+        span.set_attribute(TASK, (dict(job.envelope.headers)[job_headers.NAME] or b"").decode())
         added = yield (queue, _job_with(job, carried)), {}
         span.set_attribute(MESSAGE_ID, added.id)
         if job.envelope.tx is None:

@@ -8,6 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from logd_client import JobNotFoundError, JobStateError
+from logd_wire import job_headers
 
 from logd.reports.queues import fingerprint, is_position
 
@@ -78,7 +79,10 @@ class Purge:
         for number, job in enumerate(self._jobs()):
             if number >= REMEMBERED_MAX:
                 return False
-            if job.ended_ms or (job.header("logd-schedule"), job.header("logd-tick")) not in spared:
+            if (
+                job.ended_ms
+                or (job.header(job_headers.SCHEDULE), job.header(job_headers.TICK)) not in spared
+            ):
                 self._counted[fingerprint(job)] = job.state
             if number % 1_000 == 0:
                 on_progress(number)

@@ -8,6 +8,7 @@ from itertools import compress
 from typing import NamedTuple
 
 from logd_client import ProducerRecord
+from logd_wire import job_headers
 from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
@@ -26,7 +27,7 @@ _KEY_TITLE = rb'(?i)"?(key|id|name|user|username|customer|email|[a-z]+[_ ](id|ke
 #: Whole cells of text, then one whose quotes do not close.
 _OPEN_CELL = rb'(?:\xef\xbb\xbf)?(?:(?:"(?:[^"]|"")*+"|[^"\0,;:|\t]*+)[,;:|\t])*+"(?:[^"\0]|"")*+$'
 #: Headers that mark a record as a job or an AMQP message.
-_QUEUE_HEADERS = frozenset({"logd-name", "amqp-properties"})
+_QUEUE_HEADERS = frozenset({job_headers.NAME, "amqp-properties"})
 _VALUE_TITLES = rb'(?i)[a-z_ ",;:|\t]+'
 
 

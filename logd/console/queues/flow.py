@@ -8,6 +8,7 @@ from typing import Final
 
 from logd_client.aio import Admin
 from logd_client.queue_values import Child, JobInfo
+from logd_wire import job_headers
 from logd_wire.errors import LogdError
 
 #: A tree goes up so many levels, and reads so many other jobs.
@@ -100,7 +101,10 @@ async def _read(admin: Admin, node: Node, member: JobInfo) -> JobInfo | None:
         job = await asyncio.wait_for(reading, _READ_S)
     except (LogdError, TimeoutError):
         job = None
-    if job is None or (job.id, job.header("logd-flow")) != (node.id, member.header("logd-flow")):
+    if job is None or (job.id, job.header(job_headers.FLOW)) != (
+        node.id,
+        member.header(job_headers.FLOW),
+    ):
         node.is_missing = True
         return None
     return job

@@ -7,6 +7,7 @@ from typing import Final
 
 from logd_client.aio import StoredJob
 from logd_client.queue_values import JobInfo, JobNotFoundError, QueueCounts
+from logd_wire import job_headers
 from logd_wire.errors import ConfigError, InvalidRequestError, UnknownTopicError
 
 from logd.console.web import PageRequest, Problem, command
@@ -97,7 +98,7 @@ class NamedQueue:
                 raise Problem(409, f"The job at {at} is another one.", hint="Reload the page.")
             return found
         found = await self._job_named(job_id)
-        if at and found.header("logd-id") != job_id.encode(errors="surrogateescape"):
+        if at and found.header(job_headers.ID) != job_id.encode(errors="surrogateescape"):
             raise JobNotFoundError(f"queue {self.name} has no job with the id {job_id!r}")
         return found
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import dropwhile, islice
 from typing import Final, NamedTuple
 
+from logd_wire import job_headers
 from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import KIB, MIB
 
@@ -113,7 +114,7 @@ def read_dependencies(
 
 def _with_report(child: JobChild, report: Fields) -> JobChild:
     reason, error = texts_of(report, "reason", "error").values()
-    result, name = report.record.value or b"", report.get("logd-name")
+    result, name = report.record.value or b"", report.get(job_headers.NAME)
     return child._replace(result=result, reason=reason, error=error, name=name)
 
 

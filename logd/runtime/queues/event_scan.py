@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader, iter_headers, iter_records
+from logd_wire import BatchHeader, iter_headers, iter_records, job_headers
 from logd_wire.errors import OffsetOutOfRangeError
 from logd_wire.limits import KIB, MIB
 
@@ -198,4 +198,4 @@ class _Labels:
 
 
 def _label(headers: dict[str, bytes | None]) -> Label:
-    return Label(headers.get("logd-id") or b"", headers.get("logd-name") or b"")
+    return Label(headers.get(job_headers.ID) or b"", headers.get(job_headers.NAME) or b"")

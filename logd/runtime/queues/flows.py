@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from logd_wire import WireRecord
+from logd_wire import WireRecord, job_headers
 from logd_wire.limits import KIB, PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import ClusterImage
@@ -32,11 +32,9 @@ FLOW_JOBS_MAX: Final = 10_000
 FLOW_DEPTH_MAX: Final = 100
 FLOW_QUEUES_MAX: Final = 100
 
-FLOW_HEADERS: Final = frozenset(
-    f"logd-{name}"
-    for name in ("flow", "children", "to", "partition", "parent", "index", "on-failure")
-) | {"logd-from", "logd-policies", "logd-open", "logd-adopter", "logd-join", "logd-labels"}
-_NOT_SENT_ON: Final = frozenset({"logd-kind", "logd-to", "logd-partition", "logd-policies"})
+_NOT_SENT_ON: Final = frozenset(
+    {job_headers.KIND, job_headers.TO, job_headers.PARTITION, job_headers.POLICIES}
+)
 #: No topic has this id, so a parent's leader takes the queue for deleted.
 _MISSING: Final = b"\xff" * ID_BYTES
 _WHOLE: Final = "send a whole flow in one batch, parents before their children"
@@ -80,33 +78,36 @@ def _address(fields: Fields, header: str, text: bytes) -> Address:
 
 
 def parent_of(fields: Fields) -> Address:
-    return _address(fields, "logd-parent", fields.get("logd-parent"))
+    return _address(fields, job_headers.PARENT, fields.get(job_headers.PARENT))
 
 
 def children_of(fields: Fields) -> list[Address]:
-    values = (value or b"" for name, value in fields.record.headers if name == "logd-children")
-    return [_address(fields, "logd-children", line) for v in values for line in v.split(b"\n")]
+    values = (value or b"" for name, value in fields.record.headers if name == job_headers.CHILDREN)
+    return [_address(fields, job_headers.CHILDREN, line) for v in values for line in v.split(b"\n")]
 
 
 def destination_of(fields: Fields) -> Address:
-    partition = fields.number("logd-partition", 0, PARTITIONS_PER_TOPIC_MAX - 1, 0)
-    queue = fields.required("logd-to", KIB).decode(errors="replace")
-    return Address(queue, partition, fields.required("logd-id", ID_BYTES_MAX))
+    partition = fields.number(job_headers.PARTITION, 0, PARTITIONS_PER_TOPIC_MAX - 1, 0)
+    queue = fields.required(job_headers.TO, KIB).decode(errors="replace")
+    return Address(queue, partition, fields.required(job_headers.ID, ID_BYTES_MAX))
 
 
 def _flow(fields: Fields, origin: bytes) -> int:
     """The number of a flow. It grows with the root's offset, which is added when that is known."""
     where, _, root = origin.rpartition(b"/")
-    return digest(fields.required("logd-flow", ID_BYTES_MAX), where) + max(digits(root), 0) % 2**62
+    return (
+        digest(fields.required(job_headers.FLOW, ID_BYTES_MAX), where)
+        + max(digits(root), 0) % 2**62
+    )
 
 
 def _member(fields: Fields, context: FlowContext, origin: bytes, policies: bytes) -> Member:
-    member = Member(0, _flow(fields, origin), "logd-from" in fields)
+    member = Member(0, _flow(fields, origin), job_headers.FROM in fields)
     names = [child.queue for child in children_of(fields)]
     positions = {name: position for position, name in enumerate(dict.fromkeys(names))}
     if len(names) != len(policies) or len(positions) > FLOW_QUEUES_MAX:
-        raise fields.invalid("logd-children", "the children of the flow")
-    if "logd-open" in fields:
+        raise fields.invalid(job_headers.CHILDREN, "the children of the flow")
+    if job_headers.OPEN in fields:
         member = _opened(member, fields, context, list(positions))
     if not names:
         return member
@@ -117,18 +118,20 @@ def _member(fields: Fields, context: FlowContext, origin: bytes, policies: bytes
 
 
 def _opened(member: Member, fields: Fields, context: FlowContext, queues: Sequence[str]) -> Member:
-    lines = fields.get("logd-labels").split(b"\n")
+    lines = fields.get(job_headers.LABELS).split(b"\n")
     given = {name: label for name, _, label in (line.partition(b"=") for line in lines)}
     labels = tuple(given.get(name) or name for name in map(str.encode, queues))
     if max(map(len, labels), default=0) > KIB:
-        raise fields.invalid("logd-labels", f"lines QUEUE=LABEL, with labels of up to {KIB} bytes")
+        raise fields.invalid(
+            job_headers.LABELS, f"lines QUEUE=LABEL, with labels of up to {KIB} bytes"
+        )
     children = map(context.stored, children_of(fields))
     return member._replace(
         is_open=True,
-        name=digest(fields.get("logd-id")),
+        name=digest(fields.get(job_headers.ID)),
         addresses=tuple(b"%s/%d/%s" % (to.queue.encode(), to.partition, to.id) for to in children),
         labels=labels,
-        join=fields.required("logd-join", KIB) if "logd-join" in fields else b"",
+        join=fields.required(job_headers.JOIN, KIB) if job_headers.JOIN in fields else b"",
     )
 
 
@@ -153,7 +156,7 @@ def roles_of_flow(records: Sequence[Fields], context: FlowContext) -> list[Role]
     policies = [bytearray() for _ in records]
     for fields, own in zip(records, policies, strict=True):
         if fields is root:
-            job_id = root.required("logd-id", ID_BYTES_MAX)
+            job_id = root.required(job_headers.ID, ID_BYTES_MAX)
             address, depth = Address(context.topic, context.partition, job_id), 1
         else:
             address = context.stored(destination_of(fields))
@@ -173,17 +176,17 @@ def roles_of_flow(records: Sequence[Fields], context: FlowContext) -> list[Role]
     member = _member(root, context, context.origin(0), bytes(policies[0]))
     listing = member.is_open * (member.flow + member.name)
     staged = (Outbound(root.index, bytes(own), listing) for own in policies[1:])
-    if "logd-adopter" in root:
-        return [Adoption(root.number("logd-adopter", 0, 2**62), member), *staged]
+    if job_headers.ADOPTER in root:
+        return [Adoption(root.number(job_headers.ADOPTER, 0, 2**62), member), *staged]
     return [member, *staged]
 
 
 def _check_openness(fields: Fields, root: Fields, context: FlowContext) -> None:
-    is_open = "logd-open" in fields
-    if is_open != ("logd-open" in root):
+    is_open = job_headers.OPEN in fields
+    if is_open != (job_headers.OPEN in root):
         raise fields.refusal("differs from its root in logd-open", "set it on all records or none")
-    for name in ("logd-join", "logd-adopter"):
-        if name in fields and not (is_open and (fields is root or name == "logd-join")):
+    for name in (job_headers.JOIN, job_headers.ADOPTER):
+        if name in fields and not (is_open and (fields is root or name == job_headers.JOIN)):
             raise fields.refusal(
                 f"cannot have the header {name}",
                 "in a flow with logd-open, a job may have logd-join, and the root logd-adopter",
@@ -196,7 +199,7 @@ def _check_openness(fields: Fields, root: Fields, context: FlowContext) -> None:
 
 
 def _check_size(records: Sequence[Fields]) -> None:
-    queues = len({fields.get("logd-to") for fields in records[1:]})
+    queues = len({fields.get(job_headers.TO) for fields in records[1:]})
     for what, count, most in (
         ("jobs", len(records), FLOW_JOBS_MAX),
         ("queues", queues, FLOW_QUEUES_MAX),
@@ -208,16 +211,16 @@ def _check_size(records: Sequence[Fields]) -> None:
 
 def _fill(slot: _Slot | None, fields: Fields, root: Fields, context: FlowContext) -> int:
     """Enter a child in its parent's slot; returns its depth."""
-    if slot is None or fields.get("logd-flow") != root.get("logd-flow"):
+    if slot is None or fields.get(job_headers.FLOW) != root.get(job_headers.FLOW):
         raise fields.refusal("is not a child that its flow lists and still lacks", _WHOLE)
     if context.stored(parent_of(fields)) != slot.parent:
-        raise fields.invalid("logd-parent", "the job that lists it in logd-children")
-    fields.number("logd-index", slot.child_index, slot.child_index)
+        raise fields.invalid(job_headers.PARENT, "the job that lists it in logd-children")
+    fields.number(job_headers.INDEX, slot.child_index, slot.child_index)
     if slot.depth > FLOW_DEPTH_MAX:
         problem = f"makes its flow deeper than {FLOW_DEPTH_MAX} jobs"
         raise fields.refusal(problem, "let a job of the flow add the rest")
-    policies = OPEN_POLICIES if "logd-open" in root else POLICIES
-    slot.policies[slot.child_index] = ord(fields.word("logd-on-failure", policies.values())[0])
+    policies = OPEN_POLICIES if job_headers.OPEN in root else POLICIES
+    slot.policies[slot.child_index] = ord(fields.word(job_headers.ON_FAILURE, policies.values())[0])
     return slot.depth
 
 
@@ -225,57 +228,67 @@ def _fill(slot: _Slot | None, fields: Fields, root: Fields, context: FlowContext
 
 
 def sent_on(staged: Fields, entry: PendingForward, context: FlowContext) -> WireRecord:
-    policies = [("logd-policies", entry.text)] if entry.text else []
-    return staged.copy(_NOT_SENT_ON, ("logd-from", context.origin(entry.number)), *policies)
+    policies = [(job_headers.POLICIES, entry.text)] if entry.text else []
+    return staged.copy(_NOT_SENT_ON, (job_headers.FROM, context.origin(entry.number)), *policies)
 
 
 def role_of_child(fields: Fields, context: FlowContext) -> Member:
     """For a result of `sent_on`."""
-    fields.required("logd-id", ID_BYTES_MAX)
+    fields.required(job_headers.ID, ID_BYTES_MAX)
     parent_of(fields)
-    return _member(fields, context, fields.get("logd-from"), fields.get("logd-policies"))
+    return _member(fields, context, fields.get(job_headers.FROM), fields.get(job_headers.POLICIES))
 
 
 def report_of(
     child: Fields, entry: PendingForward, ending: bytes | JobFailure | None, context: FlowContext
 ) -> WireRecord:
     """`ending`: the child's result or failure, if it has come so far."""
-    values = {name: child.get(name) for name in ("logd-parent", "logd-index", "logd-flow")}
-    values["logd-from"] = child.get("logd-from") or context.origin(entry.number)
-    values["logd-child"] = child.get("logd-id")
-    values["logd-name"] = child.get("logd-name")[:KIB]
-    if "logd-open" in child:
-        values["logd-open"] = b"1"
+    values = {
+        name: child.get(name) for name in (job_headers.PARENT, job_headers.INDEX, job_headers.FLOW)
+    }
+    values[job_headers.FROM] = child.get(job_headers.FROM) or context.origin(entry.number)
+    values[job_headers.CHILD] = child.get(job_headers.ID)
+    values[job_headers.NAME] = child.get(job_headers.NAME)[:KIB]
+    if job_headers.OPEN in child:
+        values[job_headers.OPEN] = b"1"
         if entry.text in (DUPLICATE, REFUSED):
-            values["logd-refused"] = b"1"
+            values[job_headers.REFUSED] = b"1"
     if isinstance(ending, bytes):
         outcome = Outcome.DONE
     elif entry.text == RETRIED:
         outcome = Outcome.PENDING
     elif ending is None:
         outcome = Outcome.DISCARDED if entry.text == DISCARDED else Outcome.GONE
-        values |= {"logd-reason": entry.text, "logd-error": _WHY_GONE[entry.text].encode()}
+        values |= {
+            job_headers.REASON: entry.text,
+            job_headers.ERROR: _WHY_GONE[entry.text].encode(),
+        }
     else:
         outcome = Outcome.GONE if entry.text else Outcome.FAILED
-        values |= {"logd-reason": ending.reason.encode(), "logd-error": ending.error.encode()}
-    headers = (("logd-kind", b"report"), ("logd-outcome", outcome.encode()), *values.items())
+        values |= {
+            job_headers.REASON: ending.reason.encode(),
+            job_headers.ERROR: ending.error.encode(),
+        }
+    headers = (
+        (job_headers.KIND, b"report"),
+        (job_headers.OUTCOME, outcome.encode()),
+        *values.items(),
+    )
     return WireRecord(0, 0, None, ending if isinstance(ending, bytes) else b"", headers)
 
 
 def role_of_report(fields: Fields) -> ChildReport | Notice:
     """For a result of `report_of`."""
-    outcome, error = fields.word("logd-outcome", Outcome), ""
+    outcome, error = fields.word(job_headers.OUTCOME, Outcome), ""
     if outcome is not Outcome.DONE:
         texts = texts_of(fields, "child", "reason", "error")
         why = texts["error"][:_ERROR_CHARACTERS] or texts["reason"]
         error = f"child {texts['child']} has failed: {why}"
-    flow, child_index = (
-        _flow(fields, fields.get("logd-from")),
-        fields.number("logd-index", 0, 2**31 - 1),
-    )
-    if "logd-open" in fields:
+    flow = _flow(fields, fields.get(job_headers.FROM))
+    child_index = fields.number(job_headers.INDEX, 0, 2**31 - 1)
+    if job_headers.OPEN in fields:
         listing = flow + digest(parent_of(fields).id)
-        return Notice(0, listing, child_index, outcome, "logd-refused" in fields)
+        return Notice(0, listing, child_index, outcome, job_headers.REFUSED in fields)
     return ChildReport(parent_of(fields).id, flow, child_index, outcome, error)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from logd_wire import WireRecord, read_header
+from logd_wire import WireRecord, job_headers, read_header
 from logd_wire.errors import LogdError
 from logd_wire.limits import KIB, MIB
 
@@ -119,7 +119,7 @@ class Inspection:
         while True:
             page = await self._completed(gone, records=True)
             for job in page:
-                if job.record and (job_id := dict(job.record.headers).get("logd-id")):
+                if job.record and (job_id := dict(job.record.headers).get(job_headers.ID)):
                     ids[job.offset] = job_id
             if not (gone := gone[len(page) :]):
                 return ids

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from logd_wire import RecordView
+from logd_wire import RecordView, job_headers
 from logd_wire.errors import OverloadedError
 
 from logd.model.removal import RULE_SYNTAX, parse_rule
@@ -17,9 +17,15 @@ from logd.queues.duplicates import DeduplicationTerms
 from logd.queues.removal import RULE_SEPARATOR
 from logd.runtime.queues.fields import Fields
 
-_ID, _TTL, _MODE = "logd-dedup", "logd-dedup-ttl", "logd-dedup-mode"
-_KEEP_DONE, _KEEP_FAILED = "logd-keep-done", "logd-keep-failed"
-TERM_HEADERS: Final = frozenset({_ID, _TTL, _MODE, _KEEP_DONE, _KEEP_FAILED})
+TERM_HEADERS: Final = frozenset(
+    {
+        job_headers.DEDUP,
+        job_headers.DEDUP_TTL,
+        job_headers.DEDUP_MODE,
+        job_headers.KEEP_DONE,
+        job_headers.KEEP_FAILED,
+    }
+)
 _MODES: Final = (b"extend", b"replace", b"reschedule", b"keep-last")
 
 
@@ -34,12 +40,20 @@ def read_terms(options: Options, queue: str) -> list[str]:
     trimmed: dict[str, None] = {}
     for index, record in records.items():
         fields = Fields(record, index)
-        if _ID in fields or _TTL in fields or _MODE in fields:
+        if (
+            job_headers.DEDUP in fields
+            or job_headers.DEDUP_TTL in fields
+            or job_headers.DEDUP_MODE in fields
+        ):
             deduplications[index] = _deduplication_of(fields)
-        if _KEEP_DONE in fields or _KEEP_FAILED in fields:
-            if _removes_others(fields, _KEEP_DONE) | _removes_others(fields, _KEEP_FAILED):
-                trimmed[fields.get("logd-to").decode(errors="replace") or queue] = None
-            removals[index] = _joined(fields.get(_KEEP_DONE), fields.get(_KEEP_FAILED))
+        if job_headers.KEEP_DONE in fields or job_headers.KEEP_FAILED in fields:
+            if _removes_others(fields, job_headers.KEEP_DONE) | _removes_others(
+                fields, job_headers.KEEP_FAILED
+            ):
+                trimmed[fields.get(job_headers.TO).decode(errors="replace") or queue] = None
+            removals[index] = _joined(
+                fields.get(job_headers.KEEP_DONE), fields.get(job_headers.KEEP_FAILED)
+            )
     options.removals, options.deduplications = used(removals), deduplications
     return list(trimmed)
 
@@ -59,18 +73,22 @@ def _joined(done: bytes, failed: bytes) -> bytes:
 
 
 def _deduplication_of(fields: Fields) -> DeduplicationTerms:
-    dedup_id = fields.required(_ID, ID_BYTES_MAX)
-    modes = fields.get(_MODE).split(b",") if _MODE in fields else []
+    dedup_id = fields.required(job_headers.DEDUP, ID_BYTES_MAX)
+    modes = (
+        fields.get(job_headers.DEDUP_MODE).split(b",") if job_headers.DEDUP_MODE in fields else []
+    )
     if not all(mode in _MODES for mode in modes):
-        raise fields.invalid(_MODE, f"any of {b', '.join(_MODES).decode()}, with commas")
-    ttl_ms = fields.number(_TTL, 0, DELAY_MS_MAX, 0)
+        raise fields.invalid(
+            job_headers.DEDUP_MODE, f"any of {b', '.join(_MODES).decode()}, with commas"
+        )
+    ttl_ms = fields.number(job_headers.DEDUP_TTL, 0, DELAY_MS_MAX, 0)
     terms = DeduplicationTerms(dedup_id, ttl_ms, *(mode in modes for mode in _MODES))
     if terms.replace and terms.reschedule:
-        raise fields.invalid(_MODE, "replace or reschedule, not both")
-    is_open_leaf = "logd-open" in fields and "logd-children" not in fields
-    if "logd-parent" in fields and (terms.keep_last or not is_open_leaf):
+        raise fields.invalid(job_headers.DEDUP_MODE, "replace or reschedule, not both")
+    is_open_leaf = job_headers.OPEN in fields and job_headers.CHILDREN not in fields
+    if job_headers.PARENT in fields and (terms.keep_last or not is_open_leaf):
         raise fields.refusal("is a child with deduplication", "deduplicate the root of its flow")
-    if terms.keep_last and "logd-children" in fields:
+    if terms.keep_last and job_headers.CHILDREN in fields:
         raise fields.refusal("has children and the mode keep-last", "leave out one of them")
     return terms
 

@@ -7,7 +7,15 @@ from hashlib import blake2b
 from operator import sub
 from typing import Final
 
-from logd_wire import BatchHeader, Buffer, RecordView, iter_keys, iter_records, read_header
+from logd_wire import (
+    BatchHeader,
+    Buffer,
+    RecordView,
+    iter_keys,
+    iter_records,
+    job_headers,
+    read_header,
+)
 from logd_wire.batch import CODEC_MASK
 from logd_wire.compression import decompress
 from logd_wire.errors import InvalidRecordError, LogdError
@@ -83,10 +91,10 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     delays, ranks, ttls, ids = [0] * size, [0] * size, [-1] * size, [b""] * size
     dues = [0] * size
     numbers = {
-        "logd-due": (dues, _TIME_MS_MAX),
-        "logd-delay": (delays, DELAY_MS_MAX),
-        "logd-priority": (ranks, PRIORITY_MAX),
-        "logd-ttl": (ttls, DELAY_MS_MAX),
+        job_headers.DUE: (dues, _TIME_MS_MAX),
+        job_headers.DELAY: (delays, DELAY_MS_MAX),
+        job_headers.PRIORITY: (ranks, PRIORITY_MAX),
+        job_headers.TTL: (ttls, DELAY_MS_MAX),
     }
     # A message with a priority goes ahead of those without, which have rank 0 and need no header.
     ahead, is_marked = [0] * size, False
@@ -103,11 +111,11 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
                 if not 0 <= number <= most:
                     bad.setdefault(index, (name, value, f"decimal digits from 0 to {most}"))
                 column[index] = number
-            elif name == "logd-id":
+            elif name == job_headers.ID:
                 ids[index] = value or b""
                 if not 0 < len(ids[index]) <= ID_BYTES_MAX:
                     bad.setdefault(index, (name, value, f"1 to {ID_BYTES_MAX} bytes"))
-            elif name == "logd-place" and value in _PLACEMENTS:
+            elif name == job_headers.PLACE and value in _PLACEMENTS:
                 placements[index] = _PLACEMENTS[value]
             elif name in TERM_HEADERS:
                 with_terms[index] = record

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
 
-from logd_wire import RecordView, WireRecord, iter_records
+from logd_wire import RecordView, WireRecord, iter_records, job_headers
 from logd_wire.errors import DataLossError
 from logd_wire.limits import HEADER_BYTES_MAX, HEADERS_MAX
 
@@ -13,8 +12,6 @@ from logd.queues import steps
 from logd.queues.revisions import Revision
 from logd.runtime.queues.codec import decode_turn
 from logd.storage import LogView
-
-NOTE_HEADER: Final = "logd-note"
 
 
 def revised(
@@ -31,9 +28,9 @@ def revised(
             turn, notes = revision.note_turn, _notes_in(view, revision.note_turn)
         added: dict[str, bytes] = {}
         if revision.priority is not None:
-            added["logd-priority"] = b"%d" % revision.priority
+            added[job_headers.PRIORITY] = b"%d" % revision.priority
         if revision.note_turn:
-            added[NOTE_HEADER] = notes.get(record.offset, b"")
+            added[job_headers.NOTE] = notes.get(record.offset, b"")
         value = _value_at(view, revision.amendment) if revision.amendment else record.value
         yield WireRecord(record.offset, record.timestamp, record.key, value, _with(record, added))
 

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from logd_wire import Buffer, iter_records
+from logd_wire import Buffer, iter_records, job_headers
 from logd_wire.errors import InvalidRecordError
 
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
@@ -14,16 +14,18 @@ from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import Fields
-from logd.runtime.queues.flows import FLOW_HEADERS, FlowContext
+from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
-from logd.runtime.queues.revised import NOTE_HEADER
-from logd.runtime.queues.schedules import SCHEDULE_HEADERS, declaration_of, with_first_tick
+from logd.runtime.queues.schedules import declaration_of, with_first_tick
 from logd.runtime.records.large_level import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
 ROLE_HEADERS: Final = (
-    FLOW_HEADERS | SCHEDULE_HEADERS | TERM_HEADERS | {NOTE_HEADER, "logd-place", "logd-kind"}
+    job_headers.OF_FLOWS
+    | job_headers.OF_SCHEDULES
+    | TERM_HEADERS
+    | {job_headers.NOTE, job_headers.PLACE, job_headers.KIND}
 )
 _KINDS: Final = ("job", "schedule", "child", "report", "amendment")
 #: The search for the tick of a cron line that rarely fires takes a millisecond.
@@ -59,7 +61,7 @@ def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[in
         queue, partition, _ = flows.destination_of(fields)
         most = demands.get(queue, Demand())
         size = size_of(fields.record)
-        joins = most.joins or "logd-join" in fields
+        joins = most.joins or job_headers.JOIN in fields
         demands[queue] = Demand(
             max(most.partition, partition), max(most.record_bytes, size), joins=joins
         )
@@ -84,7 +86,7 @@ def level_of(batch: Buffer) -> int:
 
 
 def _check_produced(fields: Fields) -> None:
-    if "logd-from" in fields or fields.get("logd-kind") == b"report":
+    if job_headers.FROM in fields or fields.get(job_headers.KIND) == b"report":
         raise fields.refusal(
             "is a report, or a child that a node has sent on",
             "only nodes write logd-kind=report and logd-from; leave out the headers of flows",
@@ -96,9 +98,9 @@ def has_many_schedules(batch: Buffer) -> bool:
     count = 0
     for record in iter_records(batch):
         headers = dict(record.headers)
-        if not FLOW_HEADERS.isdisjoint(headers):
+        if not job_headers.OF_FLOWS.isdisjoint(headers):
             return False
-        count += headers.get("logd-kind") == b"schedule"
+        count += headers.get(job_headers.KIND) == b"schedule"
     return count > SCHEDULES_AT_ONCE
 
 
@@ -158,8 +160,8 @@ def _roles(records: list[Fields], context: FlowContext) -> Iterator[tuple[int, R
         return
     while start < len(records):
         first, end = records[start], start + 1
-        if "logd-children" in first and "logd-from" not in first:
-            while end < len(records) and "logd-to" in records[end]:
+        if job_headers.CHILDREN in first and job_headers.FROM not in first:
+            while end < len(records) and job_headers.TO in records[end]:
                 end += 1
             _check_flow(records[start:end])
             yield from enumerate(flows.roles_of_flow(records[start:end], context), start)
@@ -170,28 +172,30 @@ def _roles(records: list[Fields], context: FlowContext) -> Iterator[tuple[int, R
 
 def _check_flow(records: list[Fields]) -> None:
     root = records[0]
-    if "logd-to" in root or "logd-parent" in root:
+    if job_headers.TO in root or job_headers.PARENT in root:
         raise _stray(root)
     for fields in records:
-        own = "adoption" if "logd-adopter" in root else "job"
-        fields.word("logd-kind", [own] if fields is root else ["child", "job"])
+        own = "adoption" if job_headers.ADOPTER in root else "job"
+        fields.word(job_headers.KIND, [own] if fields is root else ["child", "job"])
         _check_untimed(fields)
 
 
 def _single(fields: Fields, context: FlowContext) -> Role | None:
     if chains.is_link(fields):
         raise fields.refusal("is a chain among other records", "send it in a batch with its job")
-    kind = fields.word("logd-kind", _KINDS)
-    if kind == "amendment" or "logd-amends" in fields:
-        return Amendment(fields.number("logd-amends", 0, 2**62))
+    kind = fields.word(job_headers.KIND, _KINDS)
+    if kind == "amendment" or job_headers.AMENDS in fields:
+        return Amendment(fields.number(job_headers.AMENDS, 0, 2**62))
     if kind == "report":
         return flows.role_of_report(fields)
-    if "logd-from" in fields:
+    if job_headers.FROM in fields:
         return flows.role_of_child(fields, context)
-    if kind == "child" or "logd-to" in fields or "logd-parent" in fields:
+    if kind == "child" or job_headers.TO in fields or job_headers.PARENT in fields:
         raise _stray(fields)
-    if "logd-adopter" in fields:
-        raise fields.invalid("logd-children", "the children that the job at logd-adopter takes")
+    if job_headers.ADOPTER in fields:
+        raise fields.invalid(
+            job_headers.CHILDREN, "the children that the job at logd-adopter takes"
+        )
     if kind == "schedule":
         return declaration_of(fields)
     _check_untimed(fields)
@@ -199,7 +203,7 @@ def _single(fields: Fields, context: FlowContext) -> Role | None:
 
 
 def _check_untimed(fields: Fields) -> None:
-    if "logd-cron" in fields or "logd-every" in fields:
+    if job_headers.CRON in fields or job_headers.EVERY in fields:
         raise fields.refusal(
             "has a timing, and is no schedule", "set logd-kind=schedule, outside of a flow"
         )

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from cronsim import CronSimError
-from logd_wire import WireRecord
+from logd_wire import WireRecord, job_headers
 
 from logd.model.work import DELAY_MS_MAX
 from logd.queues.arrivals import Declaration
@@ -35,18 +35,15 @@ _TIME_MS_MAX: Final = 2 * 10**14
 #: The clock of a schedule's earlier queue may be so far ahead without a tick being repeated.
 _LEADERS_APART_MS: Final = 1_000
 
-SCHEDULE_HEADERS: Final = frozenset(
-    f"logd-{name}"
-    for name in (
-        *("cron", "tz", "every", "phase", "missed", "overlap", "start", "end", "limit"),
-        *("app", "module", "retired", "resume", "origin", "schedule", "tick"),
-    )
-)
 #: They belong to the request that declares a schedule, and differ with each.
 _TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
 #: A schedule is the same with and without them, so it keeps its count of ticks.
-_NOT_IN_DIGEST: Final = _TRACE_HEADERS | {"logd-module", "logd-resume", "logd-origin"}
-_NOT_IN_JOBS: Final = SCHEDULE_HEADERS | _TRACE_HEADERS | {"logd-kind", "logd-id"}
+_NOT_IN_DIGEST: Final = _TRACE_HEADERS | {
+    job_headers.MODULE,
+    job_headers.RESUME,
+    job_headers.ORIGIN,
+}
+_NOT_IN_JOBS: Final = job_headers.OF_SCHEDULES | _TRACE_HEADERS | {job_headers.KIND, job_headers.ID}
 
 
 class Timing(NamedTuple):
@@ -99,43 +96,43 @@ def _zone(name: bytes) -> tzinfo | None:
 
 def timing_of(fields: Fields) -> Timing:
     """Raises InvalidRecordError. The cron line is not parsed yet."""
-    if ("logd-cron" in fields) == ("logd-every" in fields):
+    if (job_headers.CRON in fields) == (job_headers.EVERY in fields):
         raise fields.refusal("is a schedule without one timing", "set logd-cron or logd-every")
-    line = fields.required("logd-cron", CRON_BYTES_MAX) if "logd-cron" in fields else b""
-    zone = _zone(fields.required("logd-tz", 100)) if "logd-tz" in fields else UTC
+    line = fields.required(job_headers.CRON, CRON_BYTES_MAX) if job_headers.CRON in fields else b""
+    zone = _zone(fields.required(job_headers.TZ, 100)) if job_headers.TZ in fields else UTC
     if zone is None:
-        name = fields.get("logd-tz").decode(errors="replace")
+        name = fields.get(job_headers.TZ).decode(errors="replace")
         raise fields.refusal(
             f"has the time zone {name!a}, which is unknown", "name a zone such as Europe/Berlin"
         )
-    start_ms = fields.number("logd-start", 0, _TIME_MS_MAX, 0)
-    every_ms = fields.number("logd-every", EVERY_MS_MIN, DELAY_MS_MAX, 0)
-    if line and "logd-phase" in fields:
+    start_ms = fields.number(job_headers.START, 0, _TIME_MS_MAX, 0)
+    every_ms = fields.number(job_headers.EVERY, EVERY_MS_MIN, DELAY_MS_MAX, 0)
+    if line and job_headers.PHASE in fields:
         raise fields.refusal("has a phase and a cron line", "logd-phase goes with logd-every")
     return Timing(
         line.decode("ascii", errors="replace"),
         zone,
         every_ms,
-        fields.word("logd-missed", ("once", "skip")) == "skip",
+        fields.word(job_headers.MISSED, ("once", "skip")) == "skip",
         start_ms,
-        fields.number("logd-end", start_ms, _TIME_MS_MAX, _TIME_MS_MAX),
-        fields.number("logd-limit", 1, 2**62, 0),
-        fields.number("logd-phase", 0, every_ms - 1, 0),
-        fields.word("logd-overlap", ("allow", "skip")) == "skip",
-        "logd-retired" in fields,
+        fields.number(job_headers.END, start_ms, _TIME_MS_MAX, _TIME_MS_MAX),
+        fields.number(job_headers.LIMIT, 1, 2**62, 0),
+        fields.number(job_headers.PHASE, 0, every_ms - 1, 0),
+        fields.word(job_headers.OVERLAP, ("allow", "skip")) == "skip",
+        job_headers.RETIRED in fields,
     )
 
 
 def declaration_of(fields: Fields) -> Declaration:
     """Raises InvalidRecordError."""
-    name, timing = fields.required("logd-id", NAME_BYTES_MAX), timing_of(fields)
+    name, timing = fields.required(job_headers.ID, NAME_BYTES_MAX), timing_of(fields)
     fields.check_room()
     if timing.cron and (fault := _fault(timing.cron)):
         raise fields.refusal(f"has the bad cron line {timing.cron!a}: {fault[0]}", fault[1])
     record = fields.record
     headers = sorted((h for h in record.headers if h[0] not in _NOT_IN_DIGEST), key=itemgetter(0))
     parts = chain.from_iterable((header.encode(), value) for header, value in headers)
-    resume_ms = fields.number("logd-resume", 1, _TIME_MS_MAX, 0)
+    resume_ms = fields.number(job_headers.RESUME, 1, _TIME_MS_MAX, 0)
 
     def first_tick(at_ms: int) -> int:
         return timing.after(min(resume_ms - 1, at_ms + _LEADERS_APART_MS) if resume_ms else at_ms)
@@ -194,8 +191,12 @@ def earlier_tick(offset: int, schedule: Schedule, timing: Timing, now_ms: int) -
 
 
 def job_of_tick(schedule: Fields, tick_ms: int) -> WireRecord:
-    name, tick = schedule.get("logd-id"), b"%d" % tick_ms
-    added = ("logd-id", _job_id(name, tick_ms)), ("logd-schedule", name), ("logd-tick", tick)
+    name, tick = schedule.get(job_headers.ID), b"%d" % tick_ms
+    added = (
+        (job_headers.ID, _job_id(name, tick_ms)),
+        (job_headers.SCHEDULE, name),
+        (job_headers.TICK, tick),
+    )
     return schedule.copy(_NOT_IN_JOBS, *added)
 
 

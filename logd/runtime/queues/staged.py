@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
-from logd_wire import WireRecord
+from logd_wire import WireRecord, job_headers
 from logd_wire.errors import DataLossError
 
 from logd.runtime.queues.delivery import JobReader
@@ -13,7 +13,14 @@ from logd.runtime.queues.fields import Fields
 from logd.storage import LogView
 
 #: These tell where a child belongs. Its other headers and its data may be large.
-_HEADERS: Final = tuple(f"logd-{it}" for it in ("id", "name", "flow", "to", "partition", "parent"))
+_HEADERS: Final = (
+    job_headers.ID,
+    job_headers.NAME,
+    job_headers.FLOW,
+    job_headers.TO,
+    job_headers.PARTITION,
+    job_headers.PARENT,
+)
 _VALUE_BYTES_MAX: Final = 1024
 
 
@@ -23,7 +30,7 @@ def read_staged(reader: JobReader, view: LogView, offsets: range) -> list[WireRe
     # Retention removes the records of a flow once its root is gone and its children are sent.
     with contextlib.suppress(DataLossError):
         for record in reader.read(view, offsets):
-            if (fields := Fields(record)).get("logd-kind") != b"child":
+            if (fields := Fields(record)).get(job_headers.KIND) != b"child":
                 break
             headers = [(it, fields.get(it)[:_VALUE_BYTES_MAX]) for it in _HEADERS if it in fields]
             found.append(WireRecord(record.offset, record.timestamp, None, None, tuple(headers)))

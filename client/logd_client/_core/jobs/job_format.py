@@ -1,4 +1,7 @@
-"""How a job is written as a record: a JSON object of its arguments, and options in headers."""
+"""How a job is written as a record: a JSON object of its arguments, and options in headers.
+
+`logd_wire.job_headers` has the names of those headers.
+"""
 
 from __future__ import annotations
 
@@ -6,27 +9,6 @@ import json
 import re
 from collections.abc import Iterator
 from typing import Any, Final, NoReturn
-
-NAME: Final = "logd-name"
-ID: Final = "logd-id"
-DELAY: Final = "logd-delay"
-TTL: Final = "logd-ttl"
-PRIORITY: Final = "logd-priority"
-ATTEMPTS: Final = "logd-attempts"
-BACKOFF: Final = "logd-backoff"
-TIME_LIMIT: Final = "logd-time-limit"
-#: By argument, the fields that are set in its pydantic models.
-FIELDS: Final = "logd-fields"
-#: Of schedules and flows; `queue.proto` specifies them.
-KIND: Final = "logd-kind"
-TICK: Final = "logd-tick"
-FLOW: Final = "logd-flow"
-CHILDREN: Final = "logd-children"
-TO: Final = "logd-to"
-PARTITION: Final = "logd-partition"
-PARENT: Final = "logd-parent"
-INDEX: Final = "logd-index"
-ON_FAILURE: Final = "logd-on-failure"
 
 ID_BYTES_MAX: Final = 255
 SCHEDULE_NAME_BYTES_MAX: Final = 200

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from logd_proto.v1 import queue_pb2
-from logd_wire import BatchBuilder, Compression, partition_for_key
+from logd_wire import BatchBuilder, Compression, job_headers, partition_for_key
 from logd_wire.errors import (
     ClosedError,
     ConfigError,
@@ -45,7 +45,9 @@ DELETED_S: Final = 0.25
 #: A batch and a full buffer get so long to fail by themselves, because they know the cause.
 _SLACK_S: Final = 0.25
 #: A node before cluster level 15 would ignore them.
-_SCHEDULE_CONTROLS: Final = frozenset({"logd-phase", "logd-overlap", "logd-retired", "logd-resume"})
+_SCHEDULE_CONTROLS: Final = frozenset(
+    {job_headers.PHASE, job_headers.OVERLAP, job_headers.RETIRED, job_headers.RESUME}
+)
 _RESEND: Final = "a job with an id is safe to send again"
 
 

@@ -7,15 +7,13 @@ import contextlib
 from collections import defaultdict
 from typing import Final, NamedTuple
 
+from logd_wire import job_headers
 from logd_wire.errors import LogdError, TimeoutError, UnknownTopicError
 from logd_wire.words import counted, printable
 
-from logd_client._core.jobs import job_format
 from logd_client._engine.jobs.queue_admin import QueueCalls, all_of
 from logd_client.queue_values import Child, FlowJob, JobInfo, number_in
 
-#: The header with QUEUE/PARTITION/OFFSET of the root, which a node gives to each child.
-_FROM: Final = "logd-from"
 _AT_ONCE: Final = 64
 _POLL_MS_MIN: Final = 20
 _POLL_MS_MAX: Final = 1_000
@@ -115,12 +113,14 @@ class FlowWalk:
 
     async def _origin_of(self, job: JobInfo) -> JobInfo | None:
         """The job with which it was sent. That may be gone, as long as the log has its record."""
-        queue, partition, offset = [*(job.header(_FROM) or b"").split(b"/"), b"", b""][:3]
+        queue, partition, offset = [*(job.header(job_headers.FROM) or b"").split(b"/"), b"", b""][
+            :3
+        ]
         if (number := number_in(partition)) is None or (at := number_in(offset)) is None:
             return None
         root = await self._look_up(queue.decode(errors="replace"), number, offset=at)
-        is_root = root and root.header(job_format.FLOW) == job.header(job_format.FLOW)
-        return root if is_root and root and root.header(job_format.KIND) is None else None
+        is_root = root and root.header(job_headers.FLOW) == job.header(job_headers.FLOW)
+        return root if is_root and root and root.header(job_headers.KIND) is None else None
 
     async def _parent_of(self, job: JobInfo) -> JobInfo | None:
         assert job.parent is not None
@@ -136,9 +136,9 @@ class FlowWalk:
         root, first = self._root, None
         self._staged_children.clear()
         for child in await self._calls.of_queue(root.queue).staged(root.partition, root.offset):
-            queue = (child.header(job_format.TO) or b"").decode(errors="replace")
-            address = _Address(queue, number_in(child.header(job_format.PARTITION)) or 0, child.id)
-            if child.parent and child.header(job_format.FLOW) == root.header(job_format.FLOW):
+            queue = (child.header(job_headers.TO) or b"").decode(errors="replace")
+            address = _Address(queue, number_in(child.header(job_headers.PARTITION)) or 0, child.id)
+            if child.parent and child.header(job_headers.FLOW) == root.header(job_headers.FLOW):
                 self._staged[address] = _Staged(child.name, child.state == "waiting")
                 self._staged_children[_Address(*child.parent)].append(address)
                 first = first or _Address(*child.parent)
@@ -168,8 +168,8 @@ class FlowWalk:
             # A job of another flow, or of none, may have taken the id.
             root = self._root
             origin = b"/%d/%d" % (root.partition, root.offset)
-            is_same = job.header(job_format.FLOW) == root.header(job_format.FLOW)
-            if not (is_same and (job.header(_FROM) or b"").endswith(origin)):
+            is_same = job.header(job_headers.FLOW) == root.header(job_headers.FLOW)
+            if not (is_same and (job.header(job_headers.FROM) or b"").endswith(origin)):
                 job = None
         return await self._with_children(job)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from logd_wire import BatchBuilder, Compression, Headers, partition_for_key
+from logd_wire import BatchBuilder, Compression, Headers, job_headers, partition_for_key
 from logd_wire.errors import ConfigError, ErrorCode, RecordTooLargeError
 from logd_wire.limits import HEADER_BYTES_MAX
 
@@ -109,19 +109,19 @@ class Flow:
         for member, partition, first in zip(members, partitions, self._first, strict=True):
             envelope = member.envelope
             headers = dict(envelope.headers)
-            headers |= {job_format.ID: member.id.encode(), job_format.FLOW: self._token.encode()}
+            headers |= {job_headers.ID: member.id.encode(), job_headers.FLOW: self._token.encode()}
             if member.parent >= 0:
                 headers |= {key: text for key, text in inherited.items() if key not in headers}
-                headers[job_format.KIND] = b"child"
-                headers[job_format.TO] = envelope.queue.encode()
-                headers[job_format.PARENT] = addresses[member.parent]
-                headers[job_format.INDEX] = b"%d" % member.rank
+                headers[job_headers.KIND] = b"child"
+                headers[job_headers.TO] = envelope.queue.encode()
+                headers[job_headers.PARENT] = addresses[member.parent]
+                headers[job_headers.INDEX] = b"%d" % member.rank
                 if partition:
-                    headers[job_format.PARTITION] = b"%d" % partition
+                    headers[job_headers.PARTITION] = b"%d" % partition
                 if envelope.on_failure:
-                    headers[job_format.ON_FAILURE] = envelope.on_failure.encode()
+                    headers[job_headers.ON_FAILURE] = envelope.on_failure.encode()
             if count := len(envelope.children):
-                headers[job_format.CHILDREN] = b"\n".join(addresses[first : first + count])
+                headers[job_headers.CHILDREN] = b"\n".join(addresses[first : first + count])
                 _check_list(headers, count)
             yield tuple(headers.items())
 

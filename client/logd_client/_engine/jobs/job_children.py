@@ -7,15 +7,15 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from logd_wire import job_headers
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd_client._core.jobs.job_format import CHILDREN
 from logd_client._core.jobs.work_session import Answer, Failed, Retried, Run
 from logd_client._engine.jobs.queue_admin import QueueCalls
 
 logger = logging.getLogger("logd.client.worker")
 
-_MARK: Final = CHILDREN.encode()
+_MARK: Final = job_headers.CHILDREN.encode()
 _LOADS_MAX: Final = 16
 _RETRY_MS: Final = 1_000
 
@@ -73,4 +73,4 @@ class ChildLoader:
 
 
 def is_parent(run: Run) -> bool:
-    return any(name == CHILDREN for name, _ in run.record.headers)
+    return any(name == job_headers.CHILDREN for name, _ in run.record.headers)

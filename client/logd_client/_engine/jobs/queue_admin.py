@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, Final, TypeVar, get_args
 
 from logd_proto.v1 import queue_pb2
+from logd_wire import job_headers
 from logd_wire.errors import (
     AuthError,
     ConfigError,
@@ -22,7 +23,7 @@ from logd_wire.errors import (
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
 from logd_client._core.backoff import Backoff
-from logd_client._core.jobs.job_format import CHILDREN, ID_BYTES_MAX
+from logd_client._core.jobs.job_format import ID_BYTES_MAX
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._engine.ports import Clock, Rng
 from logd_client._transport import methods
@@ -160,7 +161,7 @@ class QueueCalls:
         return await self._with_children(found[0])
 
     async def _with_children(self, job: JobInfo) -> JobInfo:
-        if job.header(CHILDREN) is None or job.state == "gone":
+        if job.header(job_headers.CHILDREN) is None or job.state == "gone":
             return job
         return replace(job, children=await self.children(job.partition, job.offset))
 
