@@ -12,14 +12,14 @@ from logd.runtime.messages.forwarder import _outgoing
 from logd.runtime.queues import schedules
 from logd.runtime.queues.children import read_endings
 from logd.runtime.queues.fields import Fields
-from logd.runtime.queues.flows import Place
+from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
 from tests.support.flows import batch_of
 from tests.unit.queues.rig import Rig
 from tests.unit.queues.twin import Sent, Twin
 
 QUEUE_IDS = {"q": b"q" * 16, "other": b"o" * 16}
-PLACE = Place("q", 0, SimpleNamespace(level=12, topic_ids=QUEUE_IDS, stored_name=str))
+PLACE = FlowContext("q", 0, SimpleNamespace(level=12, topic_ids=QUEUE_IDS, stored_name=str))
 
 #: What a child does to its held parent, by its policy and by what is known of it.
 EFFECTS = {

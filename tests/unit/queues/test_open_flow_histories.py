@@ -12,7 +12,7 @@ from logd.model.queue_config import KEEP_ALL
 from logd.model.work import JobFailure, JobRetry, WorkAttach, WorkRequest
 from logd.queues import dependencies
 from logd.queues.steps import JobState, Kind
-from logd.runtime.queues.flows import Place
+from logd.runtime.queues.flows import FlowContext
 from logd.testing.rng import SimRng
 from tests.support.flows import adoption, node, open_flow
 from tests.support.samples import in_proof
@@ -27,7 +27,7 @@ ACTS |= dict.fromkeys(("detach", "remove", "lose_worker"), 0.8)
 class OpenRig(FlowRig):
     """It compares the state with replays and checkpoints, and leaves the steps to the history."""
 
-    place = Place("q", 0, SimpleNamespace(**vars(PLACE.image) | {"level": 15}))
+    place = FlowContext("q", 0, SimpleNamespace(**vars(PLACE.image) | {"level": 15}))
 
     def __init__(self):
         super().__init__(keep_done=KEEP_ALL, losses_max=-1)
