@@ -1,7 +1,7 @@
 """Fetch, with sessions (KIP-227) and without. See decisions 38 and 70.
 
 A connection remembers its partitions in either case. A session only lets request and response
-leave out those that have not changed.
+leave out those that have not changed. docs/internals/kafka.md follows a request through the node.
 """
 
 from __future__ import annotations
@@ -31,13 +31,15 @@ from logd.runtime.records.fetch_positions import News
 _INITIAL_EPOCH: Final = 0
 _FINAL_EPOCH: Final = -1
 _EPOCH_MAX: Final = 2**31 - 1
-#: Clients take any other code in a partition's answer for a fatal error.
+#: Clients take the codes on the left for fatal in a partition's answer. They get those on the right
+#: instead, after which they refresh their metadata and try again.
 _INSTEAD: Final = {
     Code.INVALID_TOPIC_EXCEPTION: Code.UNKNOWN_TOPIC_OR_PARTITION,
     Code.REQUEST_TIMED_OUT: Code.NOT_LEADER_OR_FOLLOWER,
 }
 _answer_of: Final = attrgetter("answer")
 
+#: For each row with news: its records, which are empty if only its offsets moved, or its refusal.
 _Updates = dict[Row, bytes | LogdError]
 
 
@@ -54,7 +56,7 @@ class _Fetching:
         self._requests = RequestReader()
         self._meter = session.edge.requests.of("kafka.Fetch")
         self._now_ns = session.edge.clock.monotonic_ns
-        #: Of the request under way.
+        #: The correlation id and the start time of the request under way.
         self._correlation_id = self._begun_ns = 0
         session.closers += (self.clear, self._poller.close)
 
@@ -117,6 +119,7 @@ class _Fetching:
             reply(layout.frame(self._correlation_id, self._session_id, count, parts))
 
     def _by_tables(self, layout: FetchLayout, response: Fields) -> list[Buffer]:
+        """Encode by the schema's tables: `layout.frame` writes no error code and no endpoints."""
         header = Header(FETCH, layout.version, self._correlation_id, "")
         return encode_response(header, response, fetch_codec.codec_of)
 
@@ -152,14 +155,17 @@ def _topics(
     Returns the count of topics and their bytes. A refusal may add fields to `response`.
     """
     if len(news) == 1:
+        # Many readers at the end of one partition get the same bytes, so those are encoded once.
         [(row, result)] = news.items()
         is_plain = isinstance(result, bytes) and len(result) <= COPIED_BYTES_MAX and not row.aborted
         if is_plain and (listing is None or listing == [(row.topic, [row])]):
             offsets = row.number, row.high_watermark, row.stable_end, row.log_start_offset
             row.answer, topic = _shared_topic(layout, row.topic, offsets, result)
             return 1, [topic]
-    #: The answers that rows keep after this response, and the records that are not copied.
+    # A row keeps its encoded answer for the next full response. That must not repeat the records,
+    # so `later` has the answers without them, which the rows get once this response is encoded.
     later: list[tuple[Row, bytes]] = []
+    # These records become parts of their own in the response, and are not copied into an answer.
     large: dict[Row, bytes] = {}
     for row, result in news.items():
         if isinstance(result, LogdError):
@@ -203,7 +209,7 @@ def _shared_answers(
 def _shared_topic(
     layout: FetchLayout, topic: str | bytes, offsets: tuple[int, int, int, int], records: bytes
 ) -> tuple[bytes, bytes]:
-    """The same, with the second as the only answer of its topic."""
+    """A partition's answer without its records, and a whole topic that has only its full answer."""
     idle, answer = _shared_answers(layout, offsets, records)
     return idle, b"".join((layout.topic_head(topic, 1), answer, layout.tags))
 
@@ -244,7 +250,10 @@ def _refusal(
 
 
 def fetch(session: Session, frame: Buffer, reply: Reply) -> Rest | None:
-    """Only a request that pauses needs the connection's task."""
+    """Start a fetch in the socket's callback, and return its rest if it pauses.
+
+    Only a request with many partitions pauses. The connection's task awaits that rest.
+    """
     work = session.state(_Fetching).fetch(frame, reply)
     for _ in work:
         return paced(session.edge.clock, work)

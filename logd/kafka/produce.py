@@ -1,4 +1,7 @@
-"""Produce."""
+"""Kafka's Produce: turns requests into batches for `node/writer`, and results into responses.
+
+docs/internals/kafka.md follows a request through the node.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +32,11 @@ _TIMEOUT_MS_MIN: Final = 1_000
 _PRODUCER: Final = Struct(">43xqhi")
 _SEQUENCE: Final = slice(_PRODUCER.size - 4, _PRODUCER.size)
 _FIRST_SEQUENCE: Final = bytes(4)
-#: A client has seen a refusal after this time, and sends its batches in order again.
+#: How long the refusal of a first batch extends to the batches behind it. By then the client has
+#: seen the refusal, and sends its batches in order again.
 _GAP_MS: Final = 2_000
 _FIRST_VERSION_WITH_INVALID_RECORD: Final = 8
-#: Of one response, which is encoded without a pause.
+#: A response names at most so many bad records, because it is encoded without a pause.
 _RECORD_ERRORS_MAX: Final = 10_000
 
 #: Topic, partition, producer id and producer epoch.
@@ -74,7 +78,10 @@ class _Response(PendingResponse):
         return b"".join(framing.encode_response(header, fields))
 
     def _name_bad_records(self, response: Fields) -> None:
-        """All of a batch or none, because clients take the records that are not named for good."""
+        """List the bad records of each refused batch, as far as the response has room.
+
+        A batch gets its whole list or none, because clients take an unnamed record for valid.
+        """
         room = _RECORD_ERRORS_MAX
         answers = (each for topic in response["responses"] for each in topic["partition_responses"])
         for answer, result in zip(answers, self.results, strict=True):
@@ -112,7 +119,8 @@ class _Response(PendingResponse):
         return code
 
 
-#: What interrupts the requests of a read: one behind a first batch, with its size; or an error.
+#: Why `_read` stopped before the last frame: a request, with its size, that has to wait for the
+#: result of a first batch; or the error of a request that is unusable.
 _Obstacle = tuple[Request, int] | LogdError
 
 
@@ -137,9 +145,12 @@ class _Producing:
             meter=edge.requests.of("kafka.Produce"),
             where="Kafka's Produce",
         )
-        #: First batches without a result, and the latest of each sequence.
+        #: The first batches, those with sequence number 0, that have no result yet.
         self._sequence_of_first: dict[Batch, _Sequence] = {}
+        #: The same by their sequences. If a client has repeated one, this has the latest.
         self._first_batch_by_sequence: dict[_Sequence, Batch] = {}
+        #: The sequences whose first batch was refused and will be sent again. Their later batches
+        #: are refused until it arrives, or until `_gaps_until_ms`.
         self._gaps: set[_Sequence] = set()
         self._gaps_until_ms = 0
 
@@ -163,7 +174,10 @@ class _Producing:
         batches: list[Batch],
         obstacle: _Obstacle | None,
     ) -> None:
-        """The requests before an unusable one are served."""
+        """Write `batches`, then go on behind each obstacle once the earlier requests are answered.
+
+        An unusable request closes the connection, but the requests before it are still served.
+        """
         await self._writer.write(batches)
         while obstacle is not None:
             if isinstance(obstacle, LogdError):
@@ -204,7 +218,7 @@ class _Producing:
         )
 
     def _accept(self, request: Request, size: int, batches: list[Batch]) -> None:
-        """Owe the response, and add those batches that are not refused at once."""
+        """Queue the request's response, and add to `batches` those that are not refused at once."""
         response = _Response(self._edge, request, size, self._arrived_ms)
         self._responses.add(response)
         at, acks, transactional = 0, request.acks, request.transactional
@@ -221,7 +235,8 @@ class _Producing:
                     self._writer.refuse(batch, error.with_traceback(None))
                 else:
                     batches.append(batch)
-        # The broker decides how long the bytes stay.
+        # The response keeps the request until it is sent. The request must not keep the records
+        # that long, because the budget counts them only until the broker lets go of them.
         request.batches.clear()
 
     def _check_sequence(self, name: str, batch: Batch) -> None:

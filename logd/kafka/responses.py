@@ -24,7 +24,7 @@ class PendingResponse(ABC):
     def __init__(self, frame_bytes: int, results: int, deadline_ms: float = math.inf) -> None:
         self.frame_bytes = frame_bytes
         self.weight = results or 1
-        #: How many results it lacks. Who brings this to 0 calls `ResponseQueue.wake`.
+        #: How many results it lacks. The code that brings this to 0 calls `ResponseQueue.wake`.
         self.missing = results
         self.deadline_ms = deadline_ms
 

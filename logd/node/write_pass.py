@@ -19,7 +19,8 @@ HandOver = Callable[[T, int, LogdError | None], object]
 class WritePass(Generic[T]):
     """The writes that one iteration of the loop has accepted, which one callback hands over.
 
-    They share the check that the node serves, and no system call between them cools the caches.
+    They share one check that the node serves. They also run back to back, without a socket's read
+    between them, which keeps the broker's code in the CPU's caches.
     """
 
     def __init__(self, check_writable: Callable[[], None], now_ns: Callable[[], int]) -> None:

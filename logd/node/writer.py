@@ -117,7 +117,8 @@ class Writer:
         #: The topics that the caller has been allowed by name under `_image`.
         self._image = broker.image
         self._topic_ids: dict[str, bytes] = {}
-        #: Topics that the caller has been allowed, and whether that was under `_rights`.
+        #: The topics that the caller has been allowed to write. False: the rights have changed
+        #: since, so the next batch is checked again.
         self._authorized: dict[bytes, bool] = {}
         #: The transactional id that the caller has been allowed last, under `_rights`.
         self._transactional: Transactional | None = None
@@ -167,7 +168,10 @@ class Writer:
             await self._write_deferred(deferred)
 
     async def _write_deferred(self, batches: list[Batch]) -> None:
-        """The first needs a higher level or later metadata, and the others keep their order."""
+        """Wait for the cluster level or the metadata that the first batch lacks, and write all.
+
+        The batches behind it wait too, because a producer's batches must keep their order.
+        """
         while batches:
             level, refusal = self._lacking_level, None
             try:
@@ -185,6 +189,8 @@ class Writer:
         sizes = [len(batch.records) for batch in accepted]
         await self._budget.acquire_each(sizes)
         if self._follow_rights():
+            # A right may have ended during the wait. `refuse` empties the records of a batch, which
+            # shows whose bytes go back to the budget.
             passing = [batch for batch in accepted if self._passes(batch)]
             refused = zip(accepted, sizes, strict=True)
             self._budget.release_each([size for batch, size in refused if not batch.records])
@@ -222,7 +228,10 @@ class Writer:
         return True
 
     def _passes(self, batch: Batch) -> bool:
-        # `_check` without its calls, which say what is wrong.
+        """Whether the batch may be written. One that may not is answered with its refusal."""
+        # This condition repeats the checks of `_check` inline, to spare each batch their calls.
+        # A batch that fails it goes through `_check`, which raises the precise error, or authorizes
+        # a topic that is not remembered yet. A new check belongs in both places.
         if (
             self._authorized.get(batch.topic_id)
             and 0 <= batch.partition < PARTITIONS_PER_TOPIC_MAX
@@ -285,7 +294,10 @@ class Writer:
     def _produce(
         self, batches: list[Batch], *, asked_level: int, refusal: LogdError | None = None
     ) -> list[Batch]:
-        """As `_hand_over`, at once and behind the writes that wait for their pass."""
+        """Hand batches over at once, and return the deferred ones, as `_hand_over` does.
+
+        The pass is flushed first, because it may hold earlier batches of the same producer.
+        """
         closed = self._writes.flush()
         return self._hand_over(batches, self._now_ns(), closed, asked_level, refusal)
 
@@ -297,10 +309,11 @@ class Writer:
         asked_level: int = METADATA_VERSION,
         refusal: LogdError | None = None,
     ) -> list[Batch]:
-        """Hand batches over to the broker, unless it is `closed`; their bytes are on the account.
+        """Give the broker batches whose bytes are on the budget, or fail them all with `closed`.
 
-        Returns those that are deferred, which are off it. A batch that lacks metadata is deferred
-        if it needs more than `asked_level`, for which `reach_level` has run or failed (`refusal`).
+        A batch may lack metadata. If it needs a level above `asked_level`, it is returned with all
+        batches behind it, and their bytes leave the budget. Otherwise `reach_level` has been tried
+        for it already, and it fails, with `refusal` if that attempt raised one.
         """
         broker = self._broker
         if closed is not None:

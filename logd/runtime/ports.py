@@ -50,18 +50,24 @@ class Clock(Protocol):
         ...
 
 
+#: What a job leaves after its write: the sync, which the writer's thread runs next, or None; and
+#: whether the loop is to call `WriteJob.written` while that sync runs.
+AfterWrite = tuple[Callable[[], None] | None, bool]
+
+
 class WriteJob(Protocol):
     """Writes and the sync behind them, which the writer does without a change of threads."""
 
     #: Whether `write` mostly computes, so that the loop could not run beside it anyway.
     computes: bool
 
-    def write(self) -> tuple[Callable[[], None] | None, bool]:
-        """On the writer; raises nothing. Returns the sync, if there is one, and whether the loop is
-        to call `written` while that runs."""
+    def write(self) -> AfterWrite:
+        """Do the writes, on the writer's thread. It raises nothing."""
         ...
 
-    def written(self) -> None: ...
+    def written(self) -> None:
+        """On the loop, before `done`, if `write` has asked for it."""
+        ...
 
     def done(self, error: BaseException | None) -> None:
         """On the loop, always and last. `error` is what the sync raised."""

@@ -52,6 +52,8 @@ class Frame:
     def run(self) -> None:
         """Write and sync, once, on any thread. OSError: nothing may be acknowledged any more."""
         into = self._into
+        assert not self.done, "a frame is written once"
+        assert into.position + len(self._data) <= into.size, "`reserve` has made room for it"
         pwrite_all(into.file, self._data, into.position)
         into.file.sync()
         into.position += len(self._data)
@@ -74,7 +76,8 @@ class Journal:
         self._ledger = ledger
         self._file_bytes = bytes_max // 2
         self._marker = marker
-        #: Of the next frame. Floors of an earlier process may be left in the ledger's file.
+        #: The number of the next frame. It starts at the highest floor that an earlier process has
+        #: left in the ledger, because a replay ignores a log's entries in frames below its floor.
         self.sequence = max([0, *ledger.floors.values()])
         self._current: _JournalFile | None = None
         self._sealed: _JournalFile | None = None
@@ -99,10 +102,12 @@ class Journal:
         parts: list[Buffer] = []
         for (topic_id, partition), _, each in staged:
             segment = each.segment
+            assert each.position + each.size == segment.size, "an entry ends where its segment does"
             place = (segment.base_offset, each.position, segment.next_offset, each.size)
             parts.append(ENTRY.pack(topic_id, partition, *place))
             parts += each.parts
         data = encode_frame(self._marker, self.sequence, parts)
+        # The disk must have room for a whole file, so that the journal never takes its last bytes.
         if not len(data) <= self._file_bytes <= free_bytes:
             return None
         try:
@@ -127,6 +132,8 @@ class Journal:
                 return None
         into = self._current = self._current or self._create()
         if (needed := into.position + size) > into.size:
+            # The file grows ahead in zeros. Most syncs then change no size, and need not wait for
+            # the file system's own journal.
             step = min(max(into.size, _STEP_BYTES_MIN), _STEP_BYTES_MAX)
             grown = min(needed + step, self._file_bytes)
             pwrite_all(into.file, bytes(grown - into.size), into.size)
@@ -197,7 +204,8 @@ def delete_journal(directory: DataDirectory, ledger: Ledger) -> None:
         remove_tree(files, JOURNAL)
     elif not directory.meta.has_journal:
         return
-    # Also where it is not seen: a process may have been killed before this sync.
+    # This sync is needed even if the folder was gone already: an earlier process may have been
+    # killed between the removal and its sync.
     files.sync_dir("")
     ledger.erase_floors()
     try:

@@ -107,7 +107,8 @@ class PartitionLog(RunLog):
         version, kept = self._version, self._view
         if kept is not None and kept[0] == version:
             return kept[1]
-        # The end first: what is read after it can only be further.
+        # The ends are read before the segments. The writer may append meanwhile, and the segments
+        # then hold more than the view says, but never less.
         written_end, durable_end = self.written_end, self.durable_end
         view = LogView(
             self._seen_context,
@@ -303,6 +304,7 @@ class PartitionLog(RunLog):
         for handle in self._sync.complete(point):
             self._writer.release(handle)
         if point.generation == self._sync.generation and point.end_offset > self.durable_end:
+            assert point.end_offset <= self.written_end, "a cut voids the points before it"
             self.durable_end = point.end_offset
             self._version += 1
 

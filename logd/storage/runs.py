@@ -160,6 +160,7 @@ class RunLog(ABC):
         """
         data, _, sequenced, append_ms, counts = plan.run
         segment = self._segments.active
+        assert plan.write[2] == segment.size, "nothing is appended between a plan and its run"
         self._writer.write(segment, (data,), len(data), plan.written)
         segment.add_run(counts, len(data), append_ms)
         segment.recent = recent

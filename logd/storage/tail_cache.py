@@ -11,7 +11,7 @@ from typing import Final
 
 from logd_wire import Buffer
 
-#: A log keeps so many batches of up to this size, and only such as go through the journal.
+#: A log keeps so many batches of up to this size, and only those that go through the journal.
 RECENT_BATCHES: Final = 4
 RECENT_BYTES_MAX: Final = 1024
 

@@ -60,7 +60,7 @@ class _LogCopy:
         self.saved = SavedLog(0, 0)
         #: Stays false if the topic is deleted meanwhile.
         self.is_complete = False
-        #: Whether its end had to follow the cleaner.
+        #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
         self._is_later = False
         self._writer: ChunkWriter | None = None
         self._end_offset = 0
@@ -78,7 +78,13 @@ class _LogCopy:
         return answer
 
     async def cut(self) -> None:
-        """Note where the log ends. Of two cuts, the first ends a queue's decisions, and commits."""
+        """Note where the log ends. A log may be cut several times, and is copied to its last cut.
+
+        The first cut bounds what a restore takes for decided: a queue's decisions and the markers
+        of transactions. A job that was done before that cut has written its effects before the
+        last cuts of all logs, so the backup holds them. A later decision has no such guarantee, so
+        a restore blanks it and the job runs again. `transactions` explains the markers.
+        """
         try:
             found = await self._read(0, 0)
             self._first, self._end_offset = self._first or found, found.end_offset
@@ -87,7 +93,7 @@ class _LogCopy:
 
     @property
     def missing_bytes(self) -> int:
-        """An estimate."""
+        """An estimate of the bytes to copy, which takes all records for equally large."""
         if self._first is None:
             return 0
         start, end = self._first.start_offset, self._end_offset
@@ -114,6 +120,7 @@ class _LogCopy:
         decided_end, restarts = first.end_offset, 0
         while self.saved.end_offset < self._end_offset:
             part = await self._read(self.saved.end_offset, READ_BYTES)
+            # Retention or the cleaner has overtaken the copy, which starts again from the start.
             is_passed = not part.batches or self._may_miss_deletes(part)
             if is_passed:
                 if (restarts := restarts + 1) > _RESTARTS_MAX:
@@ -126,7 +133,8 @@ class _LogCopy:
                 self.saved = SavedLog(part.start_offset, part.start_offset)
             else:
                 progress.add(len(part.batches))
-            # What the cleaner removed for the sake of later records needs these records.
+            # The cleaner removes a record when a later one replaces it. If that one may lie beyond
+            # the cut, the backup would hold neither, so the cut moves to the log's present end.
             if is_passed or (self._take(part) and part.cleaned_end > decided_end):
                 decided_end = self._end_offset = part.end_offset
                 self._is_later |= not is_passed
@@ -137,11 +145,13 @@ class _LogCopy:
 
     def result(self) -> SavedLog:
         """What the manifest says, once all logs are copied."""
-        # The cleaner may have removed a record for the sake of any committed one.
+        # In a log whose cut has moved, every marker counts. The cleaner may have removed a record
+        # because a late transaction replaced it, and dropping that transaction would lose the key.
         late = () if self._is_later else self._markers.late(self.name)
         return self.saved._replace(late_markers=late)
 
     async def _can_continue(self, found: pb.ReadLogResponse) -> bool:
+        """Whether the earlier copy is a prefix of today's log, and has not outgrown it."""
         saved = self.saved
         if not saved.start_offset <= found.start_offset < saved.end_offset <= found.end_offset:
             return False
@@ -160,6 +170,9 @@ class _LogCopy:
         """Verify and store the batches. Returns whether the cleaner has been at them."""
         batches, end = part.batches, self.saved.end_offset
         header = verify_batch(batches)
+        # A read returns whole batches, so the first may begin below the requested offset. At the
+        # start of a trimmed log it is kept whole. Elsewhere it is an empty batch that stands for
+        # cleaned records, and only its part beyond the copy is stored.
         if header.base_offset < end and end == self.saved.start_offset:
             end = header.base_offset
         elif header.base_offset < end and not header.records_count:
@@ -234,6 +247,8 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
     await in_parallel(lambda each: each.copy(of_groups), groups)
     queues = [each for each in others if is_queue(each.topic.config)]
     await in_parallel(_LogCopy.cut, queues, _ENDS_AT_ONCE)
+    # The queues have had their first cut, so this one is their second. With transactions every log
+    # is cut twice here, each time after the commits under way have reached all their partitions.
     for _ in range(2 if has_transactions else 1):
         if has_transactions:
             await wait_for_commits(calls)

@@ -110,7 +110,7 @@ class DiskDriver:
             on_end=self._next,
         )
         self._ledger_due: dict[LogKey, int] = {}
-        #: When the oldest of those ends is to be in the ledger; a timer that rings by then.
+        #: The deadline for writing `_ledger_due`. The timer wakes an idle writer by then.
         self._ledger_ms = 0
         self._ledger_timer: asyncio.TimerHandle | None = None
         self._window = RoundWindow()
@@ -232,9 +232,10 @@ class DiskDriver:
     ) -> None:
         """Queue batches as another replica stored them; `QueuedCopy` explains the arguments."""
         if begins_epoch(target.log, batches):
-            # Else every log would keep the writer waiting when the leaders of many have changed.
+            # A new epoch is synced to its own file. That runs apart from the rounds, or a failover
+            # of many partitions would keep the writer waiting for one such sync after another.
             begun = self.call(lambda: begin_copied(target.log, batches), target, apart=True)
-            # What refuses the epoch refuses the batches.
+            # Its error is dropped, because the copy meets the same one and reports it.
             begun.add_done_callback(lambda done: done.cancelled() or done.exception())
         waits, size = target.sync_before_ack, len(batches)
         self.submit(
@@ -254,7 +255,8 @@ class DiskDriver:
             low = min(view.batch_border(offset), view.durable_end_offset)
             if view.damage:
                 raise DataLossError(f"it is damaged, and not cut: {view.damage[0]}")
-            # Before the log is cut: recovery takes what is missing below the ledger for damage.
+            # The ledger is lowered first. After a crash in between, recovery would otherwise find
+            # the log shorter than the ledger says, and take that for damage.
             self._ledger.append({target.key: low})
             self._ledger.sync()
             return target.log.truncate(offset)
@@ -378,7 +380,8 @@ class DiskDriver:
         takes_ledger, may_decide = not operations or now_ms >= self._ledger_ms, False
         for each in operations:
             if not each.is_append:
-                # Other work may cut or delete a log, and an older end must not follow that.
+                # This work may cut or delete a log, and write a lower end to the ledger. The ends
+                # that are due must be written before it, or they would replace the lower one.
                 takes_ledger = True
             elif each.target is not None and each.target.decider is not None:
                 may_decide = True

@@ -28,7 +28,8 @@ _OPERATION_BATCHES: Final = 4
 ROUND_BYTES: Final = 8 * MIB
 _BYTES_PER_BATCH: Final = ROUND_BYTES // ROUND_BATCHES
 ROUND_BYTES_MAX: Final = 64 * MIB
-#: A run of no more work passes the backlog of other logs, and so many of them in a round.
+#: A run of at most this much work may pass the backlog of other logs, so that a quiet client does
+#: not wait behind a busy one. At most `_PASSING_MAX` runs do so in one round.
 SHORT_RUN_BATCHES: Final = 4
 _PASSING_MAX: Final = 64
 #: How far a round looks for those runs.
@@ -43,7 +44,8 @@ class DiskQueue:
         self.operations: deque[Operation] = deque()
         #: The last operation of each log, if that is a run which later batches may join.
         self.open_runs: dict[WrittenLog | None, QueuedAppend] = {}
-        #: The batches in the runs of `operations`. Who adds one to an open run counts it.
+        #: The batches in the runs of `operations`. `DiskDriver.append` counts those that it adds to
+        #: an open run.
         self.batches = 0
         #: The estimated work of the last round, in batches.
         self._work = 0
@@ -82,7 +84,12 @@ class DiskQueue:
         return taken
 
     def _take_oldest(self, room: int, logs_max: int, spawn: Spawn) -> list[Operation]:
-        """Work apart begins here, and what is for its logs is held."""
+        """Take operations from the head of the queue until the round is full.
+
+        A call that may run apart from the rounds is started here, and later operations on its log
+        are held until it ends. A call without a target may touch any log, so it never runs at the
+        same time as work apart.
+        """
         taken: list[Operation] = []
         queue, size = self.operations, 0
         #: Logs that the round touches; None stands for any.
@@ -91,7 +98,8 @@ class DiskQueue:
         while queue and size < ROUND_BYTES_MAX and len(touched) < logs_max:
             if size // _BYTES_PER_BATCH >= room:
                 short = self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
-                # The first logs of a round are answered first.
+                # Short runs go first, because a round answers its logs in order. They must not pass
+                # a call without a target, which may touch their logs.
                 return taken + short if None in touched else short + taken
             operation = queue[0]
             target = operation.target

@@ -6,7 +6,7 @@
 
 The first sync is that of the journal, or of the first group of logs; in a round without operations,
 of the ledger. The others run beside it. If nobody needs the round before its sync, the loop is
-woken only for `done`.
+woken only for `done`. docs/internals/invariants.md lists what a round guarantees.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from logd_wire.limits import KIB
 
-from logd.runtime.ports import Disk
+from logd.runtime.ports import AfterWrite, Disk
 from logd.runtime.records.disk_operations import (
     Decide,
     Operation,
@@ -33,18 +33,22 @@ from logd.storage import LogKey
 #: Syncs of a round that run in parallel. Further logs share a hand-over to a thread with others.
 SYNC_GROUPS_MAX: Final = 16
 
-#: A round computes more than it copies if it has so many batches within so many bytes.
+#: A round with at least so many batches in at most so many bytes spends its time in Python, and
+#: not in system calls. It sets `WriteJob.computes`, because the loop could not run beside it.
 _COMPUTED_BATCHES_MIN: Final = 16
 _COMPUTED_BYTES_MAX: Final = 512 * KIB
 
 _NOTHING: Final = Written(None)
+_NO_SYNC: Final[AfterWrite] = (None, False)
 
 
 class Rounds:
-    """Runs one round at a time. Implements `WriteJob`: only `write` runs on the writer's thread.
+    """The state of the one round that is under way.
 
+    It implements `WriteJob`: `write` runs on the writer's thread, and all else on the loop.
     `on_durable` gets each new durable end. `on_end` is called when no work of the round is left on
-    any thread. After a `failure` nothing is answered, and `operations` keeps those of its round.
+    any thread. After a `failure` nothing is answered, and `operations` keeps those of the failed
+    round, so that the driver can tell their clients that the outcome is unknown.
     """
 
     def __init__(
@@ -63,7 +67,7 @@ class Rounds:
         self._now_ms = now_ms
         #: How long the last round took from its hand-over to the news of its last sync.
         self.took_ms = self._begun_ms = 0
-        #: The bytes that it left above the free-space floor.
+        #: The bytes that the last round left above the free-space floor.
         self.room = 0
         self._on_durable = on_durable
         self._on_end = on_end
@@ -72,26 +76,38 @@ class Rounds:
         self.is_stopped = False
         self.computes = False
         self.operations: Sequence[Operation] = ()
-        #: Those of them that the next `write` does.
+        #: The operations that the next `write` performs: all at first, then the decisions alone.
         self._unwritten: Sequence[Operation] = ()
         self._written = _NOTHING
+        #: The queues that lease this round's new jobs before its sync, so that one sync serves
+        #: both the job and its lease.
         self._deciding: Mapping[WrittenLog, Decide] = {}
         self._is_announced = False
-        #: Copies outside the journal wait for all syncs, so that their positions share a frame.
+        #: A follower's appends to logs that are synced directly. They are answered together after
+        #: the last sync of a log, so that one frame reports all their new ends to the leader.
         self._copies: list[Operation] = []
-        #: Work under way on any thread; the part of it that copies wait for.
-        self._under_way = self._for_logs = 0
+        #: The tasks of this round that have not ended: the write with its first sync, and each one
+        #: that `_run_beside` has started. The round ends when none is left.
+        self._tasks = 0
+        #: How many of these tasks make a log durable. The sync of the ledger does not, so
+        #: `_copies` need not wait for it.
+        self._log_tasks = 0
 
     def begin(
         self, operations: Sequence[Operation], due: dict[LogKey, int] | None, *, may_decide: bool
     ) -> None:
-        """`due`: lines for the ledger. `may_decide`: one of the logs has a `decider`."""
+        """Hand a round to the writer's thread.
+
+        `due` has the durable ends of earlier rounds, for the ledger. `may_decide` says that one of
+        the logs has a `decider`; without it the operations are not searched for one.
+        """
+        assert not self._tasks and not self._copies, "a round begins after the last one has ended"
         self.operations = self._unwritten = operations
         self._begun_ms = self._now_ms()
         self._written = Written(due)
         self._deciding = deciding_logs(operations) if may_decide else {}
         self._is_announced = False
-        self._under_way = self._for_logs = 1
+        self._tasks = self._log_tasks = 1
         batches = size = 0
         for each in operations:
             batches += each.count
@@ -99,26 +115,32 @@ class Rounds:
         self.computes = batches >= _COMPUTED_BATCHES_MIN and size <= _COMPUTED_BYTES_MAX
         self._disk.write_then_sync(self)
 
-    def write(self) -> tuple[Callable[[], None] | None, bool]:
+    def write(self) -> AfterWrite:
+        """Perform the operations, and choose the sync that this thread runs itself."""
         written = self._written
         try:
             self.writing.write(written, self._unwritten)
             if self._deciding:
-                return None, False
+                # The queues decide on the loop. `done` calls this again with their decisions.
+                return _NO_SYNC
             self.writing.prepare(written)
         except Exception as error:
             self.failure = self.failure or error
-            return None, False
+            return _NO_SYNC
         self.room = written.room
         points = written.points
+        # Waking the loop during the sync costs a change of threads. It pays only if somebody waits
+        # for the write itself, or if there are other syncs, which only the loop can start.
+        wakes_loop = written.is_awaited or written.ledger_dirty
         if written.journaled:
             sync = written.frame.run if written.frame else None
-            return sync, written.is_awaited or written.ledger_dirty or bool(points)
+            return sync, wakes_loop or bool(points)
         if written.ledger_dirty and not self.operations:
+            # The round exists for the ledger alone, so that sync is its first and only one.
             written.ledger_dirty = False
             return self.writing.ledger.sync, False
         sync = _sync_of(points[::SYNC_GROUPS_MAX])
-        return sync, written.is_awaited or written.ledger_dirty or len(points) > 1
+        return sync, wakes_loop or len(points) > 1
 
     def written(self) -> None:
         if not self.is_stopped:
@@ -143,7 +165,7 @@ class Rounds:
                 self._complete_first()
         except Exception as broken:
             self.failure = self.failure or broken
-        self._count_off(for_logs=True)
+        self._end_task(is_for_logs=True)
 
     def _write_decisions(self) -> None:
         """Add what the logs' owners decide to the round, and let it go on to its sync."""
@@ -162,6 +184,7 @@ class Rounds:
 
     def _announce(self) -> None:
         """Pass on what is written, answer what needs no sync, and begin the other syncs."""
+        assert not self._is_announced, "listeners hear of each batch once"
         self._is_announced = True
         self._tell_listeners()
         if self.failure is not None:
@@ -169,7 +192,7 @@ class Rounds:
         written = self._written
         logs, late = written.logs, []
         for target in logs:
-            # Before the sync: followers write and sync theirs at the same time.
+            # Followers get the batches before this node's sync ends, so that all syncs overlap.
             target.written()
         direct = dict(written.points)
         for operation in self.operations:
@@ -182,12 +205,13 @@ class Rounds:
                 logs[log] = []
             (self._copies if operation.is_copy and log in direct else logs[log]).append(operation)
         if written.points:
+            # The writer's thread syncs group 0 itself, unless it syncs the journal.
             self._sync_groups(written.points, 0 if written.journaled else 1)
         if late:
-            # Their topics changed to flush=batch after the writer had looked.
-            self._beside(self._disk.write(partial(prepare_syncs, late)), self._sync_groups)
+            # These topics changed to flush=batch after the write, so no sync is prepared for them.
+            self._run_beside(self._disk.write(partial(prepare_syncs, late)), self._sync_groups)
         if written.ledger_dirty:
-            self._beside(self._disk.sync(self.writing.ledger.sync), None)
+            self._run_beside(self._disk.sync(self.writing.ledger.sync), None)
 
     def _sync_groups(self, points: Points, first: int = 0) -> None:
         for number in range(first, min(len(points), SYNC_GROUPS_MAX)):
@@ -197,11 +221,14 @@ class Rounds:
         if (sync := _sync_of(group)) is None:
             self._complete(group)
         else:
-            self._beside(self._disk.sync(sync), lambda _: self._complete(group))
+            self._run_beside(self._disk.sync(sync), lambda _: self._complete(group))
 
-    def _beside(self, work: Awaitable[Any], then: Callable[[Any], None] | None) -> None:
-        """Let the round wait for work on another thread. `then` gets its result; None: no log
-        depends on it."""
+    def _run_beside(self, work: Awaitable[Any], then: Callable[[Any], None] | None) -> None:
+        """Keep the round open until `work` has ended on another thread.
+
+        `then` gets its result, unless the round has failed. It is None if no log waits for it.
+        """
+        is_for_logs = then is not None
 
         def ended(future: asyncio.Future[Any]) -> None:
             if future.cancelled():
@@ -216,14 +243,17 @@ class Rounds:
                     then(future.result())
             except Exception as broken:
                 self.failure = broken
-            self._count_off(for_logs=then is not None)
+            self._end_task(is_for_logs=is_for_logs)
 
-        self._under_way += 1
-        self._for_logs += then is not None
+        self._tasks += 1
+        if is_for_logs:
+            self._log_tasks += 1
         asyncio.ensure_future(work).add_done_callback(ended)
 
     def _complete_first(self) -> None:
+        """Publish and answer what the sync on the writer's thread has made durable."""
         written = self._written
+        assert written.frame is None or written.frame.done, "an answer follows its frame's sync"
         if not written.journaled:
             self._complete(written.points[::SYNC_GROUPS_MAX])
         for target in written.journaled:
@@ -241,17 +271,19 @@ class Rounds:
             for operation in self._written.logs[target]:
                 operation.answer()
 
-    def _count_off(self, *, for_logs: bool) -> None:
-        self._for_logs -= for_logs
-        if self._copies and not self._for_logs and self.failure is None:
+    def _end_task(self, *, is_for_logs: bool) -> None:
+        """Answer the copies after the last sync of a log, and end the round after its last task."""
+        if is_for_logs:
+            self._log_tasks -= 1
+        if self._copies and not self._log_tasks and self.failure is None:
             copies, self._copies = self._copies, []
             try:
                 for operation in copies:
                     operation.answer()
             except Exception as error:
                 self.failure = error
-        self._under_way -= 1
-        if not self._under_way:
+        self._tasks -= 1
+        if not self._tasks:
             if self.failure is None:
                 # An idle writer keeps no batch in memory.
                 self.operations = self._unwritten = ()

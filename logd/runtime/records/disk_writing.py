@@ -24,8 +24,11 @@ Points = Sequence[tuple[WrittenLog, SyncPoint | None]]
 
 
 class Written:
-    """What a round has written, and has left to do: `frame` makes the logs of `journaled` durable,
-    `points` the others."""
+    """What a round has written, and the syncs that it still needs.
+
+    `frame` makes the logs in `journaled` durable. It is None if they have appended nothing, as
+    when every batch was a duplicate. Each other log has an entry in `points`.
+    """
 
     journaled: Sequence[WrittenLog] = ()
     frame: Frame | None = None
@@ -68,6 +71,8 @@ class Writing:
             target, waits, size = operation.target, operation.waits_for_sync, operation.size
             if target is None or not waits or target.has_followers:
                 written.is_awaited = True
+            # Unsynced bytes keep their file open. When descriptors are short, a log is therefore
+            # synced even if its topic does not ask for that.
             if target is not None and target not in logs and (waits or (tight and size)):
                 logs[target] = []
                 if waits and operation.is_append and self.journal is not None:
@@ -96,6 +101,7 @@ class Writing:
                     entries.append((target.key, journaling, staged))
             if entries:
                 written.frame = self.journal.reserve(entries, written.room)
+            # If the journal has no room for the frame, the staged logs are synced directly too.
             if written.frame is not None or not entries:
                 written.journaled, direct = staging, others
         if direct:
@@ -126,8 +132,12 @@ class Writing:
 
 
 def _write_first_runs(operations: Sequence[Operation], now_ms: int, room: int) -> None:
-    """Plan the first run of each log, and write them together: after each system call, this thread
-    may wait long for the GIL. It stops where an operation may be refused, or touch other logs."""
+    """Write the first run of each log ahead of `perform`, all in one call to the file system.
+
+    After each system call this thread may wait long for the GIL, so one call for all logs is much
+    faster than one for each. A plan holds only while its log does not change. The search thus stops
+    at a `QueuedCall`, which may touch any log, and at a run that may be refused for lack of room.
+    """
     plans, seen = [], set()
     for operation in operations:
         room -= operation.size

@@ -53,7 +53,8 @@ class JournalCheckpoints:
             self.begin_if_due(spawn)
             if self._task is not None:
                 await self._task
-            # In a later round: the one that has sealed may still be syncing a frame.
+            # This is asked in a later round, because the one that has sealed may have been syncing
+            # a frame, which `is_empty` sees only afterwards.
             elif await self._on_writer(lambda: self._journal.is_empty):
                 return
 

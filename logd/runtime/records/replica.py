@@ -94,8 +94,9 @@ class Replica(ABC):
         self.name = f"{topic}-{key.partition}"
         self.log = log
         self._context = context
-        #: End of what is committed, and readable by consumers. What was trimmed had been, too.
+        # Only committed records are trimmed, so all below the start of the log was committed.
         known = max(high_watermark, log.start_offset)
+        #: The end of what is committed, and readable by consumers.
         self.high_watermark = min(known, log.view.written_end_offset)
         log.cleaning.assume_forgotten(self.high_watermark)
         self._told_replicated_end = 0
@@ -109,7 +110,7 @@ class Replica(ABC):
         self._waiting = Acknowledgements()
         self.min_isr = config.min_insync_replicas
         self.reconfigure(config)
-        #: In the order in which they came; True: it hears of what is not committed, too.
+        #: The listeners, oldest first. One with True is also called for uncommitted writes.
         self._listeners: dict[Callable[[], None], bool] = {}
         #: Called when something has happened after which `tick` may have work.
         self.on_activity: Callable[[Replica], object] | None = None
@@ -219,7 +220,8 @@ class Replica(ABC):
         others = (node for node in self.state.isr if node != self._context.own_id)
         if not any(node in self._node_epochs for node in others):
             return False
-        # Copied anew once another one leads. In sync by what is known here, it may not be any more.
+        # The log is copied anew once another replica leads. This node's view of the in-sync set may
+        # be outdated, so `leads_on` lets it go on leading if the controller finds no successor.
         self._context.report_damage(self, leads_on=True)
         return True
 
@@ -279,6 +281,7 @@ class Replica(ABC):
             self.on_activity(self)
         for effect in leader.handle(event):
             if isinstance(effect, HighWatermarkMoved):
+                assert effect.offset <= self.log.written_end, "only what is written is committed"
                 self.high_watermark = effect.offset
                 self._waiting.release(effect.offset)
             if isinstance(effect, ProposeIsr):

@@ -29,9 +29,10 @@ from logd.runtime.transactions.led_logs import LedLogs, check_begun
 
 #: How long a batch waits for the coordinator.
 HOLD_MS: Final = 1_000
-#: Between questions that got no answer.
+#: The pause before a coordinator is asked again.
 RETRY_MS: Final = 25
-#: So many producers are kept only for a batch that was refused. A client can name any number.
+#: At most so many producers are kept only for their `missing` batch. The bound is needed because a
+#: client can make up any number of producer ids.
 REFUSED_MAX: Final = 10_000
 #: The coordinator's own refusals. After any other error it is asked again.
 _FINAL: Final = frozenset(
@@ -50,7 +51,7 @@ class PendingWrite(NamedTuple):
     """A batch, or a commit of offsets, that asks to be part of a transaction."""
 
     claim: Claim
-    #: Of the batch's first record; -1: offsets.
+    #: The sequence number of the batch's first record, or -1 for a commit of offsets.
     sequence: int
     size: int
     #: Queues it for the disk. Raises LogdError.
@@ -64,22 +65,25 @@ class _Producer:
 
     key: tuple[TopicPartitionId, int]
     used_ms: int
-    #: Of the partition; `admitted`, `epoch` and `serial` hold in it.
+    #: The leadership in which `admitted`, `epoch` and `serial` were set. They end with it.
     leader_epoch: int = -1
     admitted: Claim | None = None
-    #: Of the last admission, until its marker is committed; -1: there is none.
+    #: The producer epoch of the last admission, until its marker is committed; -1: there is none.
     epoch: int = -1
-    #: A marker call up to this one is about an earlier transaction.
+    #: The coordinator's serial at that admission. A marker with this or a lower serial was sent
+    #: before it, and belongs to an earlier transaction, even if it has the same epoch.
     serial: Serial | None = None
-    #: The highest epoch that a marker has ended since the question was put.
+    #: The highest epoch that a marker has ended since the coordinator was asked. A marker can
+    #: overtake the answer, which must then not admit the transaction that has ended.
     ended_epoch: int = -1
     #: Epoch and sequence of a refused batch that the client sends again. No later one may pass it:
     #: a log takes any sequence from a producer that it does not know.
     missing: tuple[int, int] | None = None
     held: deque[PendingWrite] = field(default_factory=deque)
+    #: Whether a task runs `_serve` for it.
     is_served: bool = False
     timer: asyncio.TimerHandle | None = None
-    #: Why the held ones are still held.
+    #: Why the writes in `held` still wait, for the message of their refusal.
     obstacle: str = _NO_ANSWER
 
     @property
@@ -132,7 +136,7 @@ class Admissions:
     def _known(self, partition: Partition, producer_id: int) -> _Producer | None:
         producer = self._producers.get((partition.id, producer_id))
         if producer is not None and producer.leader_epoch != partition.leader_epoch:
-            # Another leader may have taken the marker.
+            # Another node may have led in between and taken the marker, so the admission is void.
             producer.leader_epoch = partition.leader_epoch
             producer.admitted, producer.epoch, producer.serial = None, -1, None
         return producer
@@ -219,7 +223,7 @@ class Admissions:
             self._forget_if_done(producer)
 
     async def _step(self, producer: _Producer, claim: Claim) -> None:
-        """Let the first write in, or ask once. Raises what it is refused with."""
+        """Queue the first held write if it is admitted, or ask once. Raises its refusal."""
         partition = self._logs.find(producer.key[0])
         if self.is_admitted(partition, claim):
             self._enter(producer, partition, self._take_held(producer))
@@ -241,7 +245,8 @@ class Admissions:
             number = self._coordinators.partition_of(claim)
             await self._hanging.end_if_known(partition, older, number)
         serial = await self._coordinators.add(Addition(claim, partition.id, leader_epoch))
-        # Before it has begun to lead, its log may lack what it has copied.
+        # Until this node has begun to lead, batches that it copied as a follower may still be
+        # queued. The log would then not show the older transaction that has to be aborted.
         check_begun(partition, leader_epoch)
         await self._hanging.abort_older(partition, producer_id, epoch)
         if producer.ended_epoch < epoch and producer.leader_epoch == leader_epoch:
@@ -260,7 +265,8 @@ class Admissions:
         if producer is None:
             await self._hanging.abort_older(partition, marker.producer_id, marker.ended_epoch)
         elif producer.admitted is None and producer.serial is taken:
-            # Only now: had the write failed, a late marker would find the transaction open.
+            # The epoch and serial are forgotten only after the commit. If the write had failed, the
+            # transaction would still be open, and they would be needed to refuse a late marker.
             if producer.epoch <= marker.ended_epoch:
                 producer.epoch, producer.serial = -1, None
             self._forget_if_done(producer)

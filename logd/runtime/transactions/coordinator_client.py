@@ -46,7 +46,7 @@ _Waiting = tuple[Addition, asyncio.Future[Serial]]
 
 
 class CoordinatorClient:
-    """Asks coordinators, and answers for those on this node."""
+    """A leader's client of the coordinators. It also answers such calls for those on this node."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class CoordinatorClient:
         return self._coordinator.partition_of(claim.transactional.transactional_id)
 
     def check_epoch(self, number: int, serial: Serial) -> None:
-        """Note who speaks for a partition of `__transaction_state`; refuse a deposed leader."""
+        """Refuse a deposed coordinator of partition `number`, or note a current one's epoch."""
         known = self._epochs.get(number, 0)
         if (topic := self._image().topics.get(TRANSACTION_TOPIC_ID)) is not None:
             known = max(known, topic.partition(number).leader_epoch)
@@ -152,7 +152,11 @@ class CoordinatorClient:
         return PartitionsAdded(tuple(answers[each] for each in call.additions))
 
     def _check_known(self, key: TopicPartitionId, leader_epoch: int) -> None:
-        """Else the marker could go to an earlier leader, which has nothing to end, and says so."""
+        """Refuse a leader whose epoch this node's metadata does not have yet.
+
+        The coordinator would send the marker to the earlier leader. That one has no transaction to
+        end and reports success, so the transaction would stay open at the new leader.
+        """
         topic = self._image().topic(key.topic_id)
         if topic.partition(key.partition).leader_epoch < leader_epoch:
             raise NotCoordinatorError(

@@ -135,8 +135,9 @@ class TransactionGate:
     async def admit(
         self, key: TopicPartitionId, transactional: Transactional, producer_id: int, epoch: int
     ) -> None:
-        """Return once the transaction may write offsets; that holds until the caller waits.
+        """Return once the transaction may write offsets.
 
+        The caller queues them before its next `await`, because a marker may end the admission then.
         Raises the coordinator's refusal, NotLeaderError, or CONCURRENT_TRANSACTIONS.
         """
         claim = Claim(transactional, producer_id, epoch)

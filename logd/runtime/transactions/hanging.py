@@ -29,7 +29,7 @@ _NO_COORDINATOR_EPOCH: Final = -1
 
 
 class HangingTransactions:
-    """Finds out what became of leftovers, and marks them."""
+    """The repair of open transactions without a marker. Each of them is a `Leftover`."""
 
     def __init__(self, logs: LedLogs, coordinators: CoordinatorClient) -> None:
         self._logs = logs
@@ -45,7 +45,10 @@ class HangingTransactions:
             await self._end(partition, leftover, told.verdicts[0], told.serial.epoch)
 
     async def abort_older(self, partition: Partition, producer_id: int, epoch: int) -> None:
-        """The coordinator has gone on to `epoch`: it owes no marker below. Raises LogdError."""
+        """Abort the producer's open transactions below `epoch`. Raises LogdError.
+
+        The coordinator has gone on to that epoch, so it will send no marker for them any more.
+        """
         while (leftover := self._logs.older(partition, producer_id, epoch)) is not None:
             await self._end(partition, leftover, Verdict.UNKNOWN, _NO_COORDINATOR_EPOCH)
 
@@ -105,7 +108,10 @@ class HangingTransactions:
 
 
 def _verdict_of(answers: Sequence[TransactionOutcomes | None], index: int) -> tuple[Verdict, int]:
-    """With the epoch of the coordinator that knows. OPEN also where a silent one might."""
+    """Return a transaction's verdict, and the epoch of the coordinator that knows it.
+
+    If none knows it and one has not answered, it counts as open, because that one might know it.
+    """
     for told in answers:
         if told is not None and told.verdicts[index] is not Verdict.UNKNOWN:
             return told.verdicts[index], told.serial.epoch
