@@ -91,6 +91,8 @@ nav:
   - Internals:
       - internals/contributing.md
       - internals/architecture.md
+      - internals/invariants.md
+      - internals/kafka.md
       - internals/queues.md
       - internals/transactions.md
       - internals/amqp.md
