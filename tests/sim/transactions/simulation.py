@@ -18,7 +18,7 @@ from unittest.mock import patch
 
 from logd.runtime.groups import coordinator as groups
 from logd.runtime.records.partition import Partition
-from logd.runtime.transactions import coordinator, leftovers
+from logd.runtime.transactions import coordinator, hanging
 from logd.testing.clock import SimClock
 from logd.testing.cluster import address_of
 from logd.testing.loop import VirtualLoop
@@ -159,7 +159,7 @@ class TransactionSimulation:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
         world = self.world
         try:
-            with patch.object(leftovers._logger, "warning", self._on_repair):
+            with patch.object(hanging._logger, "warning", self._on_repair):
                 self.loop.run(self._main(), limit_s=2 * LOST_MARKER_S)
         except Exception as error:
             self.problems.append(f"{type(error).__name__}: {error}")
@@ -413,7 +413,7 @@ def _sized(plan: Plan) -> Iterator[None]:
             config = {**module._TOPIC.config, "segment.bytes": str(4 * plan.segment_bytes)}
             topic = replace(module._TOPIC, partitions=plan.coordinators, config=config)
             stack.enter_context(patch.object(module, "_TOPIC", topic))
-        stack.enter_context(patch.object(leftovers, "COORDINATOR_PARTITIONS", plan.coordinators))
+        stack.enter_context(patch.object(hanging, "COORDINATOR_PARTITIONS", plan.coordinators))
         defaults = Transactions.__init__.__kwdefaults__
         stack.enter_context(patch.dict(defaults, epoch_last=plan.epoch_last))
         yield
