@@ -48,7 +48,7 @@ SPELLINGS = {
     "asend": "send",
     "astage": "stage",
     "_runtime import until_done": "_io_thread import wait_for",
-    "(TakesTurns, ": "(",
+    "(SharesLoop, ": "(",
     "(BaseAdded,": "(BlockingAdded,",
     "(BaseApp[": "(BlockingApp[",
     ", a coroutine or not,": "",

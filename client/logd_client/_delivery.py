@@ -15,10 +15,10 @@ from logd_wire.errors import (
     LogdError,
     TimeoutError,
 )
+from logd_wire.shield import shield
 
 from logd_client import _fork, _threads
 from logd_client._io_thread import check_uninterrupted, wait_event
-from logd_client._shield import shield
 from logd_client.values import RecordMetadata
 
 if TYPE_CHECKING:

@@ -86,7 +86,7 @@ class SocketLoan:
         #: By address.
         self._nodes: dict[str, _Node] = {}
         #: Held during a step, and not while a caller waits.
-        self._right = _threads.lock()
+        self._step_lock = _threads.lock()
         self._is_over = False
         self._in_step: LentStream | None = None
         self._pending: list[ProducerBatch] = []
@@ -109,7 +109,7 @@ class SocketLoan:
             or accumulator.topics.get(topic.name) is not topic
             or accumulator.lock._is_owned()
             or get_ident() == self._loop_thread
-            or not self._right.acquire(False)
+            or not self._step_lock.acquire(False)
         ):
             return None
         try:
@@ -124,7 +124,7 @@ class SocketLoan:
             batch = self._batch_of(queue, record, leader, position)
             return batch if self._write(node, batch, request.filled(batch.encode())) else None
         finally:
-            self._right.release()
+            self._step_lock.release()
 
     def _next_queue(self, topic: TopicQueues) -> PartitionQueue:
         if topic.partitions == 1:
@@ -217,7 +217,7 @@ class SocketLoan:
 
     def _read(self, stream: LentStream, batch: ProducerBatch) -> bool:
         """Take in what has arrived; return whether to wait for more."""
-        if not self._right.acquire(False):
+        if not self._step_lock.acquire(False):
             return False
         try:
             self._in_step = stream
@@ -228,7 +228,7 @@ class SocketLoan:
             self._in_step = None
             return goes_on
         finally:
-            self._right.release()
+            self._step_lock.release()
 
     def _accept(self, stream: LentStream, message: bytes, batch: ProducerBatch) -> None:
         """Anything but the acknowledgement of `batch` stays in the stream, for the loop."""
@@ -274,7 +274,7 @@ class SocketLoan:
 
     def end(self) -> LoanResult:
         self._is_over = True
-        self._right.acquire(timeout=_STEP_S)
+        self._step_lock.acquire(timeout=_STEP_S)
         interrupted, batch = self._in_step, self._claim()
         for node in self._nodes.values():
             node.stream.give_back(is_intact=node.stream is not interrupted)

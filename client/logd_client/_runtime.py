@@ -288,9 +288,9 @@ class Environment:
     #: Where the engine runs: on the I/O thread.
     life: type[Lifecycle[Any]] = Lifecycle
     #: What the asyncio clients use on their caller's loop: the clock of timeouts, the clock of
-    #: turns, and a place for work that would hold the loop up.
+    #: time slices, and a place for work that would hold the loop up.
     monotonic_s: Callable[[], float] = time.monotonic
-    turn_clock_ms: Callable[[], float] = uptime_ms
+    slice_clock_ms: Callable[[], float] = uptime_ms
     offload: Callable[..., Awaitable[object]] = asyncio.to_thread
     #: Whether the functions of tasks get threads, or run on the loop.
     has_threads: bool = True

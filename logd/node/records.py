@@ -14,6 +14,7 @@ from logd_wire.errors import (
     NotLeaderError,
 )
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd.metadata import (
     NodeImage,
@@ -48,7 +49,6 @@ from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
-from logd.runtime.shield import shield
 from logd.storage.producers import KnownProducer
 
 #: The start of a log, its end, or the first record at or after a time in ms.

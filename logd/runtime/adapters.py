@@ -18,8 +18,9 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
+from logd_wire.shield import shield
+
 from logd.runtime.ports import BootTime, WriteJob
-from logd.runtime.shield import shield
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
 
 T = TypeVar("T")

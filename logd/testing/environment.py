@@ -65,7 +65,7 @@ def environment_of(transport: SimTransport, clock: SimClock, rng: SimRng) -> Env
         rng=lambda: rng,
         life=LifecycleOnLoop,
         monotonic_s=asyncio.get_running_loop().time,
-        turn_clock_ms=clock.monotonic_ms,
+        slice_clock_ms=clock.monotonic_ms,
         offload=_in_place,
         has_threads=False,
         worker_name=lambda: "memory",

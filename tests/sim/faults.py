@@ -7,7 +7,8 @@ import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from logd.runtime.shield import shield
+from logd_wire.shield import shield
+
 from logd.testing.clock import SimClock
 from logd.testing.disk import CrashError, DiskLatency
 from logd.testing.loop import VirtualLoop

@@ -16,7 +16,7 @@ from typing import Any, Self
 from logd_client import LogdError, TopicPartition
 from logd_client._transport import methods
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1 import log_pb2
 
 from tests.sim.history import History, Send
@@ -24,7 +24,7 @@ from tests.support.load import value_of
 from tests.support.recorded import key_of, seen
 
 #: A client that waits for a frozen node however long it takes.
-_PATIENT = Patience(quiet_s=2**20, ping_s=2**20)
+_PATIENT = KeepaliveTimeouts(quiet_s=2**20, ping_s=2**20)
 _PATIENCE_MS = 60_000.0
 #: In the names of the records.
 PRODUCER = 900
@@ -48,7 +48,7 @@ class Zombie:
         return self
 
     async def _connect(self) -> Any:
-        transport = Http2Transport(patience=_PATIENT, responses=_RESPONSES)
+        transport = Http2Transport(keepalive=_PATIENT, responses=_RESPONSES)
         channel = transport.connect(self._address)
         await channel.unary(
             methods.HELLO, log_pb2.HelloRequest(protocol_version=1), timeout_ms=10_000

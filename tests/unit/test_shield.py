@@ -1,16 +1,12 @@
-"""The client's and the node's `shield`: a caller that leaves takes nothing back."""
+"""`shield`: a caller that leaves takes nothing back."""
 
 import asyncio
 
 import pytest
-from logd_client import _shield
-
-from logd.runtime import shield as runtime
-
-pytestmark = pytest.mark.parametrize("shield", [_shield.shield, runtime.shield])
+from logd_wire.shield import shield
 
 
-async def test_the_outcome_of_the_work_passes(shield):
+async def test_the_outcome_of_the_work_passes():
     futures = [asyncio.get_running_loop().create_future() for _ in range(3)]
     succeeds, fails, is_cancelled = map(shield, futures)
     futures[0].set_result(7)
@@ -23,7 +19,7 @@ async def test_the_outcome_of_the_work_passes(shield):
         await is_cancelled
 
 
-async def test_a_failure_after_one_caller_has_left_goes_to_the_other_unlogged(shield, caplog):
+async def test_a_failure_after_one_caller_has_left_goes_to_the_other_unlogged(caplog):
     work = asyncio.get_running_loop().create_future()
     leaves, stays = shield(work), shield(work)
     leaves.cancel()

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._core.backoff import doubled
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -298,7 +299,7 @@ class SpanRun(Run):
 
     def rest(self, partitions: Iterable[TopicPartition], error: Exception) -> None:
         """These wait for what has failed to pass, longer each time."""
-        self._rest_s = min(_REST_SECONDS_MAX, max(_REST_SECONDS_MIN, self._rest_s * 2))
+        self._rest_s = doubled(self._rest_s, _REST_SECONDS_MIN, _REST_SECONDS_MAX)
         logger.warning("a transaction failed, again in %.3g s: %s", self._rest_s, error)
         resting = dict.fromkeys(partitions, self._clock_s() + self._rest_s)
         self._reading.hold(resting, Hold.RESTING)

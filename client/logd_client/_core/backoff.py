@@ -26,6 +26,11 @@ class Backoff:
         return 1.0 + rng.random() * (bound - 1.0)
 
 
+def doubled(pause: float, least: float, most: float) -> float:
+    """The pause after one of `pause` (0: none yet), without jitter, in the unit of the limits."""
+    return min(most, max(least, 2 * pause))
+
+
 class Pace:
     """Spreads a question that is asked again and again because the answers do not help yet: at once
     after a calm of `CALM_MS`, then with pauses of a backoff in between."""

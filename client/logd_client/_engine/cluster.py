@@ -22,6 +22,7 @@ from logd_wire.errors import (
     UnknownTopicError,
     error_for,
 )
+from logd_wire.shield import shield
 
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff, Pace
 from logd_client._core.candidates import Candidates
@@ -32,7 +33,6 @@ from logd_client._core.metadata import (
     TopicState,
 )
 from logd_client._engine.ports import Clock, Rng
-from logd_client._shield import shield
 from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import GET_METADATA, HELLO
@@ -293,7 +293,7 @@ class Cluster:
             return list(bootstrap)
         return self._candidates.order(known, [*bootstrap, *([hinted] if hinted else [])])
 
-    async def wait_turn(self) -> None:
+    async def pace_refresh(self) -> None:
         """Wait before a refresh that repeats others, which did not help yet."""
         await self._clock.sleep_ms(self._pace.delay_ms(self._clock.monotonic_ms()))
 

@@ -14,6 +14,8 @@ from collections.abc import Callable
 from contextvars import Context
 from typing import Any, Final
 
+from logd_wire.shield import shield
+
 from logd_client import _fork
 from logd_client._core.job_policy import ProcessError
 from logd_client._jobs import child_logging
@@ -30,7 +32,6 @@ from logd_client._jobs.child_messages import (
 )
 from logd_client._jobs.linux.processes import ProcessTree, described, resident_bytes
 from logd_client._jobs.time_limit import exceeded
-from logd_client._shield import shield
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -42,8 +43,8 @@ _PROGRAM: Final = (
 _MEASURE_S: Final = 0.05
 #: A child that is to exit has so long for `on_stop` and its exit functions.
 EXIT_S: Final = 10.0
-#: The loop gets a turn after so many messages of a child.
-_TURN_MESSAGES: Final = 100
+#: Other callbacks of the loop run after so many messages of a child.
+_SLICE_MESSAGES: Final = 100
 
 
 class ChildProcess:
@@ -182,7 +183,7 @@ class ChildProcess:
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
         while True:
-            for _ in range(_TURN_MESSAGES):
+            for _ in range(_SLICE_MESSAGES):
                 head = await reader.readexactly(LENGTH.size)
                 self._on_message(pickle.loads(await reader.readexactly(*LENGTH.unpack(head))))
             await asyncio.sleep(0)

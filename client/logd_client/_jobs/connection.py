@@ -117,7 +117,7 @@ class Connection:
         worker = Worker(
             engine.admin.cluster,
             engine.rng,
-            self.environment.turn_clock_ms,
+            self.environment.slice_clock_ms,
             life.call_soon,
             queues=queues,
             handlers=handlers,

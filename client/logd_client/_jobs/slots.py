@@ -38,7 +38,7 @@ from logd_client.jobs import Job, encoded_result, failure_of
 logger = logging.getLogger("logd.client.worker")
 
 #: Coroutines that never wait get the loop for so long at a time.
-_TURN_MS: Final = 5.0
+_SLICE_MS: Final = 5.0
 _NO_THREAD_MS: Final = 1_000
 #: The log tells of a stopped run whose threads go on for so long.
 _LINGERING_S: Final = 1.0
@@ -168,7 +168,7 @@ class Slots:
         worker, task = self._worker, slot.task
         call = self._next()
         self._wake_one()
-        pause_ms = worker.now_ms() + _TURN_MS
+        pause_ms = worker.now_ms() + _SLICE_MS
         while call is not None:
             run, handler, _ = call
             slot.latest = run
@@ -191,7 +191,7 @@ class Slots:
                 return False
             if run.time_ms > pause_ms:
                 await asyncio.sleep(0)
-                pause_ms = worker.now_ms() + _TURN_MS
+                pause_ms = worker.now_ms() + _SLICE_MS
             call = self._next()
         return True
 

@@ -16,7 +16,7 @@ outbox       an `Outbox`, the table of what is still to be sent; `rows` has its 
 unsent       shows an application's tests what is in an outbox
 store        the statements with which relays and operators read and change outboxes
 relay        moves the rows to their topics and queues; `background` has its side work
-lane         what a relay keeps for one outbox: a `record_lane` or a `job_lane`
+publisher    sends the rows of one outbox: a `record_publisher` or a `job_publisher`
 claim        which relay sends the records of an outbox
 destination  the cluster that a relay sends to
 reconciling  compares an outbox with its topics after a copy or a restore

@@ -42,12 +42,12 @@ class Background:
 
     async def _run(self) -> None:
         try:
-            while self._take_turn():
+            while self._goes_again():
                 await self._work()
         except Exception as error:
             self._errors.append(error)
 
-    def _take_turn(self) -> bool:
+    def _goes_again(self) -> bool:
         with self._lock:
             self._is_running, self._is_due = self._is_due, False
             return self._is_running

@@ -12,8 +12,8 @@ from functools import partial
 from typing import Any, Final
 
 from logd_wire.errors import ConfigError, LogdError, TransactionAbortedError
+from logd_wire.shield import shield
 
-from logd_client._shield import shield
 from logd_client._sql import errors
 from logd_client._sql.link import Link, Parameters, Result, driver_of
 from logd_client._sql.modes import Mode

@@ -49,7 +49,12 @@ class Destination:
         self.jobs.needs_close = False
 
     def _new(self, kind: str, options: dict[str, Any]) -> Any:
-        # The public clients import this package, so they are looked up at run time.
+        """A public client such as "Producer", in the model's environment.
+
+        The environment decides between sockets and a cluster in memory. No constructor takes it,
+        so it is set before `__init__` runs, as the clients of `logd.testing` do. The class is
+        looked up by name because the public clients import this package.
+        """
         made: Any = object.__new__(getattr(import_module(self._mode.package), kind))
         made._environment = self._model._environment
         made.__init__(**options)

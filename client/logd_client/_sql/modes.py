@@ -36,17 +36,17 @@ class _FairSemaphore:
     """A semaphore that a thread cannot release and take again while another one waits."""
 
     def __init__(self, count: int) -> None:
-        self._turn, self._free = threading.Lock(), threading.Semaphore(count)
+        self._first_in_line, self._free = threading.Lock(), threading.Semaphore(count)
         self.release = self._free.release
 
     def acquire(self, timeout: float) -> bool:
         deadline = time.monotonic() + timeout
-        if not self._turn.acquire(timeout=timeout):
+        if not self._first_in_line.acquire(timeout=timeout):
             return False
         try:
             return self._free.acquire(timeout=max(0.0, deadline - time.monotonic()))
         finally:
-            self._turn.release()
+            self._first_in_line.release()
 
 
 class Blocking:

@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, LogdError, NotLeaderError, UnknownTopicE
 
 from logd_client._sql.destination import Destination
 from logd_client._sql.errors import OutboxDivergedError
-from logd_client._sql.lane import ROUND_ROWS, is_about_row
+from logd_client._sql.publisher import ROUND_ROWS, is_about_row
 from logd_client._sql.store import State, Store, logger
 
 #: The clocks of application, relay and nodes may differ by so much.

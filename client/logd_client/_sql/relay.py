@@ -20,10 +20,10 @@ from logd_client._sql.errors import (
     OutboxDivergedError,
     is_conflict,
 )
-from logd_client._sql.job_lane import JobLane
-from logd_client._sql.lane import Lane, Trouble, is_about_row
+from logd_client._sql.job_publisher import JobPublisher
 from logd_client._sql.pool import Pool
-from logd_client._sql.record_lane import RecordLane
+from logd_client._sql.publisher import Publisher, RetryState, is_about_row
+from logd_client._sql.record_publisher import RecordPublisher
 from logd_client._sql.rows import JOBS
 from logd_client._sql.store import Overtaken, Store, logger
 
@@ -56,13 +56,13 @@ class Relay:
         standby: bool = False,
     ) -> None:
         self._pool, self._mode = pool, pool.mode
-        #: The store of the lanes, and that of the loop, which waits on its connection.
+        #: The store of the publishers, and that of the loop, which waits on its connection.
         self._store = self._listener = Store(pool)
         self._outboxes, self._model, self._is_stopped = outboxes, producer, is_stopped
         self._is_standby = standby
         self._destination = Destination(producer, self._mode, self._check_running)
         self._jobs = self._destination.jobs
-        self.lanes: dict[str, Lane] = {}
+        self.publishers: dict[str, Publisher] = {}
         self._senders: dict[str, Background] = {}
         self._errors: list[Exception] = []
         self._heart = Background(self._mode, self._beat, self._errors)
@@ -74,7 +74,7 @@ class Relay:
     @property
     def sent(self) -> int:
         """The rows that it has moved."""
-        return sum(lane.sent for lane in self.lanes.values())
+        return sum(publisher.sent for publisher in self.publishers.values())
 
     def unreachable(self) -> list[str]:
         """Which of "database" and "cluster" do not answer. Any thread may ask."""
@@ -115,10 +115,10 @@ class Relay:
 
     async def _start(self) -> None:
         self._listener = await self._store.for_relay()
-        self._store = self._store.for_lanes()
+        self._store = self._store.for_publishers()
         await self._destination.reach()
         for name in self._outboxes or ():
-            self._add_lane(name)
+            self._add_publisher(name)
         what = "standing by for" if self._is_standby else "relaying from"
         logger.info("%s database %s", what, self._pool.source.where)
 
@@ -129,27 +129,27 @@ class Relay:
                 await sender.join()
             if "database" not in self.unreachable():
                 with contextlib.suppress(LogdError):
-                    for lane in self.lanes.values():
-                        if isinstance(lane, RecordLane):
-                            await lane.claim.release()
+                    for publisher in self.publishers.values():
+                        if isinstance(publisher, RecordPublisher):
+                            await publisher.claim.release()
         finally:
             for pool in {self._store.pool, self._listener.pool} - {self._pool}:
                 pool.close()
             self._jobs.close_later()
-            for lane in self.lanes.values():
-                await lane.close()
+            for publisher in self.publishers.values():
+                await publisher.close()
             await self._mode.until_closed(self._jobs)
             await self._heart.join()
 
     # ---- the loop ----------------------------------------------------------------------------
 
     async def _work(self) -> None:
-        trouble = Trouble("the relay")
+        retry = RetryState("the relay")
         while self._goes_on():
-            if trouble.left_s:
+            if retry.left_s:
                 if self._is_check_due():
                     self._heart.wake()
-                await self._mode.sleep(min(trouble.left_s, _STOP_S))
+                await self._mode.sleep(min(retry.left_s, _STOP_S))
                 continue
             try:
                 began_s = time.monotonic()
@@ -158,10 +158,10 @@ class Relay:
                 if self._is_check_due():
                     await self._check()
                 await self._wait(now_s - began_s, has_woken=self._wake_senders())
-                trouble.end()
+                retry.end()
             except DatabaseUnavailableError as error:
                 self._waiting = []
-                trouble.note(error)
+                retry.note(error)
 
     def _is_check_due(self) -> bool:
         if is_due := time.monotonic() >= self._check_at_s:
@@ -173,19 +173,19 @@ class Relay:
         await self._listener.tell_of_other_schemas()
         states = await self._listener.states()
         for name in filter(self.serves, states):
-            self._add_lane(name)
-        for name, lane in self.lanes.items():
+            self._add_publisher(name)
+        for name, publisher in self.publishers.items():
             # A standby that is cut off from the cluster would take over in vain.
-            may_act = lane.is_active or not self._is_standby or not self.unreachable()
-            if may_act and lane.needs_step(states.get(name)):
+            may_act = publisher.is_active or not self._is_standby or not self.unreachable()
+            if may_act and publisher.needs_step(states.get(name)):
                 self._senders[name].wake()
 
     def _wake_senders(self) -> bool:
         """Return whether one of them was idle."""
         has_woken = False
         for name in self._waiting:
-            self._add_lane(name)
-            if self.lanes[name].is_active or not self._is_standby:
+            self._add_publisher(name)
+            if self.publishers[name].is_active or not self._is_standby:
                 has_woken |= self._senders[name].wake()
         return has_woken
 
@@ -203,66 +203,68 @@ class Relay:
             if await self._listener.heard(min(left_s, _STOP_S)):
                 return
 
-    def _add_lane(self, name: str) -> None:
-        if name not in self.lanes:
-            self.lanes[name] = lane = (
-                JobLane(self._store, name, self._jobs, self._destination)
+    def _add_publisher(self, name: str) -> None:
+        if name not in self.publishers:
+            self.publishers[name] = publisher = (
+                JobPublisher(self._store, name, self._jobs, self._destination)
                 if name.startswith(JOBS)
-                else RecordLane(self._store, name, self._destination, standby=self._is_standby)
+                else RecordPublisher(self._store, name, self._destination, standby=self._is_standby)
             )
-            self._senders[name] = Background(self._mode, partial(self._send, lane), self._errors)
+            self._senders[name] = Background(
+                self._mode, partial(self._send, publisher), self._errors
+            )
 
     # ---- in the background -------------------------------------------------------------------
 
     async def _beat(self) -> None:
         """While the cluster answers, tell standbys that the waiting rows are looked after."""
-        # The lanes and the loop warn of these failures.
+        # The publishers and the loop warn of these failures.
         with contextlib.suppress(LogdError):
             await self._destination.reach()
             self._answered_s["cluster"] = time.monotonic()
-            for lane in map(self.lanes.get, self._waiting):
-                if isinstance(lane, RecordLane):
-                    await lane.claim.renew()
+            for publisher in map(self.publishers.get, self._waiting):
+                if isinstance(publisher, RecordPublisher):
+                    await publisher.claim.renew()
 
-    async def _send(self, lane: Lane) -> None:
-        """Give the lane rounds until it has nothing to do."""
+    async def _send(self, publisher: Publisher) -> None:
+        """Give the publisher rounds until it has nothing to do."""
         with contextlib.suppress(ClosedError):
             while self._goes_on():
                 began_s = time.monotonic()
-                if lane.trouble.left_s:
-                    await self._mode.sleep(min(lane.trouble.left_s, _STOP_S))
-                elif not await self._step(lane):
-                    if lane.is_blocked:
-                        # Rows that are held make looking slow, and wake the lane again and again.
+                if publisher.retry.left_s:
+                    await self._mode.sleep(min(publisher.retry.left_s, _STOP_S))
+                elif not await self._step(publisher):
+                    if publisher.is_blocked:
+                        # Held rows slow each look down, and keep waking the publisher.
                         await self._mode.sleep(min(_CHECK_S, 10 * (time.monotonic() - began_s)))
                     return
                 elif self._pool.is_sqlite:
                     # Writers get a turn at the lock.
                     await self._mode.sleep(_POLL_S)
 
-    async def _step(self, lane: Lane) -> bool:
+    async def _step(self, publisher: Publisher) -> bool:
         """Return whether another step is due."""
         try:
-            is_busy = await lane.step()
+            is_busy = await publisher.step()
         except Overtaken:
             return True
         except LogdError as error:
-            if _ends_relay(error, lane):
+            if _ends_relay(error, publisher):
                 raise
-            lane.trouble.note(error)
+            publisher.retry.note(error)
             return True
         except Exception as error:
             if not is_conflict(error):
                 raise
             return True
-        lane.trouble.end()
+        publisher.retry.end()
         return is_busy
 
 
-def _ends_relay(error: LogdError, lane: Lane) -> bool:
+def _ends_relay(error: LogdError, publisher: Publisher) -> bool:
     if isinstance(error, DatabaseError | FencedError | ClosedError | OutboxDivergedError):
         return not isinstance(error, DatabaseUnavailableError)
     # These are about the transactional id or the cluster, and no row can go.
-    return isinstance(lane, RecordLane) and (
+    return isinstance(publisher, RecordPublisher) and (
         is_refusal(error) or is_about_row(error) or error.code is ErrorCode.UNSUPPORTED_VERSION
     )

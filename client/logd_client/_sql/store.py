@@ -22,7 +22,7 @@ logger = logging.getLogger("logd.client.outbox")
 
 #: A relay reads so much at a time, and at least one row.
 ROUND_BYTES: Final = 4 * 2**20
-_LANE_CONNECTIONS: Final = 4
+_PUBLISHER_CONNECTIONS: Final = 4
 _VACUUM_IDLE_ROWS: Final = 10_000
 _VACUUM_BUSY_ROWS: Final = 500_000
 #: The statistics of a table that is emptied all the time mislead the planner into sorting it.
@@ -140,13 +140,13 @@ class Store:
             Pool(pool.source, pool.mode, 1, pool.timeout_s, _RELAY_SETTINGS, channel=CHANNEL)
         )
 
-    def for_lanes(self) -> Store:
+    def for_publishers(self) -> Store:
         """With PostgreSQL, a store with a few connections of its own."""
         pool = self.pool
         if pool.is_sqlite:
             return self
         return Store(
-            Pool(pool.source, pool.mode, _LANE_CONNECTIONS, pool.timeout_s, _RELAY_SETTINGS)
+            Pool(pool.source, pool.mode, _PUBLISHER_CONNECTIONS, pool.timeout_s, _RELAY_SETTINGS)
         )
 
     async def _read(self, statement: str, *parameters: Any) -> Sequence[Any]:

@@ -19,7 +19,7 @@ from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd_client._transport import sockets
 from logd_client._transport.call import Call
-from logd_client._transport.connection import BULK_BYTES, Connection, Patience
+from logd_client._transport.connection import BULK_BYTES, Connection, KeepaliveTimeouts
 from logd_client._transport.diagnosis import diagnose
 from logd_client._transport.dialer import Dialer, Resolve
 from logd_client._transport.errors import translate
@@ -46,7 +46,7 @@ _LOGIN_DELAY_MS: Final = 5_000
 _TIMEOUT_MAX: Final = 10**8 - 1
 _CANCELLED: Final = Status(Code.CANCELLED, "the call was cancelled")
 _LATE: Final = Status(Code.DEADLINE_EXCEEDED)
-_PATIENCE: Final = Patience()
+_KEEPALIVE: Final = KeepaliveTimeouts()
 #: Calls that must not wait behind records, not even behind those that are sent after the request.
 _URGENT: Final = frozenset({GROUP_HEARTBEAT, COMMIT_OFFSETS, QUEUE_RENEW})
 
@@ -59,13 +59,13 @@ class Http2Transport:
         *,
         responses: Mapping[str, type[Message]] = RESPONSES,
         security: Security = PLAINTEXT,
-        patience: Patience = _PATIENCE,
+        keepalive: KeepaliveTimeouts = _KEEPALIVE,
         resolve: Resolve = sockets.resolve,
     ) -> None:
         """`responses`: what each method that is called answers with."""
         self._responses = responses
         self._security = security
-        self._dialer = partial(Dialer, patience=patience, resolve=resolve)
+        self._dialer = partial(Dialer, keepalive=keepalive, resolve=resolve)
 
     def connect(self, address: str, client_id: str = "") -> Http2Channel:
         security = PLAINTEXT if is_socket_file(address) else self._security

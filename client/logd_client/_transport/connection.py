@@ -26,8 +26,8 @@ _RECEIPT_S: Final = 5.0
 _SLOW_RETRANSMISSION_S: Final = 120.0
 
 
-class Patience(NamedTuple):
-    """How long a channel waits, in seconds.
+class KeepaliveTimeouts(NamedTuple):
+    """The times after which a channel pings a node or gives it up, in seconds.
 
     A node that is frozen or cut off is noticed within four, as long as somebody waits for it.
     """
@@ -50,16 +50,16 @@ class Connection(Wire):
         self,
         connected: sockets.Socket,
         tls: Cipher | None,
-        patience: Patience,
+        keepalive: KeepaliveTimeouts,
         ended: Callable[[Connection], None],
     ) -> None:
         super().__init__(connected, tls, Http2())
         self._retransmission_s = 0.0
-        self._limit_retransmission(patience.ping_s)
+        self._limit_retransmission(keepalive.ping_s)
         #: While it is lent: has it given back at once.
         self.recall: Callable[[], None] | None = None
         self._calls: set[Call] = set()
-        self._patience = patience
+        self._keepalive = keepalive
         self._ended = ended
         self._loop = asyncio.get_running_loop()
         #: Set by any word from the peer once it has sent its settings, and by the end.
@@ -86,18 +86,18 @@ class Connection(Wire):
     @property
     def is_moving(self) -> bool:
         """Whether a message has lately been arriving in parts, here or at the peer."""
-        return self._loop.time() - self._moved_at < self._patience.quiet_s
+        return self._loop.time() - self._moved_at < self._keepalive.quiet_s
 
     @property
     def is_loaded(self) -> bool:
         """Whether a new call might wait behind the messages of others."""
         loaded_at = max(self._moved_at, self._bulk_written_at)
-        return bool(self._calls) and self._loop.time() - loaded_at < self._patience.quiet_s
+        return bool(self._calls) and self._loop.time() - loaded_at < self._keepalive.quiet_s
 
     @property
     def is_idle(self) -> bool:
         """Whether a balancer or a NAT could have dropped it without anybody noticing."""
-        return not self._calls and self._loop.time() - self._heard_at >= self._patience.quiet_s
+        return not self._calls and self._loop.time() - self._heard_at >= self._keepalive.quiet_s
 
     async def probe(self) -> None:
         """Ping an idle connection, and close it unless the peer answers soon."""
@@ -105,7 +105,7 @@ class Connection(Wire):
         self.http2.ping()
         self._flush()
         try:
-            async with asyncio.timeout(self._greeting_s + self._patience.probe_s):
+            async with asyncio.timeout(self._greeting_s + self._keepalive.probe_s):
                 await self._spoken.wait()
         except TimeoutError:
             if not self._spoken.is_set():
@@ -117,7 +117,7 @@ class Connection(Wire):
         self._calls.add(call)
         self.http2.start(call)
         if self._watch is None:
-            self._watch = self._loop.call_later(self._patience.quiet_s, self._ping_if_quiet)
+            self._watch = self._loop.call_later(self._keepalive.quiet_s, self._ping_if_quiet)
         self._flush()
 
     def write(self, call: Call, message: bytes) -> None:
@@ -187,7 +187,7 @@ class Connection(Wire):
             self.recall()
         if not self._socket.is_open:
             return
-        self._limit_retransmission(self._patience.ping_s)
+        self._limit_retransmission(self._keepalive.ping_s)
         sockets.close(self._socket, self._loop)
         if self._watch is not None:
             self._watch.cancel()
@@ -266,9 +266,9 @@ class Connection(Wire):
 
     def _ping_if_quiet(self) -> None:
         self._limit_retransmission(
-            _SLOW_RETRANSMISSION_S if self.is_moving else self._patience.ping_s
+            _SLOW_RETRANSMISSION_S if self.is_moving else self._keepalive.ping_s
         )
-        left_s = self._heard_at + self._patience.quiet_s - self._loop.time()
+        left_s = self._heard_at + self._keepalive.quiet_s - self._loop.time()
         if not self.http2.has_calls:
             self._watch = None
         elif left_s > 0:
@@ -276,13 +276,13 @@ class Connection(Wire):
         else:
             self._acknowledged, waiting = sockets.upload_progress(self._socket)
             self._before_ping = self._acknowledged + waiting + sum(map(len, self._backlog))
-            self._expect_word(self._heard_at, self._patience.ping_s)
+            self._expect_word(self._heard_at, self._keepalive.ping_s)
             self.http2.ping()
             self._flush()
 
     def _expect_word(self, heard_at: float, within_s: float) -> None:
         """Wait in steps: time in which this process stood still is not the peer's silence."""
-        step_s = min(within_s, self._patience.quiet_s)
+        step_s = min(within_s, self._keepalive.quiet_s)
         self._watch = self._loop.call_later(step_s, self._check_word, heard_at, within_s - step_s)
 
     def _check_word(self, heard_at: float, left_s: float) -> None:
@@ -292,7 +292,7 @@ class Connection(Wire):
         if self._heard_at != heard_at:
             self._ping_if_quiet()
         elif self._has_ping_advanced():
-            self._expect_word(heard_at, self._patience.ping_s)
+            self._expect_word(heard_at, self._keepalive.ping_s)
         elif left_s > 0:
             self._expect_word(heard_at, left_s)
         else:

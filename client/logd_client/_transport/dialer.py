@@ -9,7 +9,7 @@ from typing import Final
 
 from logd_client import _fork
 from logd_client._transport import sockets
-from logd_client._transport.connection import Connection, Patience
+from logd_client._transport.connection import Connection, KeepaliveTimeouts
 from logd_client._transport.diagnosis import SILENT
 from logd_client._transport.security import Certificates
 from logd_client._transport.sockets import Endpoint
@@ -35,12 +35,12 @@ class Dialer:
         self,
         address: str,
         certificates: Callable[[], Certificates | None],
-        patience: Patience,
+        keepalive: KeepaliveTimeouts,
         resolve: Resolve,
     ) -> None:
         self._address = address
         self._certificates = certificates
-        self._patience = patience
+        self._keepalive = keepalive
         self._resolve = resolve
         self._current: Connection | None = None
         #: Also those that only finish their calls.
@@ -95,7 +95,7 @@ class Dialer:
             self._current, self._failure = await self._first_of(list(endpoints)), ""
         except (OSError, ValueError) as error:
             self._failure = f"{what}: {reason_of(error)}"
-        is_doubted = self._failure and now() - began >= self._patience.connect_s * _SLOW
+        is_doubted = self._failure and now() - began >= self._keepalive.connect_s * _SLOW
         self._doubted_until = now() + _DOUBT_S if is_doubted else -math.inf
 
     async def _first_of(self, untried: list[Endpoint]) -> Connection:
@@ -124,10 +124,10 @@ class Dialer:
     async def _open(self, endpoint: Endpoint) -> Connection:
         connection = None
         try:
-            async with asyncio.timeout(self._patience.connect_s):
+            async with asyncio.timeout(self._keepalive.connect_s):
                 tls = self._tls()
                 connected = await sockets.connect(endpoint)
-                connection = Connection(connected, tls, self._patience, self._forget)
+                connection = Connection(connected, tls, self._keepalive, self._forget)
                 if connection.http2.refusal is None:
                     self._connections.add(connection)
                 await connection.greeted()
@@ -150,7 +150,7 @@ class Dialer:
     def _forget(self, connection: Connection) -> None:
         self._connections.discard(connection)
         if connection.http2.is_pinged_too_often:
-            self._patience = self._patience._replace(quiet_s=2 * self._patience.quiet_s)
+            self._keepalive = self._keepalive._replace(quiet_s=2 * self._keepalive.quiet_s)
 
 
 def _progress(error: BaseException) -> int:

@@ -1,4 +1,4 @@
-"""Moving bytes between a socket and `Http2`, on whichever thread has the right to."""
+"""Moving bytes between a socket and `Http2`, on the loop or on a caller's thread."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Wire:
         return not self._backlog
 
     def _send(self) -> None:
-        """One turn. What is then in the backlog waits for the loop, which has others to serve."""
+        """Make one system call. The rest waits in the backlog, so that others get the loop."""
         pieces = self._backlog or self._outgoing()
         if pieces:
             try:

@@ -94,7 +94,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     def __aiter__(self) -> AsyncIterator[Record[K_co, V_co]]:
         """Records as they come. Ends after `consumer_timeout_ms` without one (None: never), after
         `wakeup`, and when the consumer is closed meanwhile."""
-        return shortcut(self._records(), self._read_state.fetcher.outlet, self._turn)
+        return shortcut(self._records(), self._read_state.fetcher.outlet, self._slice)
 
     async def _records(self) -> AsyncGenerator[Record[K_co, V_co], None]:
         state, fetcher = self._read_state, self._read_state.fetcher
@@ -103,7 +103,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             if state.started:
                 for decoded in fetcher.outlet:
                     yield decoded
-                    if self._turn.over():
+                    if self._slice.over():
                         await self._give_way()
             try:
                 record = await self._wait_unless_idle()
@@ -118,7 +118,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
         """The next record (of `partitions`, if given); None after `timeout` seconds or `wakeup`."""
-        is_quick = not partitions and not self._turn.over()
+        is_quick = not partitions and not self._slice.over()
         record = self._read_state.take_decoded() if is_quick else None
         return await self._wait_one(only_of(partitions), timeout) if record is None else record
 

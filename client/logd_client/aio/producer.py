@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, ov
 
 from logd_wire import Runs
 from logd_wire.errors import RecordTooLargeError, TimeoutError
+from logd_wire.shield import shield
 
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
-from logd_client._shield import shield
+from logd_client.aio._time_slices import SharesLoop
 from logd_client.aio._transaction import TransactionCalls
-from logd_client.aio._turns import TakesTurns
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
 
 K_contra = TypeVar("K_contra", contravariant=True)
@@ -33,7 +33,7 @@ Text = bytes | str
 _NO_LIMIT: Final = contextlib.nullcontext()
 
 
-class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
+class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
     """Sends records; may be used by several tasks at once.
 
     Nothing happens before the first use. A forked child may use it too, and gets connections of
@@ -122,9 +122,9 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
         """
         appender = self._appender
         queues = appender.topics.get(topic)
-        its_turn = False
+        is_admitted = False
         if queues is None or self._giving_way or self._life.generation != _fork.current.number:
-            queues, its_turn = await self._next_turn(topic), True
+            queues, is_admitted = await self._admitted(topic), True
         if appender.converts:
             value, key, partition = appender.converted(queues, value, key, partition)
         # Loaded first: a slot called at once takes longer.
@@ -132,8 +132,8 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
         made = add(value, AsyncDelivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if made is not None:
             return made
-        if not its_turn:
-            queues = await self._next_turn(topic)
+        if not is_admitted:
+            queues = await self._admitted(topic)
         return await self._append(queues, (value, key, headers, partition, timestamp, on_delivery))
 
     async def _append(self, queues: TopicQueues, fields: tuple[Any, ...]) -> AsyncDelivery:
@@ -170,7 +170,7 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
                 value, key, partition = appender.converted(queues, value, key, partition)
             fields = value, key, headers, partition, timestamp
             if (sent := appender.send_on(loan, queues, AsyncDelivery, *fields)) is None:
-                loan, sent = None, await self._append(await self._next_turn(topic), fields)
+                loan, sent = None, await self._append(await self._admitted(topic), fields)
             delivery = sent
         try:
             async with _NO_LIMIT if timeout is None else asyncio.timeout(timeout):
@@ -199,14 +199,14 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
         A ProducerRecord carries key, headers, partition or timestamp. When one of them cannot be
         sent, those before it are: `on_partial` gets their handle before the error is raised.
         """
-        queues = await self._next_turn(topic)
+        queues = await self._admitted(topic)
         runs: Runs = []
         try:
             for is_too_large in self._appender.append_many(queues, values, runs):
                 if is_too_large:
                     await self._life.arun(self._appender.use().limit_has_risen(queues))
                 if runs:
-                    await self._next_turn(topic)
+                    await self._admitted(topic)
         except BaseException:
             if on_partial is not None:
                 on_partial(AsyncBulkDelivery(runs))
@@ -220,7 +220,7 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
             return known
         return await self._life.arun(engine.topic(topic))
 
-    async def _next_turn(self, topic: str) -> TopicQueues:
+    async def _admitted(self, topic: str) -> TopicQueues:
         """The queues of `topic`, once they are known and have room, and whoever called earlier has
         gone on. Append before the next `await`: records keep the order of the calls."""
         await self._give_way()
@@ -228,9 +228,9 @@ class Producer(TakesTurns, TransactionCalls, Generic[K_contra, V_contra]):
         usable = self._life.generation == _fork.current.number and topic not in self._waiting
         if usable and queues is not None and queues.accumulator.has_room():
             return queues
-        return await self._wait_turn(topic)
+        return await self._wait_in_line(topic)
 
-    async def _wait_turn(self, topic: str) -> TopicQueues:
+    async def _wait_in_line(self, topic: str) -> TopicQueues:
         if self._process != _fork.current.number:
             # The calls that waited at the fork go on in the parent alone.
             self._process, self._waiting, self._giving_way = _fork.current.number, {}, 0

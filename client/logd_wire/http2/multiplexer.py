@@ -1,4 +1,4 @@
-"""What both ends of an HTTP/2 connection do alike: frames, windows and turns. No I/O."""
+"""What both ends of an HTTP/2 connection do alike: frames, windows and sending. No I/O."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from logd_wire.limits import LARGE_MESSAGE_BYTES_MAX
 PREFIX: Final = struct.Struct(">BI")
 #: Smaller pieces are copied. A view costs more, and keeps all that was received with it alive.
 VIEW_BYTES_MIN: Final = 4096
-#: One turn of sending. A ping or another call waits for no more than this.
-TURN_BYTES: Final = 2**20
+#: The most that is sent in one go. A ping or another call waits for no more than this.
+BURST_BYTES: Final = 2**20
 #: Within the 1 024 pieces that one system call takes.
-_TURN_PIECES: Final = 512
+_BURST_PIECES: Final = 512
 #: The window of the connection never holds a stream back.
 _CONNECTION_WINDOW: Final = 2**30
 #: The increment of a WINDOW_UPDATE that only says that bytes arrive.
@@ -162,9 +162,9 @@ class Multiplexer(ABC, Generic[S]):
         pieces, self._control = self._control, []
         if not self._sending:
             return pieces
-        room = TURN_BYTES
+        room = BURST_BYTES
         for call in list(self._sending):
-            if room <= 0 or self._send_window <= 0 or len(pieces) >= _TURN_PIECES:
+            if room <= 0 or self._send_window <= 0 or len(pieces) >= _BURST_PIECES:
                 break
             room -= self._send(call, room, pieces)
             # To the end of the line.
@@ -191,7 +191,7 @@ class Multiplexer(ABC, Generic[S]):
 
     def _send(self, call: S, room: int, pieces: list[Piece]) -> int:
         allowed = left = min(room, self._send_window, call.send_window)
-        while call.unsent and left > 0 and len(pieces) < _TURN_PIECES:
+        while call.unsent and left > 0 and len(pieces) < _BURST_PIECES:
             head = len(pieces)
             pieces.append(b"")
             size = call.take_unsent(min(left, self._frame_bytes), pieces)

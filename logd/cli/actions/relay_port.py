@@ -52,19 +52,19 @@ class RelayEndpoints(Collector):
         return text_response(status, "logd relay: /healthz /livez /readyz /metrics")
 
     def collect(self) -> Iterator[Metric]:
-        unreachable, lanes = self._relay.unreachable(), self._relay.lanes.copy()
+        unreachable, publishers = self._relay.unreachable(), self._relay.publishers.copy()
         yield GaugeMetricFamily("logd_relay_up", "1 while it is ready.", int(not unreachable))
         sent = CounterMetricFamily("logd_relay_sent_rows", "Rows sent.", labels=["outbox"])
         active = _gauge("logd_relay_active", "1 if this relay sends the outbox, 0 if it stands by.")
         blocked = _gauge("logd_relay_blocked", "1 while rows wait after a failure.")
-        for name, lane in lanes.items():
-            sent.add_metric([name], lane.sent)
-            active.add_metric([name], lane.is_active)
-            blocked.add_metric([name], lane.is_blocked)
+        for name, publisher in publishers.items():
+            sent.add_metric([name], publisher.sent)
+            active.add_metric([name], publisher.is_active)
+            blocked.add_metric([name], publisher.is_blocked)
         yield from (sent, active, blocked, *process_metrics())
         if "database" not in unreachable:
             with contextlib.suppress(LogdError):
-                yield from self._backlog(list(lanes))
+                yield from self._backlog(list(publishers))
 
     def _backlog(self, names: list[str]) -> list[Metric]:
         outboxes: dict[str, list[Backlog]] = defaultdict(list, {name: [] for name in names})

@@ -15,11 +15,11 @@ from functools import partial
 from typing import Final
 
 from logd_wire.scram import verifier
+from logd_wire.shield import shield
 
 from logd.model.access import Credential
 from logd.node.logins.backoff import WAITING_MAX, Backoff, too_many_logins
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.shield import shield
 
 #: An address, or `_ANYWHERE`, and a fingerprint.
 _Attempt = tuple[str, bytes]

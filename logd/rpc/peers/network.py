@@ -16,7 +16,7 @@ from functools import partial
 from typing import Final
 
 from logd_client._transport.channel import Http2Channel, Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_client._transport.diagnosis import try_to_connect
 from logd_client._transport.security import PLAINTEXT, Certificates, Security
 
@@ -27,7 +27,7 @@ from logd.tls.store import CertificateStore
 _logger = logging.getLogger("logd.peer")
 
 #: A network that comes back during an attempt to connect is found by the next one.
-_PATIENCE: Final = Patience(connect_s=2.0)
+_KEEPALIVE: Final = KeepaliveTimeouts(connect_s=2.0)
 _PROBE_S: Final = 2.0
 #: Between probes that only serve the log.
 _PAUSE_S: Final = 2.0
@@ -46,7 +46,9 @@ class PeerNetwork:
         security = PLAINTEXT
         if self._store is not None and self._store.settings.peer_ca:
             security = Security(partial(self._certificates, self._store, address))
-        transport = Http2Transport(responses=PEER_RESPONSES, security=security, patience=_PATIENCE)
+        transport = Http2Transport(
+            responses=PEER_RESPONSES, security=security, keepalive=_KEEPALIVE
+        )
         return transport.connect(address, client_id)
 
     async def is_refused(self, address: str, *, timeout_ms: float) -> bool:

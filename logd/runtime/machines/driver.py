@@ -31,13 +31,13 @@ from logd_wire.errors import (
     NotLeaderError,
     error_for,
 )
+from logd_wire.shield import shield
 
 from logd.model.machines import Decision, InconsistentLogError, LoggedMachine
 from logd.runtime.machines.log import RecordFormat, encode_decision, load
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.outcomes import ProduceOutcome
 from logd.runtime.records.partition import Partition
-from logd.runtime.shield import shield
 from logd.runtime.signal import Signal
 from logd.runtime.steady_clock import SteadyClock
 

@@ -9,11 +9,11 @@ from typing import Final, TypeVar, cast
 
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, NotLeaderError
 from logd_wire.errors import TimeoutError as CallTimeoutError
+from logd_wire.shield import shield
 
 from logd.metadata import Command, Reply
 from logd.runtime.peers import Identify, PeerTransport, Submit, Submitted
 from logd.runtime.ports import Clock
-from logd.runtime.shield import shield
 
 R = TypeVar("R", bound=Reply)
 

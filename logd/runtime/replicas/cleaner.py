@@ -20,6 +20,7 @@ from functools import partial
 from typing import NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
+from logd_wire.shield import shield
 
 from logd.model.ids import TopicPartitionId
 from logd.model.node_config import CleanerSection
@@ -29,7 +30,6 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import compaction_in_words
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
-from logd.runtime.shield import shield
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import (
     CleaningError,

@@ -16,13 +16,13 @@ from logd_wire.errors import (
     NotLeaderError,
     OffsetOutOfRangeError,
 )
+from logd_wire.shield import shield
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import appended_then
-from logd.runtime.shield import shield
 from logd.runtime.signal import take_wake
 from logd.storage import Appended
 

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError, NetworkError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
 from logd.replication import (
@@ -56,7 +57,6 @@ from logd.runtime.replica_frames import (
     ReplicaPosition,
     ReplicaStream,
 )
-from logd.runtime.shield import shield
 from logd.runtime.signal import Wake, ended, until_either_ends
 
 _logger = logging.getLogger("logd.replication")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 import pytest
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 
 from tests.support.rpc_server import Serving, serving
 
@@ -13,7 +13,7 @@ from tests.support.rpc_server import Serving, serving
 @pytest.fixture(autouse=True)
 def _patient_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node repeats an attempt to connect that a busy machine delays; these tests make one."""
-    monkeypatch.setattr("logd.rpc.peers.network._PATIENCE", Patience(connect_s=20))
+    monkeypatch.setattr("logd.rpc.peers.network._KEEPALIVE", KeepaliveTimeouts(connect_s=20))
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 from logd_client._engine.cluster import HELLO_TIMEOUT_MS, METADATA_TIMEOUT_MS
 from logd_client._transport import methods
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError, TimeoutError
 
@@ -17,11 +17,11 @@ from tests.support.proxy import Proxy
 from tests.support.rpc_server import ClientStream, Serving
 
 #: The usual times would be waited for.
-QUICK = Http2Transport(patience=Patience(quiet_s=0.2, ping_s=0.3))
+QUICK = Http2Transport(keepalive=KeepaliveTimeouts(quiet_s=0.2, ping_s=0.3))
 
 
 def test_a_frozen_node_is_given_up_within_five_seconds() -> None:
-    assert Patience().quiet_s + Patience().ping_s <= 4
+    assert KeepaliveTimeouts().quiet_s + KeepaliveTimeouts().ping_s <= 4
     assert max(HELLO_TIMEOUT_MS, METADATA_TIMEOUT_MS) <= 2_000
 
 
@@ -42,7 +42,9 @@ async def test_a_stream_to_a_frozen_node_ends(edge: Serving) -> None:
 
 async def test_a_stream_on_which_nothing_happens_stays(edge: Serving) -> None:
     """As long as the node answers pings, however often it is pinged in the usual way."""
-    own = Http2Transport(patience=Patience(quiet_s=1.05)).connect(f"127.0.0.1:{edge.port}")
+    own = Http2Transport(keepalive=KeepaliveTimeouts(quiet_s=1.05)).connect(
+        f"127.0.0.1:{edge.port}"
+    )
     pings = [("grpc.keepalive_time_ms", 1_050), ("grpc.http2.max_pings_without_data", 0)]
     other = edge.connect([*pings, ("grpc.http2.ping_timeout_ms", 2_500)])
     streams = own.stream(methods.FETCH), ClientStream(other, methods.FETCH, log_pb2.FetchResponse)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from logd_client._transport.call import Call
-from logd_client._transport.connection import Connection, Patience
+from logd_client._transport.connection import Connection, KeepaliveTimeouts
 from logd_client._transport.sockets import Socket
 from logd_wire.http2.frames import header_block
 
@@ -47,7 +47,9 @@ async def test_every_message_arrives_in_order(echo):
         windows=WindowBudget(),
         ended=lambda _: None,
     )
-    client = Connection(Socket(near.family, near.detach()), None, Patience(60), lambda _: None)
+    client = Connection(
+        Socket(near.family, near.detach()), None, KeepaliveTimeouts(60), lambda _: None
+    )
     call, echoed = Call(header_block([(":path", "/echo")]), is_unary=False), []
     try:
         async with asyncio.timeout(30):

@@ -13,7 +13,7 @@ from google.protobuf.internal import api_implementation
 from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1 import (
     access_pb2,
     admin_pb2,
@@ -102,7 +102,7 @@ def test_the_transport_is_limited() -> None:
     assert options["grpc.http2.max_ping_strikes"] == 2
     # As often as clients ping: the answers keep them from giving the connection up.
     interval_ms = options["grpc.http2.min_ping_interval_without_data_ms"]
-    assert Patience().quiet_s / 2 < interval_ms / 1000 < Patience().quiet_s
+    assert KeepaliveTimeouts().quiet_s / 2 < interval_ms / 1000 < KeepaliveTimeouts().quiet_s
 
 
 # --- caps -----------------------------------------------------------------------------------------

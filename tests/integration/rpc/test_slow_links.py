@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 from logd_client._transport import connection
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1.log_pb2 import ProduceRequest
 from logd_wire.errors import NetworkError
 from logd_wire.http2 import frames
@@ -19,13 +19,13 @@ from logd.rpc.http2.listener import Listener
 from logd.rpc.http2.windows import GROWTH_BYTES_MAX
 from tests.support.proxy import Proxy
 
-QUICK = Patience(quiet_s=0.5, ping_s=0.7)
+QUICK = KeepaliveTimeouts(quiet_s=0.5, ping_s=0.7)
 SMALL, LARGE = ProduceRequest(part=b"x"), ProduceRequest(part=bytes(200_000))
 
 
-def channel_to(address, patience=QUICK):
+def channel_to(address, keepalive=QUICK):
     responses = {"/echo": ProduceRequest, "/drain": ProduceRequest}
-    return Http2Transport(responses=responses, patience=patience).connect(address)
+    return Http2Transport(responses=responses, keepalive=keepalive).connect(address)
 
 
 async def echo(call):
@@ -38,7 +38,7 @@ async def drain(call):
 
 
 @asynccontextmanager
-async def linked(patience=QUICK, ping_s=20.0, **link):
+async def linked(keepalive=QUICK, ping_s=20.0, **link):
     scheduler = Scheduler()
     listener = Listener(
         {"/echo": BoundMethod(echo, False), "/drain": BoundMethod(drain, True)},
@@ -49,7 +49,7 @@ async def linked(patience=QUICK, ping_s=20.0, **link):
     )
     with Proxy(await listener.bind("127.0.0.1:0"), **link) as proxy:
         listener.accept(None)
-        channel = channel_to(proxy.address, patience)
+        channel = channel_to(proxy.address, keepalive)
         try:
             yield channel, proxy, listener
         finally:
@@ -78,7 +78,7 @@ async def test_an_upload_that_stops_moving_ends():
 
 
 async def test_an_idle_connection_is_probed_and_replaced_only_if_it_is_gone():
-    async with linked(Patience(quiet_s=0.001, probe_s=1)) as (channel, proxy, _):
+    async with linked(KeepaliveTimeouts(quiet_s=0.001, probe_s=1)) as (channel, proxy, _):
         for is_dropped, connections in ((False, 1), (False, 1), (True, 2)):
             if is_dropped:
                 proxy.forget()
@@ -89,7 +89,7 @@ async def test_an_idle_connection_is_probed_and_replaced_only_if_it_is_gone():
 
 
 async def test_the_window_of_a_distant_writer_grows_until_its_call_ends():
-    async with linked(Patience(), round_trip_s=0.1) as (channel, _, listener):
+    async with linked(KeepaliveTimeouts(), round_trip_s=0.1) as (channel, _, listener):
         stream = channel.stream("/drain")
         for _ in range(25):
             await stream.write(LARGE)

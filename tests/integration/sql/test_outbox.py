@@ -20,7 +20,7 @@ from logd_client import (
     aio,
     json_serializer,
 )
-from logd_client._sql.job_lane import JobLane
+from logd_client._sql.job_publisher import JobPublisher
 from logd_client._sql.link import Link
 from logd_client._sql.modes import finish
 from logd_client._sql.relay import Relay
@@ -280,10 +280,10 @@ def test_two_relays_share_the_jobs_and_pass_one_that_is_too_large(db, address, l
 def test_a_relay_that_was_frozen_sends_no_part_of_a_refused_batch(
     address, logd_prefix, producer, monkeypatch
 ):
-    rows, send = Store.rows, JobLane._send
+    rows, send = Store.rows, JobPublisher._send
 
     async def note_only(*_):
-        monkeypatch.setattr(JobLane, "_send", send)
+        monkeypatch.setattr(JobPublisher, "_send", send)
 
     async def frozen_meanwhile(store, *arguments):
         """Another relay finds the batch too large, and sets its first job aside."""
@@ -299,8 +299,10 @@ def test_a_relay_that_was_frozen_sends_no_part_of_a_refused_batch(
         with db.transaction() as tx:
             queue.add_many(queue.job("work", data, tx=tx) for data in ("x" * 3_000, 7))
         relay = Relay(db._pool, None, producer, lambda: is_drained(db))
-        frozen, other = (JobLane(relay._store, f"queue:{queue.name}", relay._jobs) for _ in "ab")
-        monkeypatch.setattr(JobLane, "_send", note_only)
+        frozen, other = (
+            JobPublisher(relay._store, f"queue:{queue.name}", relay._jobs) for _ in "ab"
+        )
+        monkeypatch.setattr(JobPublisher, "_send", note_only)
         for _ in range(2):
             finish(other.step())
         monkeypatch.setattr(Store, "rows", frozen_meanwhile)

@@ -14,7 +14,7 @@ from logd_client._sql import claim, relay, store
 from logd_client._sql.destination import Destination
 from logd_client._sql.link import Link
 from logd_client._sql.modes import finish
-from logd_client._sql.record_lane import RecordLane
+from logd_client._sql.record_publisher import RecordPublisher
 from logd_client._sql.store import Overtaken, Store
 from logd_client.sql import Database, Outbox
 
@@ -33,16 +33,16 @@ def state(db):
 @contextlib.contextmanager
 def stuck_round(monkeypatch):
     """The next round stands still after its note, until the block ends."""
-    note, reached, released = RecordLane._note, threading.Event(), threading.Event()
+    note, reached, released = RecordPublisher._note, threading.Event(), threading.Event()
 
     async def stuck(*arguments):
-        monkeypatch.setattr(RecordLane, "_note", note)
+        monkeypatch.setattr(RecordPublisher, "_note", note)
         noted = await note(*arguments)
         reached.set()
         released.wait()
         return noted
 
-    monkeypatch.setattr(RecordLane, "_note", stuck)
+    monkeypatch.setattr(RecordPublisher, "_note", stuck)
     try:
         yield reached
     finally:

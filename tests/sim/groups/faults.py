@@ -9,10 +9,10 @@ from logd_client._core.consumer.group_member import Subscription
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.cluster import ClusterConfig
 from logd_wire.errors import LogdError
+from logd_wire.shield import shield
 
 from logd.model.names import GROUP_TOPIC
 from logd.runtime.groups.coordinator import partition_of
-from logd.runtime.shield import shield
 from logd.testing.clock import SimClock
 from logd.testing.disk import DiskLatency
 from logd.testing.network import LinkProfile

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from logd.runtime.shield import shield
+from logd_wire.shield import shield
+
 from logd.storage.memory_files import UNBOUNDED
 from tests.sim.quorum.machine import Machine
 

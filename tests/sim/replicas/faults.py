@@ -6,9 +6,10 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from logd_wire.shield import shield
+
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, TopicPartitionId
-from logd.runtime.shield import shield
 from logd.testing.clock import SimClock
 from logd.testing.disk import DiskLatency
 from logd.testing.network import LinkProfile, SimNetwork

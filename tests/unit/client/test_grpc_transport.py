@@ -17,7 +17,7 @@ from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._runtime import SystemClock
 from logd_client._transport import methods
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_client._transport.diagnosis import diagnose
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire.http2.status import ERROR_TRAILER
@@ -171,7 +171,7 @@ async def test_bootstrap_tells_each_address_its_own_cause() -> None:
 async def test_who_does_not_answer_may_be_frozen_however_often_it_is_asked() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        channel = Http2Transport(patience=Patience(connect_s=0.1)).connect(address)
+        channel = Http2Transport(keepalive=KeepaliveTimeouts(connect_s=0.1)).connect(address)
         for timeout_ms in (50, 2_000):
             with pytest.raises(NetworkError, match="does not answer") as info:
                 await channel.unary(methods.HELLO, log_pb2.HelloRequest(), timeout_ms=timeout_ms)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from logd_client._transport.call import Call
 from logd_client._transport.http2 import Http2
 from logd_wire.http2.frames import PREFACE, ProtocolError, header_block
-from logd_wire.http2.multiplexer import TURN_BYTES, Limits
+from logd_wire.http2.multiplexer import BURST_BYTES, Limits
 from logd_wire.http2.status import Code, Status
 
 DATA, HEADERS, _, RST, SETTINGS, PUSH, PING, GOAWAY, WINDOW, CONTINUATION = range(10)
@@ -136,7 +136,7 @@ def test_sending_keeps_within_every_window_and_finishes(sizes, steps):
 def test_a_large_message_holds_no_other_call_up():
     machine, large, small = opened(2, window=2**30, size=2**22)
     machine.receive(frame(WINDOW, 0, 0, (2**30).to_bytes(4)))
-    machine.write(large, bytes(3 * TURN_BYTES))
+    machine.write(large, bytes(3 * BURST_BYTES))
     machine.write(small, b"x")
     machine.outgoing()
     assert [stream for _, _, stream, _ in sent(machine)] == [3, 1, 1, 1]

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 from logd_client._transport import methods, sockets
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import Patience
+from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import NetworkError, TimeoutError
 from logd_wire.limits import MESSAGE_BYTES_MAX
@@ -101,7 +101,7 @@ async def test_a_late_call_gives_its_stream_back():
 
 
 async def test_unacknowledged_bytes_are_given_up_as_soon_as_a_ping():
-    async with peer(lambda *_: None, patience=Patience(ping_s=7)) as channel:
+    async with peer(lambda *_: None, keepalive=KeepaliveTimeouts(ping_s=7)) as channel:
         connected = (await channel._dialer.connection())._socket
         assert connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 7_000
 
@@ -115,7 +115,7 @@ async def test_pings_keep_a_quiet_stream_until_one_is_not_answered():
         return None
 
     pings = []
-    async with peer(reply, patience=Patience(quiet_s=0.01, ping_s=0.2)) as channel:
+    async with peer(reply, keepalive=KeepaliveTimeouts(quiet_s=0.01, ping_s=0.2)) as channel:
         with pytest.raises(NetworkError, match="ping timeout"):
             await channel.stream(methods.FETCH).read()
     assert len(pings) == 3
@@ -132,7 +132,7 @@ async def test_each_attempt_looks_the_name_up_and_tries_all_addresses():
         async with server() as address:
             refusing, mute = deaf.getsockname()[1], silent.getsockname()[1]
             answers = [[], [refusing, mute, sockets.host_and_port(address)[1]]]
-            transport = Http2Transport(resolve=resolve, patience=Patience(connect_s=600))
+            transport = Http2Transport(resolve=resolve, keepalive=KeepaliveTimeouts(connect_s=600))
             channel = transport.connect("node:1")
             with pytest.raises(NetworkError, match="DNS resolution failed"):
                 await ask(channel, method=methods.GET_METADATA)
@@ -154,7 +154,7 @@ async def test_after_a_slow_failure_calls_do_not_wait_for_the_next_attempt():
 
     asked = []
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        transport = Http2Transport(resolve=resolve, patience=Patience(connect_s=0.1))
+        transport = Http2Transport(resolve=resolve, keepalive=KeepaliveTimeouts(connect_s=0.1))
         channel = transport.connect(f"127.0.0.1:{silent.getsockname()[1]}")
         for _ in range(2):
             with pytest.raises(NetworkError, match="timed out"):

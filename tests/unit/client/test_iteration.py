@@ -145,7 +145,7 @@ async def test_async_iteration_gives_way_within_a_span(logd: Facades, group: Mem
         for read in (lambda: anext(records), consumer.getone):
             ran = asyncio.Event()
             asyncio.get_running_loop().call_soon(ran.set)
-            consumer._turn.until_ms = 0.0
+            consumer._slice.until_ms = 0.0
             await read()
             assert ran.is_set()
     assert group.committed == {TP: 3}

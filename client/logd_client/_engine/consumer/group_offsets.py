@@ -70,7 +70,7 @@ class GroupOffsets:
         self._hurry = hurry
         self._sequence = 0
         #: Commits go one after the other: an older one must not overtake a newer one.
-        self._turn = asyncio.Lock()
+        self._commit_lock = asyncio.Lock()
         #: Set whenever the member's epoch changes.
         self.moved = asyncio.Event()
         self.committed_at_ms = clock.monotonic_ms()
@@ -135,7 +135,7 @@ class GroupOffsets:
         """
         limit_ms = self._cluster.config.request_timeout_ms if timeout_ms is None else timeout_ms
         membership = self._identity().membership
-        async with self._turn:
+        async with self._commit_lock:
             offsets = wanted() if callable(wanted) else wanted
             if offsets and not callable(wanted) and membership != self._identity().membership:
                 # It waited, and what was lost meanwhile may have come back from another member.
@@ -147,7 +147,7 @@ class GroupOffsets:
     async def until_done(self, timeout_ms: float) -> None:
         """Wait for the commits that were asked for before, so long at most."""
         with contextlib.suppress(builtins.TimeoutError):
-            async with asyncio.timeout(timeout_ms / 1000), self._turn:
+            async with asyncio.timeout(timeout_ms / 1000), self._commit_lock:
                 return
 
     async def _commit(

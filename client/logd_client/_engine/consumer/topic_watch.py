@@ -93,7 +93,7 @@ class TopicWatch:
 
     async def _obtain_metadata(self) -> None:
         """Refresh what the subscriptions asked for."""
-        await self._cluster.wait_turn()
+        await self._cluster.pace_refresh()
         names, self._wanted = list(self._wanted), {}
         try:
             await self._cluster.refresh(names)

@@ -22,6 +22,7 @@ from logd_wire.errors import (
     TimeoutError,
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX
+from logd_wire.shield import shield
 
 from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
@@ -37,7 +38,6 @@ from logd_client._engine.jobs.worker import Worker
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.producer.engine import NewLoan, ProducerConfig, ProducerEngine
 from logd_client._engine.producer.lender import Loan
-from logd_client._shield import shield
 from logd_client._transport.api import Transport
 
 #: While jobs are not acknowledged, the engine looks so often whether their queue was deleted.

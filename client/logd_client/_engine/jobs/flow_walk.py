@@ -11,6 +11,7 @@ from logd_wire import job_headers
 from logd_wire.errors import LogdError, TimeoutError, UnknownTopicError
 from logd_wire.words import counted, printable
 
+from logd_client._core.backoff import doubled
 from logd_client._engine.jobs.queue_admin import QueueCalls, all_of
 from logd_client.queue_values import Child, FlowJob, JobInfo, number_in
 
@@ -81,7 +82,7 @@ class FlowWalk:
                 deadline_ms, pause_ms = clock.monotonic_ms() + self._calls.timeout_ms, _POLL_MS_MIN
             if self._unsent and clock.monotonic_ms() < deadline_ms:
                 await clock.sleep_ms(pause_ms)
-                pause_ms = min(2 * pause_ms, _POLL_MS_MAX)
+                pause_ms = doubled(pause_ms, _POLL_MS_MIN, _POLL_MS_MAX)
                 await self._read_staged()
                 self._due, self._unsent = self._unsent, []
         if self._errors or self._unsent:

@@ -120,7 +120,7 @@ class JobResults:
             except LogdError as error:
                 if not (error.retriable or isinstance(error, TimeoutError)):
                     raise
-        await cluster.wait_turn()
+        await cluster.pace_refresh()
         with contextlib.suppress(LogdError):
             await cluster.refresh([name])
         return []

@@ -416,7 +416,7 @@ class Worker:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(age_s):
                     await self._look_up.wait()
-            await self.cluster.wait_turn()
+            await self.cluster.pace_refresh()
 
     async def _link(self, name: str) -> None:
         state = self.cluster.metadata.topic(name)

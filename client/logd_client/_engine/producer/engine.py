@@ -233,7 +233,7 @@ class ProducerEngine:
     # ---- what the sender needs ---------------------------------------------------------------
 
     async def _obtain_metadata(self) -> None:
-        await self.cluster.wait_turn()
+        await self.cluster.pace_refresh()
         names = list(self.sender.wants_metadata)
         if not names:
             # An error named the leader meanwhile.

@@ -63,7 +63,7 @@ class ProduceLink:
         acks: int,
         clock: Clock,
         on_result: OnResult,
-        on_turn: Callable[[], None],
+        on_progress: Callable[[], None],
         *,
         encode_ahead: EncodeAhead | None = None,
         transactional_id: str = "",
@@ -78,7 +78,7 @@ class ProduceLink:
         self._clock = clock
         self._acks = acks
         self._on_result = on_result
-        self._on_turn = on_turn
+        self._on_progress = on_progress
         self._queue: deque[Send] = deque()
         self._in_flight: dict[int, ProducerBatch] = {}
         self._next_id = 0
@@ -200,7 +200,7 @@ class ProduceLink:
             written, self._in_flight = list(self._in_flight.values()), {}
             for batch in written:
                 self._on_result(batch, Ack(-1, -1, durable=False, replicas=0), True)
-            self._on_turn()
+            self._on_progress()
 
     def _next_request(self) -> Outgoing | None:
         """Take as many batches off the queue as go into one message; None: none was to be sent."""
@@ -253,7 +253,7 @@ class ProduceLink:
         except LogdError as error:
             error.retriable = False
             self._on_result(batch, error, False)
-            self._on_turn()
+            self._on_progress()
             return None
 
     def _heard(self, response: log_pb2.ProduceResponse) -> None:
@@ -272,12 +272,12 @@ class ProduceLink:
                     self._wake_after_write(batch)
                 self._on_result(batch, ack_of(result), True)
         self._expect()
-        self._on_turn()
+        self._on_progress()
 
     def _wake_after_write(self, batch: ProducerBatch) -> None:
         """Woken threads take the interpreter's lock, and would hold up the batches that this answer
-        lets go. Those need two turns of the loop: the engine's, and the conversation's."""
-        self._on_turn()
+        lets go. Those need two passes of the loop: the engine's, and the conversation's."""
+        self._on_progress()
         soon: Callable[..., Any] = asyncio.get_running_loop().call_soon
         with batch.queue.topic.accumulator.lock:
             batch.callbacks = [partial(soon, soon, each) for each in batch.callbacks]
@@ -302,7 +302,7 @@ class ProduceLink:
             self._on_result(batch, self._lost(error), True)
         for send in queued:
             self._on_result(send.batch, error if is_refusal(error) else as_unknown(error), False)
-        self._on_turn()
+        self._on_progress()
 
     def _lost(self, error: LogdError) -> LogdError:
         """What becomes of a batch in flight. With acks=0 it is not sent again: nothing would

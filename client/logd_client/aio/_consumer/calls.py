@@ -25,7 +25,7 @@ from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
 from logd_client.aio._consumer.waiting import _result, wait_for_news
-from logd_client.aio._turns import TakesTurns
+from logd_client.aio._time_slices import SharesLoop
 from logd_client.on_error import DeadLetter, OnError, Stop, stop
 from logd_client.values import (
     Committable,
@@ -70,7 +70,7 @@ class Batch(BatchView[K, V]):
             await self.commit()
 
 
-class ConsumerCalls(TakesTurns, BaseConsumer, Generic[K_co, V_co]):
+class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
     """The base of `Consumer` with its calls that wait: reads, seeks, commits and `run`."""
 
     # ---- reading ---------------------------------------------------------------------------
@@ -426,7 +426,7 @@ class ConsumerCalls(TakesTurns, BaseConsumer, Generic[K_co, V_co]):
                 answer = each_record(record)
                 if answer is not None and inspect.isawaitable(answer):  # asyncio only
                     await answer
-                if self._turn.over():  # asyncio only
+                if self._slice.over():  # asyncio only
                     # It is finished also when the run is cancelled here.
                     batch.resolve(record)
                     await self._give_way()

@@ -1,4 +1,4 @@
-"""What a relay keeps for each outbox, of records or of jobs."""
+"""The base of what sends the rows of one outbox, of records or of jobs."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from logd_wire.errors import (
     TransactionStateError,
 )
 
+from logd_client._core.backoff import doubled
 from logd_client._sql.store import State, Store, logger
 
 ROUND_ROWS: Final = 2_000
@@ -23,8 +24,8 @@ _PAUSE_MAX_S: Final = 5.0
 _WARN_EVERY_S: Final = 30.0
 
 
-class Trouble:
-    """A failure that may repeat: when to try again, and when to warn of it."""
+class RetryState:
+    """The state of a failure that may repeat: when to try again, and when to warn of it."""
 
     def __init__(self, what: str) -> None:
         self._what = what
@@ -42,7 +43,7 @@ class Trouble:
 
     def note(self, error: LogdError) -> None:
         now_s = time.monotonic()
-        self._pause_s = min(_PAUSE_MAX_S, max(_PAUSE_MIN_S, 2 * self._pause_s))
+        self._pause_s = doubled(self._pause_s, _PAUSE_MIN_S, _PAUSE_MAX_S)
         self._until_s = now_s + self._pause_s
         if now_s >= self._warn_at_s:
             self._warn_at_s = now_s + _WARN_EVERY_S
@@ -54,12 +55,12 @@ class Trouble:
             self._pause_s, self._warn_at_s = 0.0, float("-inf")
 
 
-class Lane(ABC):
-    """One outbox as its relay sees it."""
+class Publisher(ABC):
+    """The part of a relay that sends the rows of one outbox, in rounds."""
 
     def __init__(self, store: Store, outbox: str) -> None:
         self._store, self._outbox = store, outbox
-        self.trouble = Trouble(f"outbox {outbox!r}")
+        self.retry = RetryState(f"outbox {outbox!r}")
         #: Rows of the next round. It halves when a round is refused, until one row is to blame.
         self._count = ROUND_ROWS
         self.sent = 0
@@ -72,17 +73,17 @@ class Lane(ABC):
     @property
     def is_blocked(self) -> bool:
         """Whether rows wait after a failure."""
-        return self.trouble.is_open
+        return self.retry.is_open
 
     def needs_step(self, state: State | None) -> bool:
         """Whether there is something to do even without rows."""
-        return self.trouble.is_open
+        return self.retry.is_open
 
     @abstractmethod
     async def step(self) -> bool:
         """Send the oldest rows, or do what has to precede that. False: there is nothing to do."""
 
-    async def close(self) -> None:  # noqa: B027 (a lane may have none)
+    async def close(self) -> None:  # noqa: B027 (a publisher may have none)
         """Let go of its connections."""
 
     def _note_sent(self, count: int) -> None:

@@ -13,12 +13,12 @@ from logd_client._engine.jobs.envelope import Outgoing
 from logd_client._engine.jobs.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
 from logd_client._sql.destination import Destination
-from logd_client._sql.lane import Lane, is_about_row
+from logd_client._sql.publisher import Publisher, is_about_row
 from logd_client._sql.reconciling import delete_sent_rows
 from logd_client._sql.store import Checkpoint, Overtaken, State, Store, logger
 
 
-class JobLane(Lane):
+class JobPublisher(Publisher):
     """The outbox of a queue. With `destination` it skips jobs that the queue's log has."""
 
     def __init__(

@@ -23,7 +23,7 @@ from logd_wire.errors import (
 from logd_client._sql.claim import Claim, new_transactional_id
 from logd_client._sql.destination import Destination
 from logd_client._sql.errors import DatabaseError, OutboxDivergedError
-from logd_client._sql.lane import Lane, Trouble, is_about_row
+from logd_client._sql.publisher import Publisher, RetryState, is_about_row
 from logd_client._sql.reconciling import check_nothing_lost, delete_sent_rows, digest
 from logd_client._sql.rows import Row
 from logd_client._sql.store import Checkpoint, Overtaken, State, Store
@@ -33,7 +33,7 @@ from logd_client.transaction_values import EndedTransaction, TransactionId
 _SHARED_ID_S: Final = 3600.0
 
 
-class RecordLane(Lane):
+class RecordPublisher(Publisher):
     """An outbox of records. It has one relay at a time: the one that has taken it last.
 
     Its producer is used for nothing else, because its id's last transaction tells what is sent.
@@ -46,11 +46,11 @@ class RecordLane(Lane):
         self._mode, self._destination = store.pool.mode, destination
         self.claim = Claim(store, outbox, destination.chosen_id, standby=standby)
         self._producer: Any = None
-        #: The version of the state that this lane has written last.
+        #: The version of the state that this publisher has written last.
         self._version = -1
         self._fenced_at_s = float("-inf")
         #: Topics that are missing, forbidden or offline. Their rows wait in order while others go.
-        self._held: dict[str, Trouble] = {}
+        self._held: dict[str, RetryState] = {}
         #: Topics whose leaders are looked up before the next round, which would wait for them.
         self._doubted: set[str] = set()
 
@@ -60,7 +60,7 @@ class RecordLane(Lane):
 
     @property
     def is_blocked(self) -> bool:
-        return self.trouble.is_open or bool(self._held)
+        return self.retry.is_open or bool(self._held)
 
     def needs_step(self, state: State | None) -> bool:
         return self.is_blocked or state is None or state.version != self._version
@@ -212,7 +212,7 @@ class RecordLane(Lane):
 
     async def _resting(self) -> list[str]:
         """The topics that the next round leaves out."""
-        resting = [topic for topic, trouble in self._held.items() if trouble.left_s]
+        resting = [topic for topic, retry in self._held.items() if retry.left_s]
         if due := self._doubted.difference(resting):
             offline = await self._destination.leaderless(due)
             self._doubted -= due.difference(offline)
@@ -223,7 +223,7 @@ class RecordLane(Lane):
 
     def _hold(self, topic: str, cause: LogdError) -> None:
         what = f"topic {topic!r} of outbox {self._outbox!r}"
-        self._held.setdefault(topic, Trouble(what)).note(cause)
+        self._held.setdefault(topic, RetryState(what)).note(cause)
 
     async def _note(self, state: State, transaction: TransactionId, rows: list[Row]) -> State:
         last = rows[-1]
