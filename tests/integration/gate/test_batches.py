@@ -8,7 +8,7 @@ from logd_wire.batch import CONTROL_BIT, TRANSACTIONAL_BIT
 from logd.metadata import SetUser
 from logd.model.access import Resource
 from logd.runtime.peers import AddToTransaction
-from logd.runtime.transactions import admission, questions
+from logd.runtime.transactions import admission, coordinator_client
 from tests.integration.gate.scenes import batch, named, play
 from tests.support.loops import until
 from tests.support.rights import ANN, PASSWORD, ROOT, secure
@@ -37,7 +37,7 @@ def test_a_transaction_asks_once_and_its_batches_keep_their_order():
 
 
 def test_partitions_share_a_call_and_so_do_transactions_once_many_wait(monkeypatch):
-    monkeypatch.setattr(questions, "CALLS_MAX", 2)
+    monkeypatch.setattr(coordinator_client, "CALLS_MAX", 2)
 
     async def scenario(scene):
         led = [n for n in range(12) if scene.partition(number=n).is_led_here]

@@ -8,7 +8,7 @@ from logd_wire.limits import MIB
 
 from logd.groups.requests import Commit, InTransaction, OffsetToCommit
 from logd.model.transactions import Marker, Serial
-from logd.runtime.transactions import admission, gate, leftovers
+from logd.runtime.transactions import admission, gate, hanging
 from logd.testing.disk import DiskLatency
 from tests.integration.gate.scenes import named, play
 from tests.support.loops import until
@@ -171,7 +171,7 @@ def test_each_marker_of_a_call_has_its_own_result():
 def soon(monkeypatch):
     """Seconds in place of minutes."""
     monkeypatch.setattr(gate, "SWEEP_INTERVAL_MS", 1_000)
-    monkeypatch.setattr(leftovers, "AGE_MS", 2_000)
+    monkeypatch.setattr(hanging, "AGE_MS", 2_000)
     monkeypatch.setattr(admission, "AGE_MS", 2_000)
 
 
