@@ -1,4 +1,4 @@
-"""The examples for RabbitMQ's users run as printed."""
+"""The examples for users of RabbitMQ and Celery run as printed."""
 
 from __future__ import annotations
 
@@ -16,9 +16,12 @@ from tests.compat.kafka_clients.test_pages import blocks
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.nodes import ROOT
 from tests.support.quorum import PATIENCE_S, wait_for
+from tests.support.reader import Reader
 
 PAGE = (ROOT / "docs/migrating/rabbitmq.md").read_text()
-PROGRAM, COMMANDS, CELERY, RIGHTS = (code for _, code in blocks(PAGE))
+PROGRAM, COMMANDS, RIGHTS = (code for _, code in blocks(PAGE))
+WITH_CELERY, WITH_TASKS = (ROOT / "docs/migrating/celery.md").read_text().split("## Use logd's")
+CELERY = blocks(WITH_CELERY)[0][1]
 
 
 def run(python, program, address):
@@ -55,6 +58,19 @@ def test_the_celery_application_connects():
     program = f"{CELERY}app.send_task('greet'); print(app.control.purge())"
     with serve() as node:
         assert run(install.clients("celery"), program, node.amqp) == "1\n"
+
+
+@pytest.mark.proof
+def test_the_application_runs_on_celery(tmp_path):
+    install.ensure("celery")
+    python = install.clients("celery")
+    with serve() as node, Reader(tmp_path, clean_environ(tmp_path), python) as reader:
+        reader.follow(WITH_CELERY.replace("127.0.0.1:5672", node.amqp))
+
+
+def test_the_application_runs_on_logds_tasks(tmp_path):
+    with serve() as node, Reader(tmp_path, clean_environ(tmp_path)) as reader:
+        reader.follow(WITH_TASKS.replace("localhost:7171", node.grpc))
 
 
 def test_every_queue_argument_is_listed():
