@@ -42,13 +42,17 @@ markdown_extensions:
 
 nav:
   - Overview: index.md
+  - Tutorial: tutorial.md
+  - Concepts: concepts.md
   - Guarantees: guarantees.md
   - Comparison: comparison.md
+  - Glossary: glossary.md
   - Streams:
       - streams/producing.md
       - streams/consuming.md
       - streams/transactions.md
       - streams/command-line.md
+      - streams/admin.md
       - streams/databases.md
       - streams/database-setup.md
       - streams/relay.md
@@ -66,6 +70,7 @@ nav:
   - Migrating:
       - migrating/kafka.md
       - migrating/rabbitmq.md
+      - migrating/celery.md
       - migrating/bullmq.md
   - Operating:
       - operating/deploying.md
