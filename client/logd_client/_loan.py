@@ -1,5 +1,9 @@
 """Callers that write their record and read its answer themselves (decision 51).
 
+A loan saves a caller who waits for one record the two thread switches to the I/O thread and back.
+The caller handles only a plain acknowledgement. For anything else it asks the loop to end the
+loan, and the sender takes the batch over. A step is one write or read of a lent stream.
+
 A signal handler may raise at any point of a caller's step, or wait there for the I/O thread. So a
 caller takes no lock that the loop depends on, and changes nothing but the loan and one of its
 streams. The loop can end the loan at any moment:
@@ -42,7 +46,7 @@ IDLE_MS: Final = 10_000.0
 VALUE_BYTES_MAX: Final = 64 * 1024
 #: How long the loop waits for a caller's step to end.
 _STEP_S: Final = 0.1
-#: Before every batch of the accumulator.
+#: The `order` of a caller's batch. If the sender adopts it, it precedes all other batches.
 _FIRST: Final = (-1,)
 
 
@@ -61,7 +65,10 @@ class _Node:
 
 
 class _Route(NamedTuple):
-    """Where the batches of a queue go. A former leader refuses them, which ends the loan."""
+    """The leader, stream and prepared request for the batches of one partition.
+
+    It is not updated. A node that has lost the leadership refuses the batch, which ends the loan.
+    """
 
     leader: Leader
     node: _Node
@@ -77,23 +84,30 @@ class SocketLoan:
     _pipe: tuple[int, ...] = ()
 
     def __init__(self, engine: ProducerEngine, ask_back: Callable[[], object]) -> None:
-        #: Readable after the end.
+        #: The loop writes to this pipe when it ends the loan, which wakes a thread in `wait`.
         self._pipe = os.pipe()
         self._accumulator, self._sender = engine.accumulator, engine.sender
         self._leader_of, self._now_ms = engine.cluster.metadata.leader, engine.clock.monotonic_ms
         self._acks, self._rng, self._ask_back = engine.config.acks, engine.rng, ask_back
         self._loop_thread = get_ident()
-        #: By address.
+        #: The lent streams, by the address of their node.
         self._nodes: dict[str, _Node] = {}
-        #: Held during a step, and not while a caller waits.
+        #: A caller holds this during a step, and not while it waits. Callers never block on it,
+        #: because a signal handler may send while its own thread holds it.
         self._step_lock = _threads.lock()
         self._is_over = False
+        #: The stream whose step is under way. No `finally` resets it: after an exception it stays
+        #: set, which tells `end` to close that stream.
         self._in_step: LentStream | None = None
+        #: The batch in flight, if any. It is a list because `pop` is atomic: either the caller or
+        #: the loop gets the batch, without a lock.
         self._pending: list[ProducerBatch] = []
+        #: The producer id and next sequence of each partition that callers have written to. The
+        #: sender learns them when the loan ends.
         self._positions: dict[PartitionQueue, Position] = {}
         self._routes: dict[PartitionQueue, _Route] = {}
         self._sticky: dict[TopicQueues, int] = {}
-        #: What a caller on another loop waits for.
+        #: An asyncio caller waits for this future, which `end` resolves in place of the pipe.
         self._news: asyncio.Future[None] | None = None
 
     # ---- callers -------------------------------------------------------------------------------
@@ -102,6 +116,9 @@ class SocketLoan:
         self, topic: TopicQueues, queue: PartitionQueue | None, record: Record
     ) -> ProducerBatch | None:
         accumulator = self._accumulator
+        # The record goes by the loop if it could overtake an earlier one, if it is large, or if its
+        # topic was forgotten. It also does in a signal handler that has interrupted the holder of a
+        # lock, and in a callback on the I/O thread, which must not block.
         if (
             self._pending
             or accumulator.by_age
@@ -113,6 +130,7 @@ class SocketLoan:
         ):
             return None
         try:
+            # Another caller may have sent before the lock was taken, or left a step unfinished.
             if self._pending or self._in_step is not None:
                 return None
             queue = queue or self._next_queue(topic)
@@ -127,6 +145,7 @@ class SocketLoan:
             self._step_lock.release()
 
     def _next_queue(self, topic: TopicQueues) -> PartitionQueue:
+        """The partition for a record without a key. It changes with each batch, so each time."""
         if topic.partitions == 1:
             return topic.queues[0]
         last = self._sticky.get(topic, -1)
@@ -138,6 +157,7 @@ class SocketLoan:
         return topic.queues[chosen]
 
     def _new_route(self, queue: PartitionQueue) -> _Route | None:
+        """Prepare the request for `queue`. None: its leader is unknown, or has no lent stream."""
         leader = self._leader_of(queue.topic.name, queue.partition)
         if leader is None or leader.address not in self._nodes:
             return None
@@ -163,7 +183,7 @@ class SocketLoan:
         batch.identify(*position)
         batch.charged_bytes = batch.builder.size_estimate
         batch.topic_id, _, batch.leader_epoch, batch.address = leader
-        # Its caller is told of a failure, so the log need not be.
+        # The empty `waiter` says that a caller hears of a failure, so it is not logged as a loss.
         batch.waiter = ()
         return batch
 
@@ -171,11 +191,14 @@ class SocketLoan:
         """Whether `batch` is in flight."""
         node.used_ms = batch.created_ms
         stream = self._in_step = node.stream
-        # A batch that is written to a connection which has ended would count as maybe appended.
+        # First look whether the connection has ended. A batch that is written to a dead one would
+        # count as maybe appended, although the loop can still send it safely.
         is_sent = not (self._is_over or (node.poll(0) and not stream.step()) or stream.messages)
         if is_sent:
             self._pending.append(batch)
             if self._is_over:
+                # The loop has ended the loan meanwhile. If it has popped the batch, the sender
+                # repeats it. Otherwise the caller takes it back, and sends the record by the loop.
                 is_sent = self._claim() is None
             elif not stream.step(request):
                 self._ask_back()
@@ -194,6 +217,7 @@ class SocketLoan:
         finally:
             if not batch.done:
                 self._ask_back()
+        # A signal handler may have forked during the wait. The answer then goes to the parent.
         if self._accumulator.process != _fork.current.number and not batch.done:
             raise _fork.outcome_error()
 
@@ -222,6 +246,7 @@ class SocketLoan:
         try:
             self._in_step = stream
             goes_on = not self._is_over and stream.step()
+            # The copy is atomic, and the loop may take the messages away at any moment.
             if goes_on and (message := next(iter(stream.messages.copy()), None)) is not None:
                 goes_on = False
                 self._accept(stream, message, batch)
@@ -231,7 +256,7 @@ class SocketLoan:
             self._step_lock.release()
 
     def _accept(self, stream: LentStream, message: bytes, batch: ProducerBatch) -> None:
-        """Anything but the acknowledgement of `batch` stays in the stream, for the loop."""
+        """Finish `batch` if `message` acknowledges it. Any other message is left for the loop."""
         try:
             results = log_pb2.ProduceResponse.FromString(message).results
         except DecodeError:
@@ -245,6 +270,7 @@ class SocketLoan:
             batch.encoded, batch.done = None, True
 
     def _claim(self) -> ProducerBatch | None:
+        """Take the batch in flight. None: there is none, or the other side has taken it."""
         try:
             return self._pending.pop()
         except IndexError:
@@ -263,6 +289,7 @@ class SocketLoan:
         return lent is not None
 
     def is_neglected(self) -> bool:
+        """Whether a stream needs the loop: for a late answer, for unread bytes, or for a ping."""
         now_ms, owing = self._now_ms(), [batch.address for batch in self._pending.copy()]
         for address, node in self._nodes.items():
             idle_ms = now_ms - node.used_ms
@@ -274,6 +301,8 @@ class SocketLoan:
 
     def end(self) -> LoanResult:
         self._is_over = True
+        # A step under way gets a moment to end. The wait is bounded, because a signal handler may
+        # have interrupted that step and be waiting for this thread.
         self._step_lock.acquire(timeout=_STEP_S)
         interrupted, batch = self._in_step, self._claim()
         for node in self._nodes.values():

@@ -3,6 +3,13 @@
 The driver calls `connect` for each new stream, sends what `frame` returns, and passes responses to
 `receive`. It calls `expire` and `frame` again by `next_ms`. It starts a run only if `start` allows
 it, and gives each run one `answer`: RETURNED for a run that it drops or cancels.
+
+The session outlives its streams and its leaders. Three rules keep it correct:
+
+* An answer is kept until the leader has confirmed its frame, and is repeated on the next stream.
+* A lease is trusted only for a time, which counts from when the last heard ping was sent. The
+  leader counts from its arrival, so the worker gives a job up before another can get it.
+* After an attach with held jobs, the window is 0 until the leader has said which of them are lost.
 """
 
 from __future__ import annotations
@@ -21,10 +28,11 @@ from logd_client._core.jobs.work_reports import Report, Reports
 PINGS_PER_TIMEOUT: Final = 6
 #: The worker trusts its leases for this share of the timeout, because clocks drift.
 TRUSTED_SHARE: Final = 0.9
-#: A leader that owes a response for so long may have been replaced.
+#: A leader that has not answered for so long may have been replaced.
 SILENT_MS: Final = 500.0
 FRAME_ANSWERS_MAX: Final = 10_000
-#: Of results, errors and progress. The rest of 1 MiB is for offsets and for the last answer.
+#: A frame is full with so many bytes of results, errors and progress. The rest of its 1 MiB is for
+#: the offsets, and for the answer that crosses this limit.
 FRAME_BYTES_MAX: Final = 512 * 1024
 #: While so many frames wait for their commit, further answers gather for one frame.
 UNCONFIRMED_FRAMES_MAX: Final = 2
@@ -46,7 +54,7 @@ class Failed(NamedTuple):
     traceback: str = ""
 
 
-#: Bytes settle the job, and are its result.
+#: An answer of bytes settles the job, and is its result.
 Answer = bytes | Retried | Failed
 RETURNED: Final = Retried(counts=False)
 
@@ -126,12 +134,12 @@ class Run:
         self.failures = failures
         self.losses = losses
         self.record = record
-        #: Of a parent, before it is ready.
+        #: The children of a parent. They are loaded before its run is ready to start.
         self.children: tuple[Any, ...] = ()
         self.started = False
-        #: Another worker may have the job.
+        #: Whether the lease may be over, so that another worker may have the job.
         self.lost = False
-        #: The leader has asked for its end, and the handler has seen that.
+        #: Whether the leader has cancelled the job, and whether the handler has noticed that.
         self.cancelled = self.saw_cancel = False
         #: The end of its time limit.
         self.stop_ms = math.inf
@@ -155,7 +163,10 @@ class Linger:
         self._settled_ms = self.until_ms = -math.inf
 
     def settled(self, now_ms: float, linger_ms: int) -> None:
-        """Only a busy worker lingers: a timer for each lone job would cost more than it saves."""
+        """Note that settlements were sent, and begin a linger if they follow others closely.
+
+        Only a busy worker lingers, because a timer for each lone job would cost more than it saves.
+        """
         if self.until_ms <= now_ms < self._settled_ms + 2 * linger_ms:
             self.until_ms = now_ms + linger_ms
         self._settled_ms = now_ms
@@ -183,7 +194,9 @@ class Session:
         self.window = 0
         #: The runs without an answer, by offset.
         self.held: dict[int, Run] = {}
+        #: No run starts after this time, because the leader may have ended the session.
         self.trusted_until_ms = -math.inf
+        #: Whether the queue limits its rate or concurrency.
         self.limited = False
         #: Whether the leader can tell log lines from progress. Otherwise they are dropped.
         self.takes_lines = True
@@ -194,21 +207,27 @@ class Session:
         self.left = False
         self._leaving = self._leave_sent = False
         self._attempt = self._sequence = 0
+        #: The number of the latest lease, and the number and window that the leader was last told.
         self._received = self._told_received = self._told_window = 0
+        #: The answers that are in no frame yet, by offset.
         self._answers: dict[int, Answer] = {}
         self._progress = Reports()
+        #: The frames that the leader has to confirm, each with the time when it was sent.
         self._unconfirmed: deque[tuple[Frame, float]] = deque()
         #: Sequence -> when it was sent, for pings that are not heard yet.
         self._pings: dict[int, float] = {}
         self._pinged_ms = -math.inf
-        #: Responses are late on the stream, so answers do not wait for confirmations.
+        #: Whether responses are stuck behind large frames, as a `Queue.Renew` has shown. Answers
+        #: then do not wait for the confirmation of earlier frames.
         self._is_congested = False
+        #: Whether the window is held at 0 after an attach; see `_window`.
         self._recovering = False
-        #: What the leader allows, and until when settlements wait.
+        #: For how long the leader lets settlements gather, and until when they do.
         self._linger_ms = 0
         self._linger_until_ms = -math.inf
         self._linger = linger or Linger()
-        #: Runs of a limited queue whose start the leader waits to hear of.
+        #: The runs of a limited queue that have not started. Only pings leave until they have,
+        #: because the leader counts its rate from the frame that says `received`.
         self._starting: list[Run] = []
         self._lost: list[Run] = []
         #: The runs that were cancelled since the driver has cleared this.
@@ -257,7 +276,7 @@ class Session:
 
     def _check_clock(self, now_ms: float) -> None:
         if now_ms >= self.trusted_until_ms:
-            # They stay held: if the session has survived, their answers still count.
+            # The runs stay in `held`: if the session has survived, their answers still count.
             self._lose(self.held.values())
             self.trusted_until_ms = -math.inf
 
@@ -348,6 +367,7 @@ class Session:
                 self._linger_until_ms = -math.inf
 
     def _take(self, response: Response, now_ms: float, records: Sequence[Any]) -> list[Run]:
+        """Make runs of the jobs in `response`. They go back at once if none of them could start."""
         self._received = response.lease
         self.limited, self._linger_ms = response.limited, response.linger_ms
         if not self._linger_ms or now_ms >= self.trusted_until_ms:
@@ -413,6 +433,7 @@ class Session:
         return bool(self._starting)
 
     def _has_news(self) -> bool:
+        """Whether the leader needs a frame: for a lease, answers, a leave, or a changed window."""
         if self.limited and self._received != self._told_received:
             return True
         if self._answers or self._progress.by_job:
@@ -421,21 +442,25 @@ class Session:
             return True
         held = len(self.held)
         room, told = max(0, self._window() - held), max(0, self._told_window - held)
-        # A small change of the window is not worth a frame of its own.
+        # The window is told when the room has more than doubled or halved, since a small change is
+        # not worth a frame. A limited queue hears of any decrease.
         return room > 2 * told or told > (room if self.limited else 2 * room)
 
     def _window(self) -> int:
-        # Until the leader has said which jobs are lost, it could lease one of them again, and take
-        # the answer of the lost run for that of the new one.
+        # The window stays 0 until the leader has confirmed the attach, and all old answers are
+        # sent. Otherwise it could lease a lost job to this session again, and take the answer of
+        # the lost run for that of the new one.
         if self._recovering and self.attached and not self._answers:
             self._recovering = False
         return 0 if self._recovering or self._leaving else self.window
 
     def _fill(self, frame: Frame) -> None:
+        """Move progress and answers into `frame`, as far as they fit, and state the window."""
         size, later = 0, {}
         if unsent := self._progress.by_job:
             frame.progress, size = self._progress.take(with_lines=self.takes_lines)
-            # The leader ignores reports that follow their job's answer.
+            # The leader ignores reports that follow their job's answer. So the answer of a job
+            # waits for a later frame if some of its reports did not fit into this one.
             later = {at: self._answers.pop(at) for at in unsent if at in self._answers}
         answers = iter(self._answers.items())
         for _, (offset, answer) in zip(range(FRAME_ANSWERS_MAX), answers):  # noqa: B905
@@ -457,7 +482,8 @@ class Session:
         if self._leaving and not (frame.settled or frame.retried or frame.failed or later):
             frame.leave = self._leave_sent = True
             if not self.held:
-                # Parts of the latest lease may be on their way, and must not count a loss.
+                # A lease may span several responses, and some may still be on their way. With
+                # `received` at 0, the leader takes their jobs back without counting a loss.
                 frame.received = 0
 
     # ---- time --------------------------------------------------------------------------------

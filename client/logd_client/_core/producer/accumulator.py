@@ -1,9 +1,14 @@
 """Where records wait for their batch to be sent.
 
-Most records go straight into an open batch, by the intake of their topic. Those that it declines
-are appended here, under a lock. The I/O thread takes batches out. An open batch is closed when it
-is full, when its node's `Linger` lets it go, when somebody waits for it, or when the buffer is
-full. While two batches of its partition are in flight, only a full one is closed.
+Each partition has at most one open batch, which takes records, and a line of closed batches, which
+the sender takes out on the I/O thread. A record gets into the open batch in one of two ways:
+
+* The `Intake` of its topic appends it in one call, without this module's lock. Most records go so.
+* If the intake declines it, as for the first record of a batch, `append` does it under the lock.
+
+An open batch is closed when it is full, when its node's `Linger` lets it go, when somebody waits
+for it, or when the buffer is full. While two batches of its partition are in flight, only a full
+one is closed.
 """
 
 from __future__ import annotations
@@ -43,7 +48,8 @@ from logd_client._core.producer.partitioner import next_sticky
 
 logger = logging.getLogger("logd.client.producer")
 
-#: So many topics stay known however long they are idle: sending to them waits for no node.
+#: The most recently used topics stay known however long they are idle, so that a record for one of
+#: them need not wait for metadata.
 TOPICS_KEPT = 256
 #: A value up to this size fits every topic, with any key and headers.
 _SURELY_FITS_BYTES = BASE_RECORD_BYTES_MAX - KEY_BYTES_MAX - HEADER_BYTES_MAX
@@ -58,7 +64,8 @@ class BatchingConfig:
     linger_ms: float = 5.0
     delivery_timeout_ms: float = 120_000.0
     compression: Compression = Compression.NONE
-    #: While a smaller batch is in flight, only a full one follows it.
+    #: While a batch below this size is in flight, only a full batch of its partition follows it.
+    #: Queues set it, because two small batches of jobs only wait for each other at the leader.
     alone_bytes: int = 0
 
 
@@ -81,28 +88,30 @@ class Accumulator:
         self.lock = lock
         self.topics: dict[str, TopicQueues] = {}
         self.budget = Budget(config.buffer_bytes)
-        #: Queues to look at, in the order in which they asked for it.
+        #: The queues that the sender has to look at. The dict serves as an ordered set.
         self.work: dict[PartitionQueue, None] = {}
-        #: Batches by age, for the delivery deadline; those at the front may be done.
+        #: All batches that are not done, oldest first, so the first has the nearest delivery
+        #: deadline. A batch that is done stays until it reaches the front.
         self.by_age: deque[ProducerBatch] = deque()
-        #: Called once each when there is room again.
+        #: These wake the callers who wait for room in the buffer. Each is called once.
         self.space_waiters: deque[Callable[[], None]] = deque()
-        #: Nobody sends any more.
+        #: Whether the producer is closed, so that `append` refuses records.
         self.closed = False
-        #: Which process sends, by forks since the first.
+        #: The number of the process that owns these batches; see `logd_client._fork`.
         self.process = 0
-        #: Of a transactional producer: raises unless a transaction takes records. The intake does
-        #: not ask, so no batch may be open otherwise.
+        #: A transactional producer sets this; it raises unless a transaction takes records. The
+        #: intake does not call it, so no batch may stay open outside a transaction.
         self.check_transaction: Callable[[], object] | None = None
         self._rng = rng
         self._monotonic_ms = monotonic_ms
         self._wake = wake
+        #: Whether `wake` was called since the last `take_work`. It saves further calls.
         self._woken = False
         self._order = 0
 
     @property
     def used_bytes(self) -> int:
-        """Of the buffer, by batches that are not done."""
+        """How much of the buffer the batches take that are not done."""
         return self.budget.used
 
     # ---- callers, with the lock held -------------------------------------------------------
@@ -139,8 +148,8 @@ class Accumulator:
             if batch is None:
                 batch = self.new_batch(target, (self._order,))
             else:
-                # Callers without the lock stay out until the record is counted and its callback
-                # noted.
+                # Take the batch from the intake, so that callers without the lock stay out until
+                # this record is charged and its callback is noted.
                 topic.intake.put(None, None, target.partition)
                 before = _cost(batch.builder)
             builder = batch.builder
@@ -148,6 +157,7 @@ class Accumulator:
             index = builder.append(timestamp, key, value, headers)
             if index >= 0:
                 break
+            # The batch is full. The next pass opens a new one, which takes any first record.
             self.close(target)
         self.budget.charge(_cost(builder) - before)
         note_call(batch.calls, index, timestamp, callback)
@@ -156,6 +166,7 @@ class Accumulator:
             target.open = batch
             self.by_age.append(batch)
             if target.linger is not None and target.linger.holds:
+                # The sender returns by itself when the linger ends, and need not be woken.
                 target.linger.gathered[target] = None
             else:
                 self.attend(target)
@@ -273,7 +284,8 @@ class Accumulator:
         if topic is None:
             topic = TopicQueues(name, self)
             topic.used_ms = self._monotonic_ms()
-        # None is taken away: what waits there has its place in the producer's sequence.
+        # Queues are never removed, even if the topic has shrunk: their batches have sequences, and
+        # must get an outcome.
         for partition in range(len(topic.queues), partitions):
             topic.queues.append(PartitionQueue(topic, partition))
         topic.partitions = partitions
@@ -283,7 +295,8 @@ class Accumulator:
         topic.intake.route(partitions, -1 if topic.sticky is None else topic.sticky.partition)
         configured = self.config.batch_bytes
         topic.record_bytes_max = record_bytes_max or BASE_RECORD_BYTES_MAX
-        # The intake does not know the limit on records: one above it must fit no open batch.
+        # The intake does not check the limit on records. Batches are therefore no larger than that
+        # limit, so that a record above it fits no open batch and reaches `append`.
         topic.batch_bytes = min(configured, batch_bytes_max or configured, topic.record_bytes_max)
         self.topics[name] = topic
         return topic
@@ -312,15 +325,18 @@ class Accumulator:
         return bool(idle)
 
     def add_parts(self, whole: ProducerBatch, parts: list[ProducerBatch]) -> None:
-        """Have `parts` meet their deadline, or the producer's end, before `whole` does, which is
-        done with the last of them. Takes the lock."""
+        """Enter the `parts` of a divided batch in `by_age`, just before `whole`. Takes the lock.
+
+        A deadline or a close thus fails the parts first. `whole` has no outcome of its own: it is
+        done with its last part.
+        """
         with self.lock:
             place = self.by_age.index(whole)
             for part in reversed(parts):
                 self.by_age.insert(place, part)
 
     def adopt(self, batch: ProducerBatch) -> None:
-        """Count a batch that was made elsewhere, before all that are here. Takes the lock."""
+        """Count a batch that a caller has sent on a lent stream, as the oldest. Takes the lock."""
         with self.lock:
             self.budget.charge(batch.charged_bytes)
             self.by_age.appendleft(batch)
@@ -333,7 +349,7 @@ class Accumulator:
             self.space_waiters.clear()
         for batch in rest:
             if batch.done:
-                # With the last of its parts.
+                # This is a divided batch, and its last part has just finished it.
                 continue
             batch.error = ClosedError(
                 f"the producer was closed before {batch.topic}[{batch.partition}] answered",
@@ -361,6 +377,7 @@ class Accumulator:
             callback(batch)
         for waiter in waiters:
             waiter()
+        # Callers hold the batch that was divided, so a part copies its outcomes into that one.
         if (whole := batch.whole) is not None:
             assert whole.outcomes is not None
             for index, place in enumerate(batch.indices):
@@ -387,6 +404,8 @@ def _check_size(topic: TopicQueues, key: bytes | None, value: bytes, headers: He
 
 def _tell(batch: ProducerBatch) -> None:
     """Call the `on_delivery` of its records."""
+    # The list is flat, with three items for each run of records that share a timestamp and a
+    # callback: the index of the first record, the timestamp, and the callback.
     calls, batch.calls = batch.calls, []
     if batch.outcomes is None:
         if batch.append_time_ms >= 0:
@@ -408,7 +427,7 @@ def _cost(builder: BatchBuilder | None) -> int:
 
 
 def _log_raised(raised: BaseException) -> None:
-    # SystemExit too: it would end the I/O thread, and with it every client.
+    # Even SystemExit is only logged: it would end the I/O thread, and with it every client.
     logger.error("an on_delivery callback failed", exc_info=raised)
 
 

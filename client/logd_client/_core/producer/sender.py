@@ -7,9 +7,10 @@ Order and exactly-once within a partition rest on these rules:
   because a node without state for a producer id accepts any sequence; then it is
   PRODUCER_WINDOW_BATCHES.
 * A batch whose fate is unknown keeps its producer id and sequence, so that the leader recognises
-  it. OUT_OF_ORDER_SEQUENCE for a batch with an older one unresolved is the consequence of that
-  one's failure: it waits its turn. For the oldest it proves that the batch is not in the log (it
-  would be among those that the leader remembers): the partition goes on under a new id.
+  it if it comes again.
+* OUT_OF_ORDER_SEQUENCE has two meanings. If an older batch is unresolved, that one's failure is
+  the cause, and the refused batch is sent again after it. If the refused batch is the oldest, it is
+  not in the log, since the leader would remember it. The partition then goes on under a new id.
 * A failed batch leaves a gap in the sequence. If nothing behind it was sent its sequence is used
   again; otherwise the leader's refusal of the next batch leads to a new id, as above.
 * A batch that is refused for some of its records is divided. Its parts take its sequences, and
@@ -91,9 +92,12 @@ class Sender:
         self._backoff = backoff or Backoff()
         self._budget = RetryBudget()
         self._linger_ms = accumulator.config.linger_ms
+        #: The queues that the next `drain` looks at, besides those that callers have asked for.
         self._look: dict[PartitionQueue, None] = {}
-        #: By the address of the node.
+        #: The wait of the open batches for each node, by its address.
         self._lingers: defaultdict[str, Linger[PartitionQueue]] = defaultdict(Linger)
+        #: The queues that send nothing before their `blocked_until_ms`: they back off, or lack a
+        #: leader.
         self._blocked: dict[PartitionQueue, None] = {}
         self.sequences = Sequences(accumulator.lock)
         #: Topics whose metadata is needed: refresh and call `on_metadata`.
@@ -153,10 +157,11 @@ class Sender:
             sends.append(Send(leader, batch))
             if not queue.closed and queue.open is None:
                 return
-            # What follows a full batch is about to fill too.
+            # A producer that has filled one batch will soon fill the next, so that one lingers.
             holds = True
 
     def _window(self, queue: PartitionQueue, now_ms: float) -> int:
+        """How many batches of `queue` may be in flight; the first rule above says why."""
         if not self._idempotent:
             return PRODUCER_WINDOW_BATCHES
         if now_ms - queue.last_ack_ms > WINDOW_TRUST_MS:
@@ -164,6 +169,7 @@ class Sender:
         return queue.window
 
     def _leader(self, queue: PartitionQueue, now_ms: float) -> Leader | None:
+        """The leader of `queue`. Without one, the queue is blocked and metadata is asked for."""
         leader = self._leader_of(queue.topic.name, queue.partition)
         if leader is None:
             self.wants_metadata[queue.topic.name] = None
@@ -175,6 +181,7 @@ class Sender:
             _note(queue, error_for(ErrorCode.NOT_LEADER, f"{where} {why}"))
             return None
         if leader.epoch != queue.leader_epoch or leader.topic_id != queue.topic_id:
+            # The new leader may not know our producer id, and would accept any sequence.
             queue.leader_epoch = leader.epoch
             queue.topic_id = leader.topic_id
             queue.window = 1
@@ -183,8 +190,10 @@ class Sender:
     def _next(
         self, queue: PartitionQueue, linger: Linger[PartitionQueue], now_ms: float, *, holds: bool
     ) -> ProducerBatch | None:
+        """The oldest batch of `queue` that is ready. An open one is, unless it may linger."""
         accumulator, closed = self._accumulator, queue.closed
-        # A caller may fill and close a batch, and open the next one, between two looks without it.
+        # One lock covers both looks. Otherwise a caller could close a batch and open the next
+        # between them, and the newer batch would be sent first.
         with accumulator.lock:
             while closed and closed[0].done:
                 closed.popleft()
@@ -265,9 +274,12 @@ class Sender:
         parts: list[ProducerBatch],
         error: LogdError,
     ) -> None:
+        """Send `parts` in place of `batch`, which was refused for some of its records."""
         self._on_lost(batch, batch.count - sum(part.count for part in parts), error)
         self._accumulator.add_parts(batch, parts)
         queue.window = 1
+        # If no later batch has a sequence, the parts get theirs when they are sent. Otherwise they
+        # must use those of `batch`, to stay ahead of the later ones.
         sequence = -1 if self.sequences.take_back(queue, batch) else batch.sequence
         for part in parts:
             if sequence >= 0:
@@ -296,7 +308,8 @@ class Sender:
             self.wants_metadata[queue.topic.name] = None
         if not self._has_moved(batch):
             batch.attempts += 1
-            # Batches that fail together wait together.
+            # Batches that fail together share one delay, and take one retry from the budget. With
+            # the budget empty, attempt 30 stands for the backoff's ceiling.
             if queue.blocked_until_ms <= now_ms:
                 paced = self._budget.take()
                 delay_ms = self._backoff.delay_ms(batch.attempts if paced else 30, self._rng)
@@ -304,8 +317,11 @@ class Sender:
         self._requeue(queue, batch)
 
     def _has_moved(self, batch: ProducerBatch) -> bool:
-        """Whether a later leader is known than the one that had the batch: nothing need recover
-        before that one is asked, and each leadership is asked so only once."""
+        """Whether a later leader is known than the one that `batch` was sent to.
+
+        The retry then needs no delay, because the new leader has not failed. This cannot spin: the
+        next failure at the same leader backs off.
+        """
         leader = self._leader_of(batch.topic, batch.partition)
         if leader is None:
             return False
@@ -331,7 +347,7 @@ class Sender:
         return queue
 
     def _fail(self, queue: PartitionQueue, batch: ProducerBatch, error: LogdError) -> None:
-        """Final: tell who waits."""
+        """Give `batch` up for good, and tell those who wait for it."""
         batch.error = error
         self.sequences.take_back(queue, batch)
         self._on_lost(batch, batch.count, error)
@@ -369,7 +385,11 @@ class Sender:
                 self._look[queue] = None
 
     def note_cause(self, topic: str, error: LogdError) -> None:
-        """Why records of `topic` cannot be sent now. A refusal fails those that are held up."""
+        """Note why records of `topic` cannot be sent, for the error at their deadline.
+
+        A refusal of the login or of a right fails the blocked batches at once, since no retry cures
+        it.
+        """
         queues = self._accumulator.topics[topic].queues if topic in self._accumulator.topics else ()
         for queue in queues:
             _note(queue, error)
@@ -377,7 +397,7 @@ class Sender:
                 self._refuse(queue, error)
 
     def note_no_identity(self, error: LogdError) -> None:
-        """Why there is no producer id yet."""
+        """The same for the queues that wait for a producer id."""
         for queue in self.sequences.waiting:
             _note(queue, error)
             if is_refusal(error):
@@ -399,7 +419,7 @@ class Sender:
 
 
 def _note(queue: PartitionQueue, error: LogdError) -> None:
-    """Why the oldest batch that waits is not sent."""
+    """Note why the oldest batch of `queue` is not sent. Its error names that if it expires."""
     batch = queue.closed[0] if queue.closed else queue.open
     if batch is not None:
         batch.last_error = error

@@ -16,8 +16,8 @@ from logd_client._engine.jobs.queue_admin import QueueCalls, all_of
 from logd_client.queue_values import Child, FlowJob, JobInfo, number_in
 
 _AT_ONCE: Final = 64
-_POLL_MS_MIN: Final = 20
-_POLL_MS_MAX: Final = 1_000
+_POLL_MS_MIN: Final = 20.0
+_POLL_MS_MAX: Final = 1_000.0
 _ENDED: Final = ("done", "failed", "gone")
 _NEVER_ARRIVED: Final = ("duplicate", "refused")
 

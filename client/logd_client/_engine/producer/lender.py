@@ -14,9 +14,11 @@ from logd_client._core.producer.sequences import Position
 from logd_client._engine.producer.produce_link import ProduceLink
 from logd_client._transport.api import Stream
 
-#: A later answer is left to the loop, which knows what to do about silence.
+#: A caller waits so long for its answer. Then the loop takes over, because only it can ping a
+#: silent node and look for another leader.
 ANSWER_TIMEOUT_MS: Final = 250.0
-#: After so many calls in a row that were alone. Lending and recalling cost as much as one saves.
+#: The streams are lent after so many calls in a row that each waited for one record alone. Lending
+#: and recalling cost as much as one call saves, so a single call is not enough.
 LONE_CALLS: Final = 3
 
 #: Timestamp, key, value and headers.
@@ -26,7 +28,7 @@ Record = tuple[int, bytes | None, bytes | None, Headers]
 class LoanResult(NamedTuple):
     """The state in which callers leave the streams when a loan ends."""
 
-    #: Of the next batch, in each queue that they have written to.
+    #: The producer id and sequence of the next batch, in each queue that callers have written to.
     positions: dict[PartitionQueue, Position]
     in_flight: ProducerBatch | None
 
@@ -77,7 +79,7 @@ class Lender:
         pump: Callable[[], None],
         new_loan: Callable[[], Loan | None] | None,
     ) -> None:
-        #: While it is out, the sender must not be drained.
+        #: The loan that is out. The sender must not be drained meanwhile: its sequences are stale.
         self.loan: Loan | None = None
         #: Whether a caller has found no loan since the last acknowledgement.
         self.is_wanted = False
@@ -138,6 +140,9 @@ class Lender:
 
 
 def _suits(batch: ProducerBatch) -> bool:
-    """A batch without a sequence could not be repeated after an interruption, and a short deadline
-    could pass unnoticed."""
+    """Whether the producer of `batch` may lend at all.
+
+    It must be idempotent, because only a batch with a sequence can be repeated after an interrupted
+    step. Its delivery timeout must be long, because the sender watches no deadline during a loan.
+    """
     return batch.sequence >= 0 and batch.deadline_ms - batch.created_ms >= 3 * ANSWER_TIMEOUT_MS
