@@ -15,6 +15,37 @@
 `logd_client.aio` has the same names for asyncio.
 """
 
+# A call goes from a public module through `_runtime` to an engine on the I/O thread.
+#
+# producer      `Producer`; `_producing` is what it shares with its asyncio twin. Start here
+# _transaction  a producer's transactions
+# _delivery     the handles on what was sent
+# _loan         lets a lone caller write its record itself
+# _compressing  compresses batches on other threads
+# consumer      `Consumer`; `_consumer` has its parts
+# on_error      what `Consumer.run` does when a handler raises; `rebalance` has its listener
+# app           `App`, its queues and tasks; `_jobs` has its parts
+# jobs          a job as its handler sees it
+# queue_admin   inspects and changes a queue; `event_stream` reads its events
+# admin         `Admin`; `_administering` is what it shares with its asyncio twin
+# sql           transactions with a database; `_sql` has its parts, `migrations` its tables
+# aio           the same classes for asyncio
+# django        the backend for Django's tasks
+# otel          tracing
+# values        plain values, as are `*_values`, `transaction_info` and `version`
+# serializers   keys and values to bytes and back
+# read_errors   the errors of reading, which say where
+# _config       checks the options of a client; `_securing` checks those for security
+# _runtime      the lifecycle of a client, and the clock and transport that it is given
+# _io_thread    the one thread that does the I/O of all clients
+# _threads      threads and locks that also work under gevent and eventlet
+# _fork         what a forked child does about the clients that it inherits
+# _process_end  the ends of a process that run no `atexit` functions
+# _log_relay    keeps logging handlers off the I/O thread; `_log_text` escapes what is logged
+# _engine       the asyncio drivers on the I/O thread
+# _core         their decisions, without I/O
+# _transport    gRPC over HTTP/2
+
 from __future__ import annotations
 
 from importlib import import_module

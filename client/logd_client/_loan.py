@@ -145,7 +145,7 @@ class SocketLoan:
             self._step_lock.release()
 
     def _next_queue(self, topic: TopicQueues) -> PartitionQueue:
-        """The partition for a record without a key. It changes with each batch, so each time."""
+        """The partition for a record without a key. Each batch goes to another one."""
         if topic.partitions == 1:
             return topic.queues[0]
         last = self._sticky.get(topic, -1)

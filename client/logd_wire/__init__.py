@@ -1,7 +1,32 @@
-"""Record batches (format 2) and what goes with them: the bytes that client and node share.
+"""What client and node share: record batches (format 2), and what goes with them.
 
-Errors are in `logd_wire.errors`, limits in `logd_wire.limits`. `CODEC` says which codec is in use,
-`LOGD_CODEC` chooses it: see `logd_wire._codec`.
+`CODEC` says which codec is in use, and `LOGD_CODEC` chooses it. The modules `_pure_*` define in
+Python what `_speed`, which is built from `client/native`, does in C.
+
+_codec          chooses between those two
+batch           the fixed part of a batch. Start here
+records         what a batch holds, in plain values
+compression     the compressed records; `_cramjam` has Snappy and LZ4
+checksum        CRC-32C
+timestamps      sets a batch's largest timestamp
+control         the markers that end a transaction
+isolation       what a `read_committed` reader leaves out
+partitioner     which partition a key belongs to
+job_headers     the names of the headers of jobs
+errors          the catalogue of errors; `words` and `acl_commands` help to word them
+limits          every limit of the protocol and the format
+names           the rule for the names of topics
+http2           the HTTP/2 of both ends
+joined          protobuf messages around batches, without further copies
+flat            compiled shortcuts for flat protobuf messages
+produced        compiled steps of a node for a small request; `runs` has those for many batches
+sockets         reads and writes of a node's sockets
+pem             certificates and keys as people save them
+scram           what a cluster stores in place of a password
+security_names  the names of a client's security options
+deferred        work of an import that waits for the first use
+shield          waits for work that goes on when its caller is cancelled
+uptime          the clock that a consumer reads for each record
 """
 
 from __future__ import annotations

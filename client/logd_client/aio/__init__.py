@@ -8,6 +8,19 @@ All I/O happens on the process's I/O thread, so a handler that blocks its loop d
 itself. Objects may be used from any loop.
 """
 
+# `make sync-admin` generates the synchronous twins of the first five from these modules.
+#
+# admin         `Admin`
+# app           `App`, its queues and tasks
+# queue_admin   inspects and changes a queue
+# _transaction  a producer's transactions
+# _consumer     the calls of a consumer that wait
+# producer      `Producer`
+# consumer      `Consumer`
+# sql           `Database` and `Outbox`
+# event_stream  the events of a queue
+# _time_slices  lets other tasks run while a client never has to wait
+
 from __future__ import annotations
 
 from importlib import import_module

@@ -5,6 +5,11 @@ from logd_client import otel
 otel.instrument()
 """
 
+# The client knows nothing of tracing until `instrument` is called.
+#
+# _wrappers  replaces the methods that send and read with traced ones
+# _spans     the spans, and their context in the headers of records
+
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
