@@ -1,9 +1,10 @@
 // The generator. A step follows from the seed and from the jobs that Redis has at that moment.
 //
-// It avoids two differences that docs/migrating/bullmq.md lists:
+// It avoids three differences that docs/migrating/bullmq.md lists:
 // - logd refuses `changePriority` for a job that is neither waiting nor delayed.
 // - A killed worker's job keeps its place on logd, and goes to the head on Redis. So no worker is
 //   killed while its job has a priority, or while a released parent is at the head.
+// - `drain` means to keep a scheduler's waiting job, but Redis trims it off its list.
 
 import { createHash } from "node:crypto";
 import type { FlowJob, JobState, JobsOptions } from "bullmq";
@@ -140,8 +141,10 @@ export class Generator {
       return parent ? { do: "add", jobs: [this.child()], parent } : undefined;
     };
     const upsert = (): Step => {
-      // The tick is a leap day, so no run meets it by chance.
-      const repeat = { pattern: `${++this.count % 60} 0 29 2 *`, tz: "UTC" };
+      // The tick is months away, so no run meets it by chance. It is yearly, so that a few
+      // promotions stay within logd's longest delay.
+      const month = 1 + ((new Date().getUTCMonth() + 6) % 12);
+      const repeat = { pattern: `${++this.count % 60} 0 1 ${month} *`, tz: "UTC" };
       const args = [`s${this.below(2)}`, repeat, { data: { n: this.count } }];
       return { do: "queue", method: "upsertJobScheduler", args };
     };
@@ -195,6 +198,8 @@ export class Generator {
     const ofQueue =
       (method: string, args: () => unknown[] = () => []) =>
       (): Step => ({ do: "queue", method, args: args() });
+    const hasTick = [...states].some(([job, is]) => job.startsWith("repeat:") && is === "waiting");
+    const drain = ofQueue("drain", () => [!this.below(2)]);
     const cleaned = ["completed", "failed", "wait", "delayed", "prioritized"];
     return [
       [3, "", ofJob(/delayed/, "promote")],
@@ -213,7 +218,7 @@ export class Generator {
       [3, "remove", ofJob(/./, "remove")],
       // A negative grace covers a job of this very millisecond.
       [2, "clean", ofQueue("clean", () => [-HOUR_MS, 0, this.pick(cleaned)])],
-      [1, "drain", ofQueue("drain", () => [!this.below(2)])],
+      [1, "drain", () => (hasTick ? undefined : drain())],
       [1, "pause", ofQueue("pause")],
       [2, "pause", ofQueue("resume")],
       [1, "schedulers", ofQueue("removeJobScheduler", () => [`s${this.below(2)}`])],
