@@ -38,7 +38,9 @@ export class Side {
         const result = state === "completed" ? job.returnvalue : undefined;
         // The reason of a parent names an id, which the systems choose differently.
         const reason =
-          state === "failed" ? job.failedReason?.replace(/bull:\S+|^Job \S+/, "ID") : undefined;
+          state === "failed"
+            ? job.failedReason?.replace(/bull:\S+|(?<=^Job |complete job )\S+/, "ID")
+            : undefined;
         return { label: labelOf(job), state, data, priority, attemptsMade, result, reason };
       });
     });
