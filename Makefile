@@ -1,5 +1,5 @@
-# Everything here needs only Python >= 3.11 with venv, and make, on Linux; the rest is set up on the
-# first use and left alone afterwards.
+# The targets need make and Python >= 3.11 with venv, and the tests a C compiler and git too. They
+# set up the rest on first use. docs/internals/contributing.md names the optional programs.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -28,6 +28,7 @@ WORKERS ?= 3
 # The quick tests never wait, and each worker collects them all.
 CHECK_WORKERS ?= $(if $(filter file,$(origin WORKERS)),2,$(WORKERS))
 QUICK := tests/unit tests/scenarios tests/architecture
+COSTS := build/test-costs
 DIST ?= dist
 SEEDS ?= 0:100
 
@@ -38,7 +39,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help docs demo cluster-test check test proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help docs demo cluster-test check test test-slow tiers proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | \
@@ -53,8 +54,14 @@ cluster-test: $(RUNTIME) ## the demo on three containers, one of them killed; sk
 check: lint types layers ## the inner loop: lint, types and the quick tests, within a minute
 	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
 
-test: lint types layers bullmq ## every check and every kind of test
-	$(PYTEST) -n $(WORKERS)
+test: lint types layers bullmq ## every check, the cheap tests and the essential ones, within 5 minutes
+	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --costs $(COSTS)/test.jsonl
+
+test-slow: bullmq ## the other tests, in about a quarter of an hour
+	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs $(COSTS)/test-slow.jsonl
+
+tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run
+	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)
 
 proof: $(DEV) ## everything at full size, for hours; writes docs/proof.md
 	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing)

@@ -1,4 +1,4 @@
-"""What every test may use: figures for `make proof`, and how hard Hypothesis tries."""
+"""What every test may use: its tier, figures for `make proof`, and how hard Hypothesis tries."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
+
+from tools.tiers import plugin as tiers
 
 #: A figure is a number, or a text where a number would not say enough.
 Figure = int | float | str
@@ -53,6 +55,14 @@ settings.load_profile("test")
 @given(st.none())
 def _make_generators(_: None) -> None:
     """Have Hypothesis make its generators of random numbers."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    tiers.add_options(parser)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    tiers.register(config)
 
 
 def pytest_collection() -> None:

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import subprocess
 import sys
 from collections.abc import Iterable
 from pathlib import Path
@@ -12,17 +11,6 @@ from tools import proof
 from tools.proof_rows import Proof, of_seeds
 from tools.proof_rows import tests as selected
 from tools.proof_table import PROOFS
-
-
-@pytest.fixture(scope="module")
-def marked(collected_proofs) -> list[str]:
-    """The ids of the tests that only `make proof` runs."""
-    if collected_proofs is not None:
-        return collected_proofs
-    command = [sys.executable, "-m", "pytest", "-q", "--collect-only", "-m", "proof"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout[-4_000:] + done.stderr
-    return [line for line in done.stdout.splitlines() if line.startswith("tests/")]
 
 
 def selections(row: Proof) -> list[str]:
@@ -49,12 +37,12 @@ def idle(ids: list[str], rows: Iterable[Proof]) -> list[str]:
     return [each for each in asked(rows) if not any(selects(each, test) for test in ids)]
 
 
-def test_every_proof_is_run_by_a_row(marked) -> None:
-    assert forgotten(marked, PROOFS) == []
+def test_every_proof_is_run_by_a_row(collected) -> None:
+    assert forgotten(collected.proofs, PROOFS) == []
 
 
-def test_every_row_runs_something(marked) -> None:
-    assert idle(marked, PROOFS) == []
+def test_every_row_runs_something(collected) -> None:
+    assert idle(collected.proofs, PROOFS) == []
     for row in PROOFS:
         assert all((ROOT / each.partition("::")[0]).exists() for each in selections(row))
 
