@@ -32,6 +32,8 @@ _LAST_COUNTS = (
 
 
 class OutgoingMessages:
+    """The messages that a member has yet to send."""
+
     def __init__(self) -> None:
         self._now: list[Message] = []
         self._saved: list[Message] = []

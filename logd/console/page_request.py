@@ -66,7 +66,7 @@ class Paged(Generic[T]):
 
 
 class PageRequest:
-    """One request of one visitor."""
+    """One request of one visitor, with its session and clients. `http` is Starlette's request."""
 
     #: Who the cluster takes the visitor for. Every handler but those of public routes has it.
     identity: Identity

@@ -83,6 +83,7 @@ def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     for name, ended in (("done", state.done), ("failed", state.failed)):
         for part, column in zip(Ended.COLUMNS, ended.snapshot(), strict=True):
             yield _later(f"{name}.{part}", column)
+    # The stored name of `by_rank` is "lanes".
     for rank, ranked in waiting.by_rank.items():
         pieces = _offset_set("lanes", ranked)
         yield "lanes", _packed([rank, len(pieces[0][1]) // 8])

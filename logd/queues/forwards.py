@@ -22,7 +22,7 @@ RETRIED: Final = b"retried"
 
 
 class PendingForward(NamedTuple):
-    """What a forwarded record needs beside its source."""
+    """A record that is yet to be forwarded: what is needed to make it, beside its source."""
 
     #: Of a report: the offset of the turn with the result or error, as in `Ending`; 0: none.
     turn: int = 0

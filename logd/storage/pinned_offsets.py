@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 
 class PinnedOffsets(NamedTuple):
-    """A set of offsets. The default holds all of them, for a log of which nothing is known.
+    """The offsets that a queue still needs. The default holds all, for an unknown log.
 
     A queue never needs an offset again once it has let go of it, so an outdated set is safe.
     """

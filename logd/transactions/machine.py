@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 #: The highest epoch that a producer is given. A marker may carry one more.
 EPOCH_LAST: Final = 32_766
-#: Of one transaction.
+#: The most partitions that one transaction may have.
 PARTITIONS_MAX: Final = 10_000
 #: How often unused ids are looked for, and how many one decision forgets.
 EXPIRY_INTERVAL_MS: Final = 600_000
@@ -59,12 +59,13 @@ class Transactions:
         self._entries: dict[str, Entry] = {}
         #: When each ongoing transaction is aborted, by the monotonic clock.
         self._deadlines: dict[str, int] = {}
+        #: For each id whose transaction has ended: the partitions that still lack its marker.
         self._owed: dict[str, dict[TopicPartitionId, None]] = {}
         #: Ids that owe no marker, and whose stored entry does not say so yet. A busy producer's
         #: next decision says it too, which saves a write.
         self._marked: dict[str, None] = {}
-        #: The highest connection that has spoken for each id.
-        self._heard: dict[str, int] = {}
+        #: For each id, the number of the newest connection that its holder has used.
+        self._newest_connections: dict[str, int] = {}
         self._expiry_ms = 0
 
     # --- the log -----------------------------------------------------------------------------
@@ -80,7 +81,7 @@ class Transactions:
                 self._deadlines.pop(name, None)
         if entry is None:
             self._entries.pop(name, None)
-            self._heard.pop(name, None)
+            self._newest_connections.pop(name, None)
             return
         self._entries[name] = entry
         if entry.unmarked and name not in self._owed:
@@ -108,7 +109,7 @@ class Transactions:
         entry = self.entry(name)
         if producer is not None:
             if producer == entry.previous_producer:
-                records, present = self._tell_again(name, entry, wall_ms)
+                records, present = self._answer_retry(name, entry, wall_ms)
                 return Decision(records, Initialized(present, entry.last))
             self._check_holder(name, entry, producer)
         self._check_marked(name)
@@ -133,7 +134,7 @@ class Transactions:
         `owes` markers, so that no partition has two of its transactions open."""
         entry = self.entry(name)
         self._check_holder(name, entry, producer)
-        self._hear(name, connection)
+        self._check_connection(name, connection)
         new = {each for each in partitions if not _has(entry.partitions, each)}
         if not new:
             return Decision((), None)
@@ -149,7 +150,8 @@ class Transactions:
             self._deadlines[name] = now_ms + entry.timeout_ms
             entry = entry._replace(state=State.ONGOING, previous_producer=None, started_ms=wall_ms)
         entry = entry._replace(partitions=tuple(sorted([*entry.partitions, *new])))
-        # Until `last` is marked the id shows its Prepare state, which a backup knows by this time.
+        # Until `last` is marked, the id shows that transaction's Prepare state. A backup waits for
+        # that commit and recognizes it by `changed_ms`, so that time must not change yet.
         return self._store(name, entry, entry.changed_ms if entry.unmarked else wall_ms, None)
 
     def verify(
@@ -173,17 +175,17 @@ class Transactions:
         raises_epoch: bool,
         connection: int | None = None,
     ) -> Decision[Record, ProducerEpoch]:
-        """Commit or abort; replies with what the producer says next."""
+        """Commit or abort; replies with the id and epoch of the producer's next transaction."""
         entry = self.entry(name)
         state = entry.state.completed
         is_done = state is (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT)
         if raises_epoch and producer == entry.previous_producer:
             if is_done:
-                return Decision(*self._tell_again(name, entry, wall_ms))
+                return Decision(*self._answer_retry(name, entry, wall_ms))
             if state is State.COMPLETE_COMMIT:
                 raise refusals.wrong_state(name, entry, "the transaction is committed")
         self._check_holder(name, entry, producer)
-        self._hear(name, connection)
+        self._check_connection(name, connection)
         if entry.partitions:
             entry = _ended(entry, commit=commit, raises_epoch=raises_epoch)
         elif raises_epoch and not commit:
@@ -199,10 +201,10 @@ class Transactions:
         entry = self._usable(entry)
         return self._store(name, entry, wall_ms, entry.producer)
 
-    def _tell_again(
+    def _answer_retry(
         self, name: str, entry: Entry, wall_ms: int
     ) -> tuple[tuple[Record, ...], ProducerEpoch]:
-        """The present pair, for a holder that has not heard it."""
+        """Answer a retry with the current id and epoch, because the first answer may be lost."""
         if entry.producer.epoch <= self._epoch_last:
             return (), entry.producer
         self._check_marked(name)
@@ -255,16 +257,20 @@ class Transactions:
                 hint="let a producer keep its id across restarts, or raise transactions.ids_max",
             )
 
-    def _hear(self, name: str, connection: int | None) -> None:
-        """Called for the id's holder only, so that a fenced instance cannot displace it."""
+    def _check_connection(self, name: str, connection: int | None) -> None:
+        """Refuse a request that came over an older connection than the holder's last one.
+
+        In V1 consecutive transactions share an epoch, so only the connection shows that a request
+        is late. The holder is checked first, so that a fenced instance cannot raise the number.
+        """
         if connection is None:
             return
-        if connection < self._heard.get(name, self._connections_before + 1):
+        if connection < self._newest_connections.get(name, self._connections_before + 1):
             raise refusals.LateRequestError(
                 f"a request of {refusals.named(name)} came over an old connection",
                 hint="send it over a new connection",
             )
-        self._heard[name] = connection
+        self._newest_connections[name] = connection
 
     # --- operators and leaders ---------------------------------------------------------------
 
@@ -322,12 +328,12 @@ class Transactions:
         return name in self._owed
 
     def markers(self, name: str) -> list[Marker]:
-        """Those that the id owes. They may be sent once the decision to end is committed."""
+        """The markers that the id owes. They may be sent once its end is committed."""
         last = self._entries[name].last
         return [last.marker(each) for each in self._owed.get(name, ())] if last else []
 
     def marked(self, name: str, partition: TopicPartitionId) -> None:
-        """One of `markers` is committed in its partition, or that is deleted."""
+        """Note that a marker is committed in its partition, or that the partition is deleted."""
         owed = self._owed[name]
         del owed[partition]
         if not owed:

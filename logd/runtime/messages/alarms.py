@@ -1,4 +1,4 @@
-"""The deadlines of a node's producers, subscriptions and expiring queues, on one task."""
+"""The deadlines of a node's queue producers, subscriptions and expiring queues, on one task."""
 
 from __future__ import annotations
 

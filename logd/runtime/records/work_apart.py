@@ -24,7 +24,8 @@ CALLS_MAX: Final = 4
 class WorkApart:
     """The calls that run beside the writer's rounds, and the operations that wait for them.
 
-    `resume` takes a call that is done and what was held for it: they come before all else.
+    `resume` gets a finished call and the operations that were held for it. It puts them at the head
+    of the writer's queue, so that their log's operations keep their order.
     """
 
     def __init__(self, disk: Disk, resume: Callable[[Sequence[Operation]], None]) -> None:
@@ -61,6 +62,7 @@ class WorkApart:
                 call.work = partial(_fail, error)
             else:
                 call.work = partial(_return, result)
+        # The call goes through a round once more, where its `work` only yields this outcome.
         call.apart = False
         held = self._held.pop(id(call.target))
         self.under_way = bool(self._held)

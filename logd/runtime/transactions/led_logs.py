@@ -33,7 +33,10 @@ def check_begun(partition: Partition, leader_epoch: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class LedLogs:
-    """One view of both kinds of partition. What is only queued for the disk is not in it."""
+    """The open transactions of ordinary partitions and of `__consumer_offsets`, in one view.
+
+    It does not show batches and markers that are still queued for the disk.
+    """
 
     #: Raises LogdError unless this node takes writes for the partition.
     writable: Callable[[TopicPartitionId], Partition]
@@ -81,7 +84,7 @@ class LedLogs:
     async def mark(self, partition: Partition, marker: Marker, coordinator_epoch: int) -> None:
         """End the transaction if it is open; returns when that is committed. Raises LogdError.
 
-        The marker has its place in the log before this first waits.
+        The marker is queued before the first `await`, so no later batch can overtake it.
         """
         if partition.topic == GROUP_TOPIC:
             await self.groups.end_transaction(marker)

@@ -156,7 +156,7 @@ BUGS = (
     Bug(
         "an old connection is heard",
         MACHINE,
-        "        self._heard[name] = connection\n",
+        "        self._newest_connections[name] = connection\n",
         "",
         "late_ends",
         "both-markers|early-read",

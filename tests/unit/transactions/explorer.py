@@ -77,18 +77,18 @@ def decide(kind, state, request, connection):
     )
     machine.replay(Record(ID, entry))
     machine.loaded(0)
-    machine._heard.update({ID: state.heard} if state.heard else {})
+    machine._newest_connections.update({ID: state.heard} if state.heard else {})
     for partition in state.marked:
         machine.marked(ID, partition)
     try:
         decision = _handle(machine, request, connection)
     except LogdError as error:
-        return state._replace(heard=machine._heard.get(ID, 0)), error
+        return state._replace(heard=machine._newest_connections.get(ID, 0)), error
     for record in decision.records:
         machine.replay(record)
         entry = record.entry
     marked = frozenset(entry.unmarked) - {each.partition for each in machine.markers(ID)}
-    heard = machine._heard.get(ID, 0)
+    heard = machine._newest_connections.get(ID, 0)
     return Coordinator(entry, marked, state.connections_before, heard), decision.reply
 
 

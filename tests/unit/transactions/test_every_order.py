@@ -31,7 +31,7 @@ def test_a_million_states(record_figure):
 
 
 class HearsEveryConnection(Transactions):
-    def _hear(self, name, connection):
+    def _check_connection(self, name, connection):
         pass
 
 
