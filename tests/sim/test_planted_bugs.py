@@ -11,10 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.samples import sampled
-from tests.support.sim_planting import Bug, check_found, plant_in_copy
-
-COPIED = ("tests/sim", "tests/__init__.py")
-
+from tests.support.sim_planting import Bug, check_seen
 
 BUGS = (
     Bug(
@@ -169,6 +166,4 @@ BUGS = (
 
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
-    check_found(tmp_path, "tests.sim.run", seeds, bug.found_as)
+    check_seen(bug, tmp_path, "tests.sim.run", "0:12")

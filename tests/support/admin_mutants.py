@@ -400,7 +400,7 @@ MUTANTS = (
     ),
 )
 
-TABLE = Table("logd", MUTANTS, "tests/unit/observe", ("tests",))
+TABLE = Table("logd", MUTANTS, "tests/unit/observe")
 
 if __name__ == "__main__":
     sys.exit(TABLE.main())

@@ -451,7 +451,7 @@ MUTANTS = (
     ),
 )
 
-TABLE = Table("logd/metadata", MUTANTS, "tests/unit/metadata", ("tests/scenarios",))
+TABLE = Table("logd/metadata", MUTANTS, "tests/unit/metadata")
 
 if __name__ == "__main__":
     sys.exit(TABLE.main())

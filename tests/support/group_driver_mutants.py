@@ -136,7 +136,7 @@ MUTANTS = (
     ),
 )
 
-TABLE = Table("logd/runtime", MUTANTS, "tests/unit/runtime", ("tests/integration",))
+TABLE = Table("logd/runtime", MUTANTS, "tests/unit/runtime")
 
 if __name__ == "__main__":
     sys.exit(TABLE.main())

@@ -177,7 +177,7 @@ MUTANTS = (
     Mutant("rewrite-drops-floors", "storage/ledger", "self.ends | floors", "self.ends", CRASHES),
 )
 
-TABLE = Table("logd", MUTANTS, "tests/sim/journal", ("tests",))
+TABLE = Table("logd", MUTANTS, "tests/sim/journal")
 
 if __name__ == "__main__":
     sys.exit(TABLE.main())

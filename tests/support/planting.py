@@ -17,16 +17,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 ROOT = Path(__file__).resolve().parents[2]
-#: What every test needs.
-_COPIED = (
-    "logd",
-    "client",
-    "pyproject.toml",
-    "tests/__init__.py",
-    "tests/conftest.py",
-    "tests/unit/__init__.py",
-    "tests/support",
-)
+_COPIED = ("logd", "client", "tests", "pyproject.toml")
 
 
 class Planted(Protocol):
@@ -59,12 +50,11 @@ class Mutant(NamedTuple):
 
 @dataclass(frozen=True)
 class Table:
-    """Bugs of the modules of one folder. `tests`: a folder, copied with `copied` for every bug."""
+    """Bugs of the modules of one folder. `tests` is the folder of their tests."""
 
     folder: str
     mutants: tuple[Mutant, ...]
     tests: str
-    copied: tuple[str, ...] = ()
     suffix: str = ".py"
 
     def file(self, mutant: Mutant) -> str:
@@ -80,8 +70,7 @@ class Table:
         """Run its tests against the planted bug; the first that fails, '' if none does."""
         with tempfile.TemporaryDirectory() as directory:
             root = Path(directory)
-            copy_parts((*_COPIED, self.tests, *self.copied), root)
-            plant_in(root / self.file(mutant), mutant)
+            plant_in_copy(mutant, self.file(mutant), root)
             return first_failure(root, [self.test_of(mutant)])
 
     def main(self) -> int:
@@ -89,29 +78,34 @@ class Table:
         return report(self.mutants, sys.argv[1:], self.seen_by)
 
 
-def copy_parts(parts: Iterable[str], root: Path) -> None:
-    """Copy folders and files of the project to below `root`.
+def plant_in_copy(bug: Planted, file: str, root: Path, more: Sequence[str] = ()) -> None:
+    """Copy the product, the tests and the files `more` to `root`, and plant `bug` into `file`.
 
     Their bytecode comes along, and is good as long as the time of its source is the same: to
     compile everything takes longer than most tests that look for a bug.
     """
     # Half-written bytecode of another process has a number behind its name.
     ignored = shutil.ignore_patterns("*.pyc.*", "native", "*.so")
-    for part in parts:
+    for part in (*_COPIED, *more):
         source, target = ROOT / part, root / part
         if source.is_dir():
             shutil.copytree(source, target, ignore=ignored, dirs_exist_ok=True)
         else:
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(source, target)
+    plant_in(root / file, bug)
+
+
+def with_bug(text: str, name: str, anchor: str, planted: str) -> str:
+    """Replace the anchor of the bug `name`; ValueError unless that changes exactly one place."""
+    if text.count(anchor) != 1 or anchor == planted:
+        raise ValueError(f"{name}: {anchor!r} is there {text.count(anchor)} times; move the bug")
+    return text.replace(anchor, planted)
 
 
 def plant_in(path: Path, mutant: Planted) -> None:
-    """Change one file of a copy; ValueError if the anchor is not there exactly once."""
-    text = path.read_text()
-    if text.count(mutant.anchor) != 1:
-        raise ValueError(f"{mutant.name}: the anchor is there {text.count(mutant.anchor)} times")
-    text = text.replace(mutant.anchor, mutant.planted)
+    """Change one file of a copy."""
+    text = with_bug(path.read_text(), mutant.name, mutant.anchor, mutant.planted)
     if isinstance(mutant, Mutant) and mutant.also[0]:
         text = text.replace(*mutant.also)
     path.write_text(text)

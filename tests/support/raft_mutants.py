@@ -23,10 +23,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple, Protocol, cast
 
+from tests.support.planting import ROOT, with_bug
 from tests.support.raft_mutant import Mutant
 from tests.support.raft_mutant_table import MUTANTS
-
-ROOT = Path(__file__).resolve().parents[2]
 
 #: CPU time that the command line spends on one bug.
 LIMIT_S = 6
@@ -72,11 +71,7 @@ def planted_texts(mutant: Mutant) -> dict[str, str]:
     texts: dict[str, str] = {}
     for patch in mutant.patches:
         text = texts.get(patch.module) or source(patch.module).read_text()
-        if text.count(patch.anchor) != 1 or patch.anchor == patch.planted:
-            raise ValueError(
-                f"{mutant.name}: {patch.anchor!r} is there {text.count(patch.anchor)} times"
-            )
-        texts[patch.module] = text.replace(patch.anchor, patch.planted)
+        texts[patch.module] = with_bug(text, mutant.name, patch.anchor, patch.planted)
     return texts
 
 

@@ -10,32 +10,35 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.planting import Planted, copy_parts, plant_in
-
-PRODUCT = ("logd", "client/logd_client", "client/logd_wire", "client/logd_proto")
+from tests.support.planting import first_failure, plant_in_copy
 
 
 @dataclass(frozen=True, slots=True)
 class Bug:
-    """`found_as`: what one of the seeds must complain of (a regular expression); the first of
-    `seeds` is the one that found it last."""
+    """A planted bug that either a simulation or `tests` must see.
+
+    The simulation has only `faults`, and one of its seeds must complain of `found_as`, a regular
+    expression. The first of `seeds` is the one that found the bug last.
+    """
 
     name: str
     file: str
     anchor: str
     planted: str
-    faults: str
-    found_as: str
-    seeds: str = "0:12"
+    faults: str = ""
+    found_as: str = ""
+    seeds: str = ""
+    tests: tuple[str, ...] = ()
 
 
-def plant_in_copy(bug: Planted, file: str, root: Path, parts: Sequence[str]) -> None:
-    """Copy the product and `parts` (folders and files) to `root`, and change one place of `file`.
-
-    ValueError: the anchor is gone.
-    """
-    copy_parts((*PRODUCT, *parts), root)
-    plant_in(root / file, bug)
+def check_seen(bug, root, module, seeds, *, timeout_s=110, hang_s=30):
+    """Plant `bug` below `root`, and look for it; with `seeds` unless it names its own."""
+    plant_in_copy(bug, bug.file, root)
+    if bug.tests:
+        assert first_failure(root, (*bug.tests, f"--timeout={hang_s}")), f"{bug.tests} see nothing"
+    else:
+        arguments = ["--seeds", bug.seeds or seeds, "--faults", bug.faults]
+        check_found(root, module, arguments, bug.found_as, timeout_s=timeout_s)
 
 
 def check_found(

@@ -430,7 +430,7 @@ MUTANTS = (
     *TRANSACTION_LOG_MUTANTS,
 )
 
-TABLE = Table("logd/storage", MUTANTS, "tests/unit/storage", ("tests",))
+TABLE = Table("logd/storage", MUTANTS, "tests/unit/storage")
 
 if __name__ == "__main__":
     sys.exit(TABLE.main())

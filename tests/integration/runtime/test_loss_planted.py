@@ -11,12 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.planting import ROOT, first_failure
-from tests.support.sim_planting import plant_in_copy
+from tests.support.planting import ROOT, first_failure, plant_in_copy
 
 REPLICATION = "tests/integration/runtime/test_loss_classes.py"
 ON_DISK = "tests/integration/runtime/test_loss_classes_on_disk.py"
-COPIED = ("tests", "pyproject.toml")
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,5 +180,5 @@ def test_the_anchor_is_there_once(bug: Bug) -> None:
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_its_scenario_sees_a_planted_loss(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
+    plant_in_copy(bug, bug.file, tmp_path)
     assert first_failure(tmp_path, (bug.scenarios, "-k", bug.sees, "--timeout=60"))

@@ -7,32 +7,12 @@ its rule lives now.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.support.planting import first_failure
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
-
-COPIED = ("tests", "pyproject.toml")
-
-
-@dataclass(frozen=True, slots=True)
-class Bug:
-    """`faults`: the only ones, and `found_as`: what a seed complains of (a pattern); or `tests`:
-    what must see it. The first of `seeds` is the one that found it last."""
-
-    name: str
-    file: str
-    anchor: str
-    planted: str
-    faults: str = ""
-    found_as: str = ""
-    seeds: str = "0:10"
-    tests: tuple[str, ...] = ()
-
+from tests.support.sim_planting import Bug, check_seen
 
 MEMBER = "client/logd_client/_core/consumer/group_member.py"
 READING = "client/logd_client/_core/consumer/group_reading.py"
@@ -292,9 +272,4 @@ BUGS = (
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_seen(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    if bug.tests:
-        assert first_failure(tmp_path, (*bug.tests, "--timeout=30")), f"{bug.tests} see nothing"
-        return
-    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
-    check_found(tmp_path, "tests.sim.groups.run", seeds, bug.found_as, timeout_s=200)
+    check_seen(bug, tmp_path, "tests.sim.groups.run", "0:10", timeout_s=200)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.queues.test_queue_planted import CHECKPOINT, COPIED, QUEUE, STATE, Bug
+from tests.sim.queues.test_queue_planted import CHECKPOINT, QUEUE, STATE, Bug
+from tests.support.planting import plant_in_copy
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
+from tests.support.sim_planting import check_found
 
 ARRIVALS, EVENTS, FLOWS = (f"logd/queues/{name}.py" for name in ("arrivals", "events", "flows"))
 FORWARDER = "logd/runtime/messages/forwarder.py"
@@ -159,6 +160,6 @@ BUGS = (
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=1), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug, tmp_path):
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
+    plant_in_copy(bug, bug.file, tmp_path)
     rule = rf"\b({bug.found_as}): "
     check_found(tmp_path, "tests.sim.queues.run_flows", ["--seeds", "0:50"], rule, timeout_s=550)

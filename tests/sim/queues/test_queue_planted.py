@@ -6,10 +6,9 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.support.planting import plant_in_copy
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
-
-COPIED = ("tests/__init__.py", "tests/sim", "tests/support", "tests/unit/queues")
+from tests.support.sim_planting import check_found
 
 
 class Bug(NamedTuple):
@@ -290,7 +289,7 @@ BUGS = (
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=1), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug, tmp_path):
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
+    plant_in_copy(bug, bug.file, tmp_path)
     seeds = ["--seeds", "0:50", *(["--faults", bug.faults] if bug.faults else [])]
     rule = rf"\b({bug.found_as}): "
     check_found(tmp_path, f"tests.sim.queues.{bug.module}", seeds, rule, timeout_s=200)

@@ -6,29 +6,12 @@ and an anchor is gone, the test fails: move the bug to where its rule lives now.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
-
-COPIED = ("tests/sim", "tests/support", "tests/__init__.py")
-
-
-@dataclass(frozen=True, slots=True)
-class Bug:
-    """`faults`: the only ones; `found_as`: what a seed complains of (a pattern)."""
-
-    name: str
-    file: str
-    anchor: str
-    planted: str
-    faults: str
-    found_as: str
-    seeds: str = "0:10"
-
+from tests.support.sim_planting import Bug, check_seen
 
 DRIVER = "logd/runtime/quorum/consensus_driver.py"
 
@@ -112,6 +95,4 @@ BUGS = (
 
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
-    check_found(tmp_path, "tests.sim.quorum.run", seeds, bug.found_as)
+    check_seen(bug, tmp_path, "tests.sim.quorum.run", "0:10")

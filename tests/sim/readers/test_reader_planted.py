@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.samples import sampled
-from tests.support.sim_planting import Bug, check_found, plant_in_copy
+from tests.support.sim_planting import Bug, check_seen
 
-COPIED = ("tests/sim", "tests/support", "tests/__init__.py")
 SHARED = "logd/runtime/records/shared_reads.py"
 SESSION = "logd/runtime/records/fetch_session.py"
 FRAMES = "logd/runtime/records/fetch_frames.py"
@@ -160,6 +159,4 @@ BUGS = (
 
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug, tmp_path):
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
-    check_found(tmp_path, "tests.sim.readers.run", seeds, bug.found_as)
+    check_seen(bug, tmp_path, "tests.sim.readers.run", "0:12")

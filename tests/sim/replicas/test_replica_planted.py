@@ -12,11 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.planting import first_failure
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
-
-COPIED = ("tests", "pyproject.toml")
+from tests.support.sim_planting import check_seen
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,11 +28,10 @@ class Bug:
     tests: tuple[str, ...] = ()
     faults: str = ""
     found_as: str = ""
-    seeds: str = "0:6"
+    seeds: str = ""
 
 
 #: A batch that is never answered hangs its test.
-HANGS = "--timeout=15"
 #: What is said of replicas that lack what was acknowledged, or never agree.
 FOUND_AS = "ack-not-on-all|lost|every replica is in sync|differ"
 #: What is said when records are gone, others stand in their place or a reader is thrown back.
@@ -448,9 +444,4 @@ BUGS = (
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=2), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_seen(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED)
-    if bug.tests:
-        assert first_failure(tmp_path, (*bug.tests, HANGS)), f"{bug.tests} see nothing"
-        return
-    seeds = ["--seeds", bug.seeds, "--faults", bug.faults]
-    check_found(tmp_path, "tests.sim.replicas.run", seeds, bug.found_as, timeout_s=150)
+    check_seen(bug, tmp_path, "tests.sim.replicas.run", "0:6", timeout_s=150, hang_s=15)

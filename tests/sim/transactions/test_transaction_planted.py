@@ -13,17 +13,10 @@ import pytest
 from tests.sim.seeds import FEW_FROM
 from tests.sim.transactions.bugs import BUGS, Bug
 from tests.sim.transactions.simulation import run_seed
-from tests.support.planting import ROOT
+from tests.support.planting import ROOT, plant_in_copy
 from tests.support.samples import sampled
-from tests.support.sim_planting import check_found, plant_in_copy
+from tests.support.sim_planting import check_found
 
-COPIED = (
-    "tests/__init__.py",
-    "tests/sim",
-    "tests/support",
-    "tests/unit/__init__.py",
-    "tests/unit/wire",
-)
 #: Without it, an editable install gives the copy the compiled codec of another checkout.
 COMPILED = tuple(str(it.relative_to(ROOT)) for it in ROOT.glob("client/logd_wire/*.so"))
 
@@ -35,7 +28,7 @@ def test_every_bug_has_its_place() -> None:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("bug", sampled(BUGS, first=1), ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
-    plant_in_copy(bug, bug.file, tmp_path, COPIED + COMPILED)
+    plant_in_copy(bug, bug.file, tmp_path, COMPILED)
 
     def check(seeds: str) -> None:
         arguments = ["--seeds", seeds, "--faults", bug.faults]
