@@ -36,6 +36,8 @@ class Reader:
     #: Whose `python` and commands come first on the PATH.
     python: Path = Path(sys.executable)
     services: list[subprocess.Popen] = field(default_factory=list)
+    #: The output of the last block that ran to its end.
+    printed: str = ""
 
     def __enter__(self):
         return self
@@ -45,18 +47,17 @@ class Reader:
 
     def follow(self, page: str) -> None:
         """A block after "as `NAME`:" is saved, `text` is the last output, and the others run."""
-        printed = ""
         for file, language, code in _BLOCK.findall(page):
             if file:
                 (self.folder / file).write_text(code)
             elif language == "text":
-                assert shows(code, printed), f"the page shows\n{code}\nbut it prints\n{printed}"
+                assert shows(code, self.printed), f"shown:\n{code}\nprinted:\n{self.printed}"
             elif language == "python":
-                printed = self._run("python", "-c", code)
+                self.printed = self._run("python", "-c", code)
             elif _SERVICE.match(code):
                 self._leave_running(code)
             else:
-                printed = self._run("bash", "-eo", "pipefail", "-c", code)
+                self.printed = self._run("bash", "-eo", "pipefail", "-c", code)
 
     def press_ctrl_c(self) -> None:
         while self.services:

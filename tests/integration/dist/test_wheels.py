@@ -55,9 +55,9 @@ def names_in(wheel: Path) -> list[str]:
         return archive.namelist()
 
 
-def readme_blocks(language: str) -> list[str]:
-    """The README's examples in one language."""
-    text = (ROOT / "README.md").read_text()
+def blocks(page: str, language: str) -> list[str]:
+    """A page's examples in one language."""
+    text = (ROOT / page).read_text()
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
@@ -172,11 +172,11 @@ def test_the_sdist_carries_the_codec(project: str, client: str, tmp_path: Path) 
 
 
 def test_the_readme_has_the_ten_lines_of_the_demo() -> None:
-    assert readme_blocks("python")[0] == demo.TEN_LINES
+    assert blocks("README.md", "python")[-1] == demo.TEN_LINES
 
 
 def test_the_readmes_ten_lines_produce_and_consume(installed: Environment, address: str) -> None:
-    lines = readme_blocks("python")[0]
+    lines = blocks("README.md", "python")[-1]
     assert "localhost:7171" in lines
     # `-W error`: what is left open, or never awaited, fails.
     code = lines.replace("localhost:7171", address)
@@ -185,10 +185,11 @@ def test_the_readmes_ten_lines_produce_and_consume(installed: Environment, addre
     assert "b'hello'" in said
 
 
-def test_the_readmes_group_and_commands_work_in_order(installed: Environment, address: str) -> None:
-    topics, tour = (block for block in readme_blocks("sh") if "logd topic create" in block)
+def test_the_manuals_group_and_commands_work_in_order(installed: Environment, address: str) -> None:
+    topics = blocks("docs/streams/consuming.md", "sh")[0]
+    tour = blocks("docs/streams/command-line.md", "sh")[0]
     installed.shell(topics, LOGD_BOOTSTRAP=address)
-    group = readme_blocks("python")[1].replace("localhost:7171", address)
+    group = blocks("docs/streams/consuming.md", "python")[0].replace("localhost:7171", address)
     assert "b'ann' b'ann@example.com'" in installed.run("python", "-W", "error", "-c", group)
     said = installed.shell(tour, LOGD_BOOTSTRAP=address)
     for line in ("tea", "coffee", "cake", "ann=cake"):
