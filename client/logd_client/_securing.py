@@ -27,6 +27,7 @@ class SecurityOptions(TypedDict, total=False):
     ssl_keyfile: str | os.PathLike[str] | None
     #: Only PLAIN.
     sasl_mechanism: str | None
+    #: The user to log in as.
     sasl_plain_username: str | None
     #: A function is called at the first use, and again whenever its password is refused.
     sasl_plain_password: str | Callable[[], str] | None

@@ -42,6 +42,17 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     heartbeat does not depend on the reader: a handler may take as long as it likes, and keeps its
     partitions; only when one of them has to go, it has `rebalance_timeout_ms` to come back.
 
+    * `bootstrap_servers`: addresses of nodes to ask first, as `"a:7171,b:7171"` or a sequence; by
+      default those of LOGD_BOOTSTRAP, or else localhost.
+    * `client_id`: a name for this client, which nodes show with its connections.
+    * `request_timeout_ms`: how long a request waits for its answer.
+    * `metadata_max_age_ms`: how soon a consumer without a group finds new partitions.
+    * `key_deserializer`, `value_deserializer`: functions that turn the bytes of a key or value into
+      an object, in the thread that reads. Without them, both stay bytes.
+    * `max_poll_records`: the most records that `getmany` returns, unless the call gives a number.
+    * `auto_commit_interval_ms`: the time between automatic commits.
+    * `session_timeout_ms`: the group drops a member that it has not heard from for so long.
+    * `partition_assignment_strategy`: how the group spreads partitions over its members.
     * `group_instance_id`: the name of a member that keeps its partitions over a restart.
     * `client_rack`: where this consumer runs; among members with equally few partitions the group
       prefers one in a rack of a partition's replicas.
@@ -50,6 +61,10 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     * `on_corrupt`: "stop" raises DataLossError or CorruptBatchError (with topic, partition,
       offset) before data that cannot be read; "skip" logs it and goes on behind it.
     * `fetch_max_bytes`: what one node may send ahead of the reader.
+    * `max_partition_fetch_bytes`: what a node sends of one partition at a time, or one batch if
+      that is larger.
+    * `fetch_min_bytes`, `fetch_max_wait_ms`: a node holds records back until it has so many bytes,
+      but not for longer than this.
     * `consumer_timeout_ms`: iteration and `run` end when so long no record came. In a group it
       counts from when the member has its partitions.
     """

@@ -111,6 +111,7 @@ class Job:
 
     @property
     def queue(self) -> str:
+        """The name of its queue."""
         return self._run.session.queue
 
     @cached_property
@@ -125,16 +126,19 @@ class Job:
 
     @property
     def value(self) -> bytes | None:
+        """The bytes of its record's value."""
         value: bytes | None = self._run.record.value
         return value
 
     @property
     def key(self) -> bytes | None:
+        """The key of its record."""
         key: bytes | None = self._run.record.key
         return key
 
     @property
     def headers(self) -> dict[str, bytes | None]:
+        """The headers of its record; of a repeated name, the last."""
         return dict(self._run.record.headers)
 
     @property

@@ -36,6 +36,16 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
     its own. `with` flushes and closes. Times are in milliseconds, sizes in bytes, as the
     names say; `timeout` arguments are seconds.
 
+    * `bootstrap_servers`: addresses of nodes to ask first, as `"a:7171,b:7171"` or a sequence; by
+      default those of LOGD_BOOTSTRAP, or else localhost.
+    * `client_id`: a name for this client, which nodes show with its connections.
+    * `request_timeout_ms`: how long a request waits for its answer.
+    * `metadata_max_age_ms`: how long the client relies on what it knows of a topic.
+    * `key_serializer`, `value_serializer`: functions that turn a key or value into bytes. Without
+      them, it has to be bytes or text.
+    * `partitioner`: chooses a record's partition; by default its key does.
+    * `compression_type`: the codec of each batch.
+    * `batch_size`: the size of a full batch; the topic's `max.message.bytes` caps it.
     * `acks`: "all" (every in-sync replica has it durably), 1 (the leader has), 0 (nobody answers).
     * `enable_idempotence`: no duplicates and no reordering through retries (needs answers, so it
       is off with acks=0).

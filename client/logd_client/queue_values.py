@@ -18,6 +18,7 @@ from logd_client.values import Record
 NO_RESULT: Final = "logd-no-result"
 
 JobState = Literal["waiting", "leased", "delayed", "held", "failed", "done"]
+#: What an event says has happened.
 EventKind = Literal[
     "added", "deduplicated", "leased", "progress", "log", "retried", "returned", "lost", "done",
     "failed", "cancelled", "rescheduled", "revived", "moved", "discarded", "paused", "resumed",
@@ -122,6 +123,7 @@ class FlowJob:
 
     @property
     def has_ended(self) -> bool:
+        """Whether it is done, failed or gone."""
         return self.state in ("done", "failed", "gone")
 
 

@@ -72,6 +72,7 @@ class Cursor(BaseCursor):
         return self
 
     def executemany(self, statement: Any, rows: Iterable[Parameters]) -> Self:
+        """Run the statement once for each of `rows`."""
         finish(self._execute_many(statement, rows))
         return self
 
@@ -80,9 +81,11 @@ class Cursor(BaseCursor):
         return next(self._rows, None)
 
     def fetchmany(self, size: int = 1) -> list[Any]:
+        """The next rows of the last statement, at most `size`."""
         return self._fetch(size)
 
     def fetchall(self) -> list[Any]:
+        """The remaining rows of the last statement."""
         return self._fetch(None)
 
     def __iter__(self) -> Iterator[Any]:

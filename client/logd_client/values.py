@@ -99,6 +99,7 @@ class Record(NamedTuple, Generic[K, V]):
 
     @property
     def topic_partition(self) -> TopicPartition:
+        """Its topic and partition together."""
         return TopicPartition(self.topic, self.partition)
 
 

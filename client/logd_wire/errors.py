@@ -31,80 +31,163 @@ from logd_wire.words import printable
 class ErrorCode(IntEnum):
     """Stable numbers; they travel in `logd.v1.Error.code`."""
 
+    #: No error.
     NONE = 0
+    #: The node failed unexpectedly, or sent a code that this client lacks. Read the node's log.
     UNKNOWN_SERVER_ERROR = 1
+    #: A batch is malformed, or its checksum is wrong. A consumer can seek past it.
     CORRUPT_BATCH = 2
+    #: The topic does not exist. Check its name, or create it.
     UNKNOWN_TOPIC = 3
+    #: The topic has no partition of this number. `logd topic describe` lists them.
     UNKNOWN_PARTITION = 4
+    #: Another node leads the partition, or none does. If it lasts, run `logd cluster health`.
     NOT_LEADER = 5
+    #: A record exceeds a limit. Send a smaller one, or raise the topic's `max.message.bytes`.
     RECORD_TOO_LARGE = 6
+    #: A batch exceeds a limit. Send smaller batches.
     BATCH_TOO_LARGE = 7
+    #: A topic cannot have this name. Choose one that follows the rule in the message.
     INVALID_TOPIC_NAME = 8
+    #: A topic has this name already. Use that topic, or choose another name.
     TOPIC_ALREADY_EXISTS = 9
+    #: A setting is unknown, or its value is not allowed. See docs/reference/settings.md.
     INVALID_CONFIG = 10
+    #: The number of partitions is out of range. Choose one in the range that the message gives.
     INVALID_PARTITIONS = 11
+    #: The replicas do not fit the cluster's nodes. Compare them with `logd cluster nodes`.
     INVALID_REPLICATION_FACTOR = 12
+    #: The partition does not hold this offset. Seek to one that it holds, or set
+    #: `auto_offset_reset`.
     OFFSET_OUT_OF_RANGE = 13
+    #: An earlier batch of this producer was lost or given up. Start a new producer.
     OUT_OF_ORDER_SEQUENCE = 14
+    #: The producer's id has a newer epoch. Start a new producer.
     INVALID_PRODUCER_EPOCH = 15
+    #: No more producers can be tracked. Raise `producer.ids.max`, or produce without idempotence.
     PRODUCER_ID_LIMIT = 16
+    #: The node's disk is nearly full. Free space, or shorten the retention.
     STORAGE_FULL = 17
+    #: The node could not read or write its disk. Check the disk, then start the node again.
     STORAGE_FAILED = 18
+    #: The node has lost a range of records. Go on reading at the error's `next_offset`.
     DATA_LOSS = 19
+    #: The request is not allowed as it stands. Correct what the message names.
     INVALID_REQUEST = 20
+    #: The request or the data needs a newer release or cluster level. Upgrade.
     UNSUPPORTED_VERSION = 21
+    #: The codec is unknown or not available. Choose another `compression_type`.
     UNSUPPORTED_COMPRESSION = 22
+    #: A record's time is outside of the topic's bounds. Check the producer's clock.
     INVALID_TIMESTAMP = 23
+    #: A record breaks a rule of its topic or of the format. Correct what the message names.
     INVALID_RECORD = 24
+    #: The node could not finish in time, and the request may still take effect. Try again.
     REQUEST_TIMED_OUT = 25
+    #: The node has reached a limit on connections, calls or memory. Try again later.
     OVERLOADED = 26
+    #: The node is stopping. Use another node, or wait for its start.
     SHUTTING_DOWN = 27
+    #: Another node is the controller, or none is. If it lasts, check that most voters run.
     NOT_CONTROLLER = 28
+    #: A node or its data belongs to another cluster. Check the addresses and the data directory.
     CLUSTER_ID_MISMATCH = 29
+    #: The request was meant for an earlier leader. Read the metadata, and send it again.
     FENCED_LEADER_EPOCH = 30
+    #: The user lacks a right. Grant it with `logd acl allow`.
     AUTHORIZATION_FAILED = 31
+    #: The request may or may not take effect. Check, or repeat it if that is harmless.
     OUTCOME_UNKNOWN = 32
+    #: A batch is too large once it is decompressed. Send smaller batches.
     DECOMPRESSED_TOO_LARGE = 33
+    #: The request rests on outdated metadata. Read the metadata, and decide again.
     STALE_EPOCH = 34
+    #: A replica that should be in sync is fenced or removed. Wait until its node is back.
     INELIGIBLE_REPLICA = 35
+    #: Fewer replicas are in sync than `min.insync.replicas`, and nothing was appended. Start the
+    #: missing nodes.
     NOT_ENOUGH_REPLICAS = 36
+    #: Too few replicas stayed in sync, and the batch may be kept or lost. An idempotent producer
+    #: can safely send it again.
     NOT_ENOUGH_REPLICAS_AFTER_APPEND = 37
+    #: A new leader does not know yet what is committed. Ask again.
     OFFSET_NOT_AVAILABLE = 38
+    #: Another node coordinates the group or the transaction. Ask that node.
     NOT_COORDINATOR = 39
+    #: The coordinator has just taken over, and reads its log. Ask again.
     COORDINATOR_LOADING = 40
+    #: The group does not know this member. It has to join again, and may get other partitions.
     UNKNOWN_MEMBER = 41
+    #: The group has gone on without this member. It has to give up its partitions and join again.
     FENCED_MEMBER_EPOCH = 42
+    #: The member has a newer epoch than its request. Ask again with that epoch.
     STALE_MEMBER_EPOCH = 43
+    #: Another consumer still holds this `group_instance_id`. Close it, or wait for its session
+    #: timeout.
     UNRELEASED_INSTANCE_ID = 44
+    #: Another consumer has taken this `group_instance_id`. Give each consumer its own.
     FENCED_INSTANCE_ID = 45
+    #: The group does not exist. `logd group list` shows those that do.
     GROUP_NOT_FOUND = 46
+    #: The change needs a group without members. Stop its consumers first.
     GROUP_NOT_EMPTY = 47
+    #: A group cannot have this id. Choose one that follows the rule in the message.
     INVALID_GROUP_ID = 48
+    #: The group has reached a limit on its size. Use fewer members or topics.
     GROUP_FULL = 49
+    #: The text that is committed with an offset is too long. Shorten it.
     OFFSET_METADATA_TOO_LARGE = 50
+    #: The node has no such assignor. Choose one that the message lists.
     UNSUPPORTED_ASSIGNOR = 51
+    #: The pattern of a subscription is no usable regular expression. Correct it.
     INVALID_PATTERN = 52
+    #: A member of a classic Kafka group has missed a rebalance. It has to join again.
     ILLEGAL_GENERATION = 53
+    #: A classic Kafka group is rebalancing. The member has to join again.
     REBALANCE_IN_PROGRESS = 54
+    #: The members have no protocol in common. Give all of them a common assignment strategy.
     INCONSISTENT_GROUP_PROTOCOL = 55
+    #: The session timeout is out of range. Choose one in the range that the message gives.
     INVALID_SESSION_TIMEOUT = 56
+    #: The login is missing or wrong. Check the user's name and password.
     UNAUTHENTICATED = 57
+    #: Another producer has taken the transactional id. Close this one; each instance needs its own
+    #: id.
     PRODUCER_FENCED = 58
+    #: The call does not fit the state of the transaction. Check the order of the calls.
     INVALID_TRANSACTION_STATE = 59
+    #: Nothing of the transaction counts. Do it again from its beginning.
     TRANSACTION_ABORTED = 60
+    #: The transaction cannot go on yet, as when the previous one is still ending. Send the request
+    #: again.
     CONCURRENT_TRANSACTIONS = 61
+    #: An open transaction holds an offset of the group. Ask again; `logd transaction list --open`
+    #: shows the open ones.
     UNSTABLE_OFFSET_COMMIT = 62
+    #: The transaction timeout is out of range. Lower it, or raise `transactions.timeout_ms_max`.
     INVALID_TRANSACTION_TIMEOUT = 63
+    #: The coordinator does not know the id. `logd transaction list` shows those that it knows.
     UNKNOWN_TRANSACTIONAL_ID = 64
 
+    #: An option or argument of the client is wrong. Correct what the message names.
     CONFIG = -1
+    #: No bootstrap address could be used. Start a node, or correct `bootstrap_servers`.
     BOOTSTRAP = -2
+    #: A connection failed. If it lasts, check the node, the network and the TLS options.
     NETWORK = -3
+    #: The call did not finish in time, and may still take effect. Remove the cause, or allow more
+    #: time.
     TIMEOUT = -4
+    #: The producer's buffer stayed full for `max_block_ms`. Send more slowly, or raise
+    #: `buffer_memory`.
     BUFFER_FULL = -5
+    #: A forked child used something that belongs to its parent. Create the object in the child.
     FORK = -6
+    #: The client is closed. Create a new one.
     CLOSED = -7
+    #: A key, a value or a job's data could not be converted. Correct the data or the serializer.
     SERIALIZATION = -8
+    #: A partition has no position and no committed offset. Seek, or set `auto_offset_reset`.
     NO_OFFSET = -9
 
 
@@ -178,6 +261,8 @@ class LogdError(Exception):
 
 
 class CorruptBatchError(LogdError):
+    """A batch is malformed, or its checksum is wrong."""
+
     code = ErrorCode.CORRUPT_BATCH
 
 
@@ -186,27 +271,36 @@ class ChecksumError(CorruptBatchError):
 
 
 class UnsupportedCompressionError(LogdError):
+    """The compression codec is unknown or not available."""
+
     code = ErrorCode.UNSUPPORTED_COMPRESSION
 
 
 class RecordTooLargeError(LogdError):
+    """A record or a batch exceeds a limit; see docs/reference/limits.md."""
+
     code = ErrorCode.RECORD_TOO_LARGE
 
 
 class InvalidRecordError(LogdError):
+    """A record breaks a rule of its topic or of the format."""
+
     code = ErrorCode.INVALID_RECORD
     #: Inside a node: the index and the fault of each bad record of the batch, where it knows them.
     faults: tuple[tuple[int, str], ...] = ()
 
 
 class UnknownTopicError(LogdError):
+    """The topic or the partition does not exist."""
+
     code = ErrorCode.UNKNOWN_TOPIC
 
 
 class NotLeaderError(LogdError):
-    """`leader_id`, `leader_epoch` and `leader_address` say who leads, where known.
+    """The node does not lead the partition.
 
-    With NOT_CONTROLLER that is the controller, and the epoch its term.
+    `leader_id`, `leader_epoch` and `leader_address` say who does, where known. With NOT_CONTROLLER
+    that is the controller, and the epoch its term.
     """
 
     code = ErrorCode.NOT_LEADER
@@ -216,22 +310,32 @@ class NotLeaderError(LogdError):
 
 
 class OffsetOutOfRangeError(LogdError):
+    """The offset lies before the start of the partition, or after its end."""
+
     code = ErrorCode.OFFSET_OUT_OF_RANGE
 
 
 class DataLossError(LogdError):
+    """The node has lost a range of records; `next_offset` is where reading can go on."""
+
     code = ErrorCode.DATA_LOSS
 
 
 class FencedError(LogdError):
+    """A newer producer or epoch has replaced this one, which may not write any more."""
+
     code = ErrorCode.INVALID_PRODUCER_EPOCH
 
 
 class OutOfOrderSequenceError(LogdError):
+    """A producer's batch does not follow the last one that the partition has from it."""
+
     code = ErrorCode.OUT_OF_ORDER_SEQUENCE
 
 
 class InvalidRequestError(LogdError):
+    """The request is not allowed as it stands."""
+
     code = ErrorCode.INVALID_REQUEST
 
 
@@ -249,30 +353,44 @@ class IneligibleReplicaError(InvalidRequestError):
 
 
 class InvalidConfigError(InvalidRequestError):
+    """A setting is unknown, or its value is not allowed."""
+
     code = ErrorCode.INVALID_CONFIG
 
 
 class InvalidTopicNameError(InvalidRequestError):
+    """A topic cannot have this name."""
+
     code = ErrorCode.INVALID_TOPIC_NAME
 
 
 class TopicExistsError(InvalidRequestError):
+    """A topic has this name already."""
+
     code = ErrorCode.TOPIC_ALREADY_EXISTS
 
 
 class StorageFullError(LogdError):
+    """The node refuses writes, because its disk is nearly full."""
+
     code = ErrorCode.STORAGE_FULL
 
 
 class StorageFailedError(LogdError):
+    """The node could not read or write its disk."""
+
     code = ErrorCode.STORAGE_FAILED
 
 
 class OverloadedError(LogdError):
+    """The node has reached a limit on connections, calls or memory."""
+
     code = ErrorCode.OVERLOADED
 
 
 class ShuttingDownError(LogdError):
+    """The node is stopping, and takes no new requests."""
+
     code = ErrorCode.SHUTTING_DOWN
 
 
@@ -325,6 +443,8 @@ class InstanceIdError(RebalanceError):
 
 
 class GroupNotFoundError(LogdError):
+    """The consumer group does not exist."""
+
     code = ErrorCode.GROUP_NOT_FOUND
 
 
@@ -359,6 +479,8 @@ class TransactionNotFoundError(LogdError):
 
 
 class AuthError(LogdError):
+    """The user lacks a right that the request needs."""
+
     code = ErrorCode.AUTHORIZATION_FAILED
 
 
@@ -369,6 +491,8 @@ class AuthenticationError(AuthError):
 
 
 class ConfigError(LogdError):
+    """An option or argument of the client is wrong."""
+
     code = ErrorCode.CONFIG
 
 
@@ -379,6 +503,8 @@ class BootstrapError(LogdError):
 
 
 class NetworkError(LogdError):
+    """A connection to a node could not be made, or has broken."""
+
     code = ErrorCode.NETWORK
 
 
@@ -387,23 +513,31 @@ class TlsError(NetworkError):
 
 
 class TimeoutError(LogdError, builtins.TimeoutError):
+    """The call did not finish in time. It may still take effect."""
+
     code = ErrorCode.TIMEOUT
 
 
 class BufferFullError(LogdError, BufferError):
+    """The producer's buffer had no room within `max_block_ms`."""
+
     code = ErrorCode.BUFFER_FULL
 
 
 class ForkError(LogdError):
+    """A forked child used something that belongs to its parent process."""
+
     code = ErrorCode.FORK
 
 
 class ClosedError(LogdError):
+    """The client is closed."""
+
     code = ErrorCode.CLOSED
 
 
 class SerializationError(LogdError):
-    """`record` is what could not be serialized or deserialized."""
+    """A serializer or deserializer has failed; `record` is what it failed on."""
 
     code = ErrorCode.SERIALIZATION
     record: object = None

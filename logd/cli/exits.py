@@ -24,14 +24,23 @@ from logd_wire.words import printable
 class ExitCode(IntEnum):
     """What scripts may rely on."""
 
+    #: The command has done its work.
     OK = 0
+    #: The operation failed. The line on stderr says why, and `-vv` adds the traceback.
     FAILED = 1
+    #: The usage or the configuration is wrong.
     USAGE = 2
+    #: The cluster cannot be reached.
     UNREACHABLE = 3
+    #: What was asked for does not exist, or what would be created exists already.
     NOT_FOUND_OR_EXISTS = 4
+    #: The login was refused, or the user lacks a right.
     NOT_ALLOWED = 5
+    #: `logd cluster health` has found a problem, or a lag exceeds `logd group lag --fail-over`.
     UNHEALTHY = 10
+    #: `--timeout` or a timeout of the client has passed.
     TIMED_OUT = 124
+    #: Ctrl-C stopped the command, or the user declined its question.
     INTERRUPTED = 130
 
 

@@ -63,6 +63,7 @@ class BatchView(Generic[K, V]):
 
     @property
     def topic_partition(self) -> TopicPartition:
+        """The partition that its records come from."""
         return self._reader.tp
 
     def __len__(self) -> int:

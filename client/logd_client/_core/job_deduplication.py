@@ -75,6 +75,7 @@ class Deduplication:
         return f"{task}:{blake2b(text.encode(), digest_size=16).hexdigest()}".encode()
 
     def headers(self, dedup_id: bytes) -> Headers:
+        """The headers that carry it in a job's record."""
         return ((job_headers.DEDUP, dedup_id), *self._headers)
 
     def __repr__(self) -> str:

@@ -85,6 +85,7 @@ class Backoff(NamedTuple):
         return full_ms - int(full_ms * self.jitter * rng.random())
 
     def header(self) -> bytes:
+        """The value of the header that carries it in a job's record."""
         return ",".join(map(str, self)).encode()
 
     @classmethod

@@ -77,9 +77,11 @@ class JobOptions(RunOptions, total=False):
 
     #: No job is added while the partition has one with this id.
     id: str | None
+    #: The job is due after so long, or at this time.
     delay: Duration | datetime | None
     #: Lower numbers start first; the default is 0.
     priority: int | None
+    #: The job fails if it has not started so long after it became due.
     ttl: Duration | None
     #: For `per_key`. The key chooses the partition; without one, the id does.
     key: str | bytes | None

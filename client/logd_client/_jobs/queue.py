@@ -329,10 +329,12 @@ class BaseAdded:
 
     @property
     def partition(self) -> int:
+        """The partition that holds the job."""
         return self._receipt.batch.partition
 
     @property
     def offset(self) -> int:
+        """The offset of the job's record."""
         return self._receipt.job_offset()
 
     def _await_end(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:

@@ -43,11 +43,15 @@ class ScheduleOptions(TypedDict, total=False):
     missed: Literal["once", "skip"] | None
     #: No tick is before `start` or after `end`. Both need a time zone.
     start: datetime | None
+    #: The last time at which a tick may be.
     end: datetime | None
     #: Ticks in all.
     limit: int | None
+    #: Of each job. Lower numbers start first.
     priority: int | None
+    #: Each job fails if it has not started so long after it became due.
     ttl: Duration | None
+    #: Of each job, for the queue's `per_key`.
     key: str | bytes | None
 
 

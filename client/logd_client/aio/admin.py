@@ -55,7 +55,10 @@ if TYPE_CHECKING:
 
 class Admin:
     """Creates, changes and describes topics. Every call returns when its effect is visible, or
-    raises. Nothing happens before the first call. `request_timeout_ms` bounds each call."""
+    raises. Nothing happens before the first call. `request_timeout_ms` bounds each call.
+
+    `bootstrap_servers` and `client_id` are as for a `Producer`.
+    """
 
     _environment: Environment = Environment()
 

@@ -37,13 +37,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     heartbeat does not depend on the reader: a handler may take as long as it likes, and keeps its
     partitions; only when one of them has to go, it has `rebalance_timeout_ms` to come back.
 
-    * `group_instance_id`: the name of a member that keeps its partitions over a restart.
-    * `client_rack`: where this consumer runs; among members with equally few partitions the group
-      prefers one in a rack of a partition's replicas.
-    * `on_corrupt`: "stop" raises DataLossError or CorruptBatchError (with topic, partition,
-      offset) before data that cannot be read; "skip" logs it and goes on behind it.
-    * `fetch_max_bytes`: what one node may send ahead of the reader.
-    * `consumer_timeout_ms`: iteration ends when so long no record came.
+    The options are those of `logd_client.Consumer`.
     """
 
     if TYPE_CHECKING:

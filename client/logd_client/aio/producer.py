@@ -40,16 +40,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
     its own. `async with` flushes and closes. Times are in milliseconds, sizes in bytes, as the
     names say; `timeout` arguments are seconds.
 
-    * `acks`: "all" (every in-sync replica has it durably), 1 (the leader has), 0 (nobody answers).
-    * `enable_idempotence`: no duplicates and no reordering through retries (needs answers, so it
-      is off with acks=0).
-    * `linger_ms`: how long a record may wait for company while its node is busy; an idle node gets
-      it at once. With two batches of a partition on their way, only a full one follows.
-    * `buffer_memory`: records not yet acknowledged; when full, `send` waits `max_block_ms`, then
-      raises BufferFullError.
-    * `delivery_timeout_ms`: how long a record is tried.
-    * `transactional_id`: records are sent inside of `transaction()` only. The coordinator aborts a
-      transaction `transaction_timeout_ms` after its first record.
+    The options are those of `logd_client.Producer`.
     """
 
     if TYPE_CHECKING:

@@ -56,6 +56,7 @@ class Cursor(BaseCursor):
         return self
 
     async def executemany(self, statement: Any, rows: Iterable[Parameters]) -> Self:
+        """Run the statement once for each of `rows`."""
         await self._execute_many(statement, rows)
         return self
 
@@ -64,9 +65,11 @@ class Cursor(BaseCursor):
         return next(self._rows, None)
 
     async def fetchmany(self, size: int = 1) -> list[Any]:
+        """The next rows of the last statement, at most `size`."""
         return self._fetch(size)
 
     async def fetchall(self) -> list[Any]:
+        """The remaining rows of the last statement."""
         return self._fetch(None)
 
     async def __aiter__(self) -> AsyncIterator[Any]:

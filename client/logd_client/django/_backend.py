@@ -63,6 +63,7 @@ class Backend(BaseTaskBackend):
         return _SHARED.get(key) or _SHARED.setdefault(key, Options(self.alias, self.options))
 
     def validate_task(self, task: Task[Any, Any]) -> None:
+        """Apply Django's checks, and note the task as declared."""
         super().validate_task(task)
         _declared.note(task)
 
@@ -171,6 +172,7 @@ class Backend(BaseTaskBackend):
             raise _missing(result_id) from why
 
     def check(self, **kwargs: Any) -> Iterator[Any]:
+        """Django's system check of this backend's settings."""
         try:
             self._shared.queue(min(self.queues, default="default"))
         except (ImproperlyConfigured, ConfigError) as problem:

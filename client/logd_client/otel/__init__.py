@@ -56,7 +56,9 @@ class LogdInstrumentor:
     """The entry point that `opentelemetry-instrument` loads."""
 
     def instrument(self, *, tracer_provider: TracerProvider | None = None, **_: object) -> None:
+        """Call `otel.instrument`."""
         instrument(tracer_provider=tracer_provider)
 
     def uninstrument(self, **_: object) -> None:
+        """Call `otel.uninstrument`."""
         uninstrument()
