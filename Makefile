@@ -39,7 +39,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help docs demo cluster-test check test test-slow tiers proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-slow tiers proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | \
@@ -117,6 +117,9 @@ bench-full: $(DEV) ## the same with every setting, for about four hours, and wha
 
 docs: $(DEV) ## build the manual as a site with search, in build/site
 	$(BIN)/mkdocs build
+
+reference: $(DEV) ## generate the pages of docs/reference that come from the code
+	$(BIN)/python -m tools.reference
 
 proto: $(GENERATOR)/.ready ## generate client/logd_proto from proto/
 	$(GENERATOR)/bin/python tools/gen_proto.py

@@ -87,6 +87,17 @@ nav:
       - operating/sizing.md
       - operating/performance.md
   - Reference:
+      - Python:
+          - All names: reference/python.md
+          - Streams: reference/python-streams.md
+          - Jobs: reference/python-jobs.md
+          - Administration: reference/python-admin.md
+          - Databases: reference/python-sql.md
+          - asyncio: reference/python-asyncio.md
+          - Integrations: reference/python-integrations.md
+          - Types in signatures: reference/python-types.md
+      - reference/commands.md
+      - reference/errors.md
       - reference/settings.md
       - reference/metrics.md
       - reference/limits.md

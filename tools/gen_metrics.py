@@ -12,7 +12,7 @@ TARGET = Path(__file__).resolve().parent.parent / "docs/reference/metrics.md"
 
 _HEAD = """# Health and metrics
 
-Written by `python -m tools.gen_metrics` from the catalogue in `logd/observe`; do not edit.
+Written by `make reference` from the catalogue in `logd/observe`; do not edit.
 
 A node answers over HTTP on its admin port, `listeners.admin` (127.0.0.1:7180):
 
@@ -130,7 +130,7 @@ def main() -> None:
     text = render()
     if parser.parse_args().check:
         if not TARGET.exists() or TARGET.read_text() != text:
-            sys.exit("docs/reference/metrics.md is stale: run 'python -m tools.gen_metrics'")
+            sys.exit("docs/reference/metrics.md is stale: run 'make reference'")
         return
     TARGET.write_text(text)
 

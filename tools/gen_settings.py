@@ -17,7 +17,7 @@ TARGET = Path(__file__).resolve().parent.parent / "docs/reference/settings.md"
 
 _HEAD = """# Settings
 
-Written by `python -m tools.gen_settings` from the tables in `logd/model`; do not edit.
+Written by `make reference` from the tables in `logd/model`; do not edit.
 
 Durations take `500ms`, `10s`, `5m`, `1h30m`, `7d`, sizes `64KiB`, `1GB`; plain numbers are
 milliseconds and bytes, as in Kafka. *Dynamic* settings can be changed while they are in use.
@@ -98,7 +98,7 @@ def main() -> None:
     text = render()
     if parser.parse_args().check:
         if not TARGET.exists() or TARGET.read_text() != text:
-            sys.exit("docs/reference/settings.md is stale: run 'python -m tools.gen_settings'")
+            sys.exit("docs/reference/settings.md is stale: run 'make reference'")
         return
     TARGET.write_text(text)
 

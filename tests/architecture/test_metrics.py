@@ -56,7 +56,7 @@ def test_a_metric_against_the_rules_is_seen() -> None:
 
 def test_the_page_of_metrics_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/metrics.md").read_text()
-    assert page == gen_metrics.render(), "run 'python -m tools.gen_metrics'"
+    assert page == gen_metrics.render(), "run 'make reference'"
     assert set(re.findall(r"^\| `(logd_\w+)` \|", page, re.MULTILINE)) == set(METRICS)
 
 

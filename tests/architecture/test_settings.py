@@ -28,6 +28,6 @@ def test_an_undocumented_setting_is_seen() -> None:
 
 def test_the_page_of_settings_is_up_to_date() -> None:
     page = (ROOT / "docs/reference/settings.md").read_text()
-    assert page == gen_settings.render(), "run 'python -m tools.gen_settings'"
+    assert page == gen_settings.render(), "run 'make reference'"
     for setting in SETTINGS:
         assert f"`{setting.name}`" in page
