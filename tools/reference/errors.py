@@ -22,9 +22,9 @@ _CODES: Final = """## Error codes
 `logd_client.ErrorCode` has these names, and their numbers never change. Positive codes come from a
 node, and negative ones from the client.
 
-*Retriable* means that the same request may succeed later, or at another node. Producers, consumers
-and workers repeat such a request by themselves, within their timeouts. A single error may differ
-from its code, so a program reads `error.retriable`."""
+*Retriable* means that the same request may succeed later, or at another node. The clients repeat
+most such requests by themselves, until a timeout passes. A single error may differ from its code,
+so a program reads `error.retriable` before it repeats a call."""
 _EXITS: Final = """## Exit codes
 
 These are the codes of the command `logd`.
