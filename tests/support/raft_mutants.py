@@ -120,6 +120,9 @@ def planted(mutant: Mutant) -> Iterator[None]:
 
 def load_privately(mutant: Mutant, name: str) -> ModuleType:
     """Import a module over fresh copies of everything private; the real ones stay in place."""
+    # A deferred dataclass looks for its module in `sys.modules` when it is first used, which is
+    # after the copies have left it. So the real modules must be there.
+    importlib.import_module(name)
     with planted(mutant):
         return importlib.import_module(name)
 
