@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 ROOT = Path(__file__).resolve().parents[2]
-_COPIED = ("logd", "client", "tests", "pyproject.toml")
+_COPIED = ("logd", "client", "tests", "tools", "pyproject.toml")
 
 
 class Planted(Protocol):

@@ -1,8 +1,8 @@
 """How others lost acknowledged records in replication, class by class: here they stay.
 
 One scripted scenario for each class of KIP-101, KIP-279, KIP-320, KIP-966, KIP-903 and of the
-Redpanda reports, by their number in the list of loss classes (`r01` and so on); what disks do to
-logs is in `test_loss_classes_on_disk.py`. Virtual time, real nodes.
+Redpanda reports; what disks do to logs is in `test_loss_classes_on_disk.py`. Virtual time, real
+nodes.
 """
 
 from __future__ import annotations
