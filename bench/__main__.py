@@ -23,7 +23,6 @@ from bench.figures import load
 from bench.fleet import Fleet
 from bench.grid import FULL, LANES, QUICK, Group
 from bench.install import KAFKA_VERSION
-from bench.interrupts import run_interruptibly
 from bench.limits import limits
 from bench.markdown import summary
 from bench.report import page
@@ -33,6 +32,7 @@ from bench.runner import (
 )
 from bench.session import Session
 from logd.cli.process.platform_info import machine, versions
+from tools.interrupts import run_interruptibly
 
 _SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records", "warm_up_limit")
 

@@ -99,7 +99,7 @@ def retention(directory: Path) -> None:
 
 
 def keyed_batches(keys: int, records: int, seed: int) -> Iterator[bytes]:
-    """Batches of about 16 KiB with records of 100 bytes; keys are drawn, or each once in turn."""
+    """Batches of about 16 KiB with records of 100 bytes; keys are drawn, or each once in order."""
     rng = random.Random(seed)
     value = b"v" * 80
     done = 0

@@ -20,6 +20,7 @@ from logd_client._transport.channel import Http2Transport
 from logd_client._transport.methods import PRODUCE
 from logd_proto.v1 import log_pb2
 
+from bench.sheet import table
 from tests.support import amqp_edge, kafka
 from tests.support.nodes import RealNode, free_port
 from tests.support.quorum import cpu_seconds
@@ -74,7 +75,7 @@ async def _idle_cores(node: RealNode, seconds: float) -> float:
     return (cpu_seconds(node) - before) / seconds
 
 
-async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: float) -> str:
+async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: float) -> list[str]:
     """Return the row of one port."""
     async with AsyncExitStack() as held:
         await asyncio.sleep(_SETTLE_S)
@@ -89,7 +90,7 @@ async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: f
         still_open = await asyncio.to_thread(_open_connections, admin)
     if still_open != count + 1:
         raise SystemExit(f"{port}: the node holds {still_open} of {count + 1} connections")
-    return f"| {port} | {added_kib / count:.1f} | {cores * 1e6 / count:.0f} |"
+    return [port, f"{added_kib / count:.1f}", f"{cores * 1e6 / count:.0f}"]
 
 
 def main() -> None:
@@ -102,7 +103,7 @@ def main() -> None:
         parser.error("--connections and --seconds must be positive")
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    print("| Port | memory, KiB | CPU, µs a second |\n| --- | ---: | ---: |")
+    rows = []
     for port in options.only:
         admin = f"127.0.0.1:{free_port()}"
         settings = {
@@ -113,8 +114,9 @@ def main() -> None:
             tempfile.TemporaryDirectory(prefix="logd-connections-") as folder,
             RealNode(Path(folder) / "data", settings=settings).with_kafka().with_amqp() as node,
         ):
-            row = asyncio.run(_measure(node, admin, port, options.connections, options.seconds))
-        print(row, flush=True)
+            measuring = _measure(node, admin, port, options.connections, options.seconds)
+            rows.append(asyncio.run(measuring))
+    print(table(["Port", "memory, KiB", "CPU, µs a second"], rows))
 
 
 if __name__ == "__main__":

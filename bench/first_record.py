@@ -21,9 +21,9 @@ from statistics import median
 from aiokafka import AIOKafkaProducer
 
 from bench.interpreters import Interpreter, own
-from bench.interrupts import run_interruptibly
 from bench.sheet import table
 from logd.testing import serve
+from tools.interrupts import run_interruptibly
 
 GOAL_MS = 800
 _HOST = "127.0.0.1"

@@ -13,8 +13,8 @@ from bench import install, interpreters
 from bench.grid import Group
 from bench.runs import Running
 from bench.servers.peers import SYSTEMS, start_logd
-from bench.servers.process import Processes
 from bench.servers.securing import client_options
+from tools.processes import Processes
 
 #: What a system does when nothing is set, where another durability is the same.
 _DEFAULTS = {"kafka": "none", "rabbitmq": "none"}

@@ -144,10 +144,10 @@ async def _make_coordinators(channel: grpc.aio.Channel, groups: int) -> None:
 
 
 async def _join_all(members: list[Member]) -> None:
-    turn = asyncio.Semaphore(_JOINING)
+    joining = asyncio.Semaphore(_JOINING)
 
     async def join(member: Member) -> None:
-        async with turn:
+        async with joining:
             await member.join()
 
     await asyncio.gather(*map(join, members))

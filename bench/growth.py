@@ -30,11 +30,11 @@ from typing import Any
 from logd_client import Admin, Consumer, Producer, TopicPartition
 
 from bench.grid import LANES, UNSYNCED, Group
-from bench.interrupts import run_interruptibly
 from bench.runs import Running, run_lanes
 from bench.servers.peers import start_logd
-from bench.servers.process import Processes
 from logd.cli.process.platform_info import machine, versions
+from tools.interrupts import run_interruptibly
+from tools.processes import Processes
 
 RESULTS = Path(__file__).resolve().parent / "results"
 

@@ -26,7 +26,7 @@ class Histogram:
         self.max_ns = 0
 
     def record(self, duration_ns: int, times: int = 1) -> None:
-        """Count a duration; one below zero, of clocks read out of turn, counts as zero."""
+        """Count a duration; one below zero, of clocks read out of order, counts as zero."""
         duration_ns = max(duration_ns, 0)
         shift = max(duration_ns.bit_length() - _BITS - 1, 0)
         bucket = (shift << _BITS) + (duration_ns >> shift)

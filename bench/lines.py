@@ -21,13 +21,13 @@ from logd_client import Admin, Consumer, TopicPartition
 
 from bench.fleet import Fleet, Setup
 from bench.interpreters import Interpreter, of_checkout, own
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     at_least,
     parser_of,
 )
 from bench.sheet import table
 from logd.cli.benchmark.events import PARTITIONS
+from tools.interrupts import run_interruptibly
 
 
 class Run(NamedTuple):

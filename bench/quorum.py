@@ -22,6 +22,7 @@ from pathlib import Path
 import grpc
 from logd_proto.v1 import admin_pb2
 
+from bench.sheet import spaced, table
 from tests.support.quorum import RealCluster, cpu_seconds
 
 IN_FLIGHT = 64
@@ -40,9 +41,9 @@ def alter_topic(channel: grpc.aio.Channel) -> Call:
     return call
 
 
-def request(worker: int, turn: int) -> admin_pb2.AlterTopicRequest:
-    """A change whenever `turn` is another than before."""
-    value = str(3_600_000 + turn)
+def request(worker: int, revision: int) -> admin_pb2.AlterTopicRequest:
+    """A change whenever `revision` is another than before."""
+    value = str(3_600_000 + revision)
     return admin_pb2.AlterTopicRequest(name=f"bench-{worker}", set_config={"retention.ms": value})
 
 
@@ -54,10 +55,10 @@ async def measure(
     end = time.perf_counter() + seconds
 
     async def work(worker: int) -> None:
-        turn = 0
+        revision = 0
         while (begun := time.perf_counter()) < end:
-            turn += changes
-            await calls[worker % len(calls)](request(worker, turn))
+            revision += changes
+            await calls[worker % len(calls)](request(worker, revision))
             took.append(time.perf_counter() - begun)
 
     begun = time.perf_counter()
@@ -77,11 +78,7 @@ def _cpu_seconds(cluster: RealCluster) -> dict[int, float]:
 
 async def report(cluster: RealCluster, leader: int, seconds: float) -> None:
     follower = min(number for number in cluster.nodes if number != leader)
-    print(
-        "| asked | calls | in flight | a second | median ms | 99 % ms | "
-        "leader CPU ms | all CPU ms |\n"
-        "|---|---|--:|--:|--:|--:|--:|--:|"
-    )
+    rows = []
     for asked, number in (("the leader", leader), ("a follower", follower)):
         async with AsyncExitStack() as stack:
             calls = [
@@ -98,13 +95,11 @@ async def report(cluster: RealCluster, leader: int, seconds: float) -> None:
                 rate, took = await measure(calls, in_flight, seconds, changes=changes)
                 used = {node: end - before[node] for node, end in _cpu_seconds(cluster).items()}
                 median, worst = statistics.median(took), statistics.quantiles(took, n=100)[-1]
-                print(
-                    f"| {asked} | {what} | {in_flight} | {rate:,.0f} | "
-                    f"{median * 1e3:.2f} | {worst * 1e3:.2f} | "
-                    f"{used[leader] / len(took) * 1e3:.2f} | "
-                    f"{sum(used.values()) / len(took) * 1e3:.2f} |",
-                    flush=True,
-                )
+                cpu = (used[leader] / len(took), sum(used.values()) / len(took))
+                times = (f"{each * 1e3:.2f}" for each in (median, worst, *cpu))
+                rows.append([asked, what, str(in_flight), spaced(rate), *times])
+    heads = ["asked", "calls", "in flight", "a second", "median ms", "99 % ms"]
+    print(table([*heads, "leader CPU ms", "all CPU ms"], rows, labels=2))
 
 
 def main() -> None:

@@ -18,9 +18,9 @@ from bench import install
 from bench.fleet import Fleet
 from bench.interpreters import ROOT, checkout_argument
 from bench.runs import Document, RunError
-from bench.servers.process import ServerError
 from bench.sheet import Sheet
 from logd.cli.process.platform_info import machine, versions
+from tools.processes import ServerError
 
 Figures = dict[str, float]
 Say = Callable[[str], None]

@@ -15,8 +15,8 @@ from typing import Any, Protocol
 from bench.grid import Group, Lane
 from bench.histogram import Histogram
 from bench.interpreters import Interpreter, own
-from bench.servers.process import Processes, kill_group
 from bench.task import Outcome, Task
+from tools.processes import Processes, kill_group
 
 Document = dict[str, Any]
 

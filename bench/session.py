@@ -14,7 +14,7 @@ from bench.fleet import Fleet, setup_of
 from bench.grid import LANES, Group, Lane
 from bench.runner import Say
 from bench.runs import Document, RunError, Running, run_lanes
-from bench.servers.process import ServerError
+from tools.processes import ServerError
 
 _RISE = 1.1
 

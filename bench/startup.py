@@ -22,12 +22,12 @@ from typing import NamedTuple
 
 from bench.fleet import Fleet, Setup
 from bench.interpreters import Interpreter, of_checkout, own
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     parser_of,
 )
 from bench.sheet import table
 from bench.single.lanes import LANES
+from tools.interrupts import run_interruptibly
 
 #: Processor time that a command may take beyond that of `python -c pass`.
 GOAL_MS = LANES["command"].bounds[1]

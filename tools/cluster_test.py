@@ -26,7 +26,6 @@ from pathlib import Path
 
 from logd_client import Admin, LogdError, Producer
 
-from bench.servers.process import free_ports
 from tools import demo
 from tools.containers import (
     ROOT,
@@ -39,6 +38,7 @@ from tools.containers import (
     say,
 )
 from tools.demo import DemoError, check
+from tools.processes import free_ports
 
 NODES = (1, 2, 3)
 VICTIM = 2

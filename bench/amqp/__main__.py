@@ -14,7 +14,6 @@ from bench.amqp import tables
 from bench.amqp.calls import declare, leader_of, output_of
 from bench.amqp.tables import CLIENTS, PLACES, SYSTEMS
 from bench.fleet import Setup
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     Figures,
     Runner,
@@ -23,6 +22,7 @@ from bench.runner import (
     parser_of,
     running,
 )
+from tools.interrupts import run_interruptibly
 
 
 def _arguments() -> argparse.Namespace:

@@ -10,7 +10,7 @@ from typing import Any
 import aio_pika
 
 from bench.amqp.workload import QUEUE, WINDOW, main
-from bench.servers.process import HOST
+from tools.processes import HOST
 
 
 class AioPikaClient:

@@ -12,7 +12,7 @@ from logd_client import Admin
 from bench import interpreters
 from bench.amqp.workload import QUEUE
 from bench.runs import Running
-from bench.servers.process import ServerError
+from tools.processes import ServerError
 
 _PATIENCE_S = 180
 

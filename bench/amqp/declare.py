@@ -9,7 +9,7 @@ from importlib.metadata import version
 import pika
 
 from bench.amqp.workload import QUEUE
-from bench.servers.process import HOST
+from tools.processes import HOST
 
 
 def main() -> None:

@@ -10,7 +10,7 @@ from typing import Any
 import pika
 
 from bench.amqp.workload import QUEUE, WINDOW, main
-from bench.servers.process import HOST
+from tools.processes import HOST
 
 #: pika writes only between callbacks, so one callback publishes no more than this.
 _SLICE = 100

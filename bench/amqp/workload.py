@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from typing import Protocol
 
 from bench.histogram import Histogram
-from bench.servers.process import cpu_seconds_of
 from bench.steal import Steal
+from tools.processes import cpu_seconds_of
 
 QUEUE = "bench"
 #: Publishes without a confirm, and deliveries without an ack.

@@ -17,7 +17,6 @@ from pathlib import Path
 from bench.bullmq import tables
 from bench.bullmq.rig import Rig
 from bench.fleet import Setup
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     at_least,
     new_document,
@@ -26,6 +25,7 @@ from bench.runner import (
 )
 from bench.runs import Running
 from tools import npm
+from tools.interrupts import run_interruptibly
 
 _SETUPS = {
     "logd": Setup("logd", "default", 1),

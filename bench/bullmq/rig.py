@@ -10,8 +10,8 @@ from pathlib import Path
 
 from bench.runner import Figures
 from bench.runs import RunError, Running
-from bench.servers.process import cpu_seconds_of, kill_group
 from tools import npm
+from tools.processes import cpu_seconds_of, kill_group
 
 _SCRIPT = Path(__file__).with_name("client.mjs")
 _PATIENCE_S = 120.0

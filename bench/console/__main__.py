@@ -16,11 +16,11 @@ from typing import Final
 from bench.console import lost_node, pages, reading, starts
 from bench.console.figure import Figure, table_of
 from bench.fleet import Fleet, Setup
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     at_least,
     parser_of,
 )
+from tools.interrupts import run_interruptibly
 
 _TITLES: Final = {
     "pages": "Page",

@@ -14,8 +14,8 @@ from typing import Final
 from logd_client import Admin
 
 from bench.console.figure import Figure
-from bench.console.served import console_of
 from tests.support.quorum import RealCluster
+from tools.served_console import console_of
 
 GOAL_S: Final = 5
 _PATIENCE_S: Final = 60
@@ -41,7 +41,7 @@ def _alarms(update: dict[str, str]) -> str:
 
 
 def measure(*, kills: int) -> Iterator[Figure]:
-    """The controller and another node are killed in turn. Clearing includes the node's start."""
+    """Kills alternate between the controller and another node. Clearing includes its start."""
     named, cleared = [], []
     with (
         tempfile.TemporaryDirectory(prefix="logd-bench-") as folder,
@@ -52,9 +52,9 @@ def measure(*, kills: int) -> Iterator[Figure]:
             admin.create_topic("orders", partitions=6)
         with console.open("/", accept="text/event-stream") as events:
             lines = iter(events)
-            for turn in range(kills):
+            for kill in range(kills):
                 cluster.wait_complete()
-                number = (cluster.controller() - 1 + turn % 2) % 3 + 1
+                number = (cluster.controller() - 1 + kill % 2) % 3 + 1
                 cluster.nodes[number].kill()
                 named.append(_seconds_until(lines, number, down=True))
                 cluster.nodes[number].launch()

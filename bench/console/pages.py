@@ -13,7 +13,7 @@ from typing import Final
 from logd_client import App, Offset, aio
 
 from bench.console.figure import Figure
-from bench.console.served import console_of
+from tools.served_console import console_of
 
 GOAL_MS: Final = 300
 _AT_ONCE: Final = 50

@@ -14,10 +14,10 @@ from typing import Final
 from logd_client import Admin, Producer
 
 from bench.console.figure import Figure
-from bench.console.served import Console, console_of
 from bench.interpreters import own
-from bench.servers.process import HOST
 from bench.sheet import spaced
+from tools.processes import HOST
+from tools.served_console import Console, console_of
 
 _MIB: Final = 2**20
 _NEEDLE: Final = "needle"

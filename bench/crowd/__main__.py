@@ -26,8 +26,8 @@ from bench.crowd.load import STAMP
 from bench.crowd.plan import ROWS, SYSTEMS, Run, choice, plan_of
 from bench.crowd.rig import Load, Rig
 from bench.crowd.writers import PORTS
-from bench.interrupts import run_interruptibly
 from bench.runner import appended, at_least, check_append, new_document, parser_of, running
+from tools.interrupts import run_interruptibly
 
 #: Each with its default and its help.
 _COUNTS = {
@@ -84,7 +84,7 @@ def main() -> None:
     with running(arguments, tables, document) as runner:
         rig = Rig(runner.fleet, load, runner.versions, print_pids=arguments.pids)
         for runs in plan:
-            rig.turn_to(runs)
+            rig.switch_to(runs)
             runner.take_turns({run.name: run for run in runs}, rig.measure, rig.prepare)
 
 

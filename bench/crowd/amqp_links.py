@@ -105,7 +105,7 @@ def _messages(values: Values, exchange: str, key: str, persistent: bool) -> list
 
 
 class AmqpWriter(Writer, _Channel):
-    """Publishes to the queues of a place in turns, or to the exchange of its name."""
+    """Publishes to the queues of a place in rotation, or to the exchange of its name."""
 
     def __init__(
         self,
@@ -124,9 +124,9 @@ class AmqpWriter(Writer, _Channel):
         self.open([_method((85, 10), b"\0")])
 
     def request(self, number: int, due: float) -> bytes:
-        turn = self._first + number
-        messages = self._routes[turn % len(self._routes)]
-        return messages[turn % len(messages)] + STAMP.pack(due) + _END
+        index = self._first + number
+        messages = self._routes[index % len(self._routes)]
+        return messages[index % len(messages)] + STAMP.pack(due) + _END
 
     def on_method(self, ids: tuple[int, ...], fields: bytes, now: float) -> None:
         if ids not in (_ACK, _NACK):

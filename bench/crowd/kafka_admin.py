@@ -11,7 +11,7 @@ from typing import Any
 
 from bench.crowd.kafka_links import INT, request, text
 from bench.crowd.load import Place
-from bench.servers.process import ServerError
+from tools.processes import ServerError
 
 _LIST_OFFSETS, _METADATA, _CREATE_TOPICS, _DELETE_TOPICS = 2, 3, 19, 20
 _PATIENCE_S = 90

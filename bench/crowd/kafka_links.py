@@ -68,13 +68,15 @@ class Batches:
 
     def make(self, number: int, due: float) -> tuple[int, bytes]:
         """A partition and its next batch."""
-        turn, sequence = self._first + number, -1
-        partition = self._partitions[turn % len(self._partitions)]
+        index, sequence = self._first + number, -1
+        partition = self._partitions[index % len(self._partitions)]
         if self.producer is not NO_PRODUCER:
             sequence = self._sequences[partition]
             self._sequences[partition] = sequence + 1
         head = _CHECKED.pack(0, 0, self._now_ms, self._now_ms, *self.producer, sequence, 1)
-        checked = b"".join((head, self._records[turn % len(self._records)], STAMP.pack(due), b"\0"))
+        checked = b"".join(
+            (head, self._records[index % len(self._records)], STAMP.pack(due), b"\0")
+        )
         return partition, _BATCH.pack(0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
 
 

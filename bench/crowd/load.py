@@ -23,7 +23,7 @@ from time import monotonic
 from typing import NamedTuple
 
 from bench.crowd.tally import Tally
-from bench.servers.process import ServerError
+from tools.processes import ServerError
 
 #: The end of each value: when it was due, by the clock that all processes share.
 STAMP = struct.Struct(">d")
@@ -272,7 +272,7 @@ class Crowd:
         evenly: bool = False,
         until: Callable[[], bool] = _never,
     ) -> Outcome:
-        """Requests at random times on random writers, or `evenly` in turns, and their answers.
+        """Requests at random times on random writers, or `evenly` in rotation, and their answers.
 
         With a bound, it ends as soon as the p99 is beyond that.
         """

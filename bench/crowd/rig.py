@@ -75,7 +75,7 @@ class Rig:
         #: The result of each run's last search.
         self._rates: dict[Run, float] = {}
 
-    def turn_to(self, runs: Sequence[Run]) -> None:
+    def switch_to(self, runs: Sequence[Run]) -> None:
         """End the servers that these runs do not need, except for a warm JVM."""
         self._keep_only({run.setup for run in runs} | {runs[0]._replace(system="kafka").setup})
 

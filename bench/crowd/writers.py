@@ -28,7 +28,7 @@ def add_writers(
     *,
     window: int = WINDOW,
 ) -> None:
-    """`kind` is a port, or `idempotent` for Kafka's. The nodes get them in turns."""
+    """`kind` is a port, or `idempotent` for Kafka's. The nodes get them in rotation."""
     leaders = [place for place in places if place.partitions]
     for number in range(count):
         _WRITERS[kind](crowd, leaders[number % len(leaders)], values, window)

@@ -9,7 +9,7 @@ from bench.drivers.steady import histogram_of
 from bench.drivers.worker import Measure, until
 
 
-def call_in_turn(measure: Measure, call: Callable[[], object]) -> int:
+def call_one_by_one(measure: Measure, call: Callable[[], object]) -> int:
     """`call` returns when its message is stored, or raises. Returns the count of all calls.
 
     With a `rate`, each call follows a pause of one period.

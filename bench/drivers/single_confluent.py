@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from confluent_kafka import KafkaError, KafkaException, Producer
 
-from bench.drivers.single import call_in_turn
+from bench.drivers.single import call_one_by_one
 from bench.drivers.worker import Measure, task_of_arguments, value_of
 
 _SETTINGS = {
@@ -29,7 +29,7 @@ def main() -> None:
         if (error := reports.pop()) is not None:
             raise KafkaException(error)
 
-    call_in_turn(measure, call)
+    call_one_by_one(measure, call)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from bench.drivers.steady import Waits, histogram_of, paced_count, warm_count, w
 from bench.drivers.worker import Measure, task_of_arguments, value_of
 from bench.task import Task
 
-#: They take turns at a blocking call, as those of a web server do.
+#: They share the load, each in a blocking call, as those of a web server do.
 _THREADS = 100
 
 

@@ -6,7 +6,7 @@ from functools import partial
 
 from logd_client import App, Producer
 
-from bench.drivers.single import call_in_turn
+from bench.drivers.single import call_one_by_one
 from bench.drivers.worker import Measure, task_of_arguments, value_of
 from bench.task import Task
 
@@ -14,7 +14,7 @@ from bench.task import Task
 def send_records(task: Task, measure: Measure) -> None:
     producer: Producer[bytes, bytes] = Producer(task.address, **measure.configured({}))
     with producer:
-        call_in_turn(measure, partial(producer.send_and_wait, task.topic, value_of(task)))
+        call_one_by_one(measure, partial(producer.send_and_wait, task.topic, value_of(task)))
 
 
 def send_transactions(task: Task, measure: Measure) -> None:
@@ -28,7 +28,7 @@ def send_transactions(task: Task, measure: Measure) -> None:
             producer.send(task.topic, value)
 
     with producer:
-        call_in_turn(measure, call)
+        call_one_by_one(measure, call)
 
 
 def send_jobs(task: Task, measure: Measure) -> None:
@@ -38,7 +38,7 @@ def send_jobs(task: Task, measure: Measure) -> None:
         def probe(text: str) -> None:
             """No worker runs it."""
 
-        call_in_turn(measure, partial(probe.send, value_of(task).hex()[: task.size]))
+        call_one_by_one(measure, partial(probe.send, value_of(task).hex()[: task.size]))
 
 
 def main() -> None:

@@ -6,7 +6,7 @@ from functools import partial
 
 import pika
 
-from bench.drivers.single import call_in_turn
+from bench.drivers.single import call_one_by_one
 from bench.drivers.worker import Measure, task_of_arguments, value_of
 
 
@@ -19,7 +19,7 @@ def main() -> None:
         channel = connection.channel()
         channel.confirm_delivery()
         publish = partial(channel.basic_publish, "", task.topic, value_of(task), persistent)
-        sent = call_in_turn(measure, publish)
+        sent = call_one_by_one(measure, publish)
         # A message that reaches no queue is confirmed too.
         if (stored := channel.queue_purge(task.topic).method.message_count) != sent:
             raise SystemExit(f"{sent} messages were confirmed, but {stored} are stored")

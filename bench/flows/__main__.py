@@ -17,7 +17,6 @@ from logd_client import App
 
 from bench.fleet import Fleet, Setup
 from bench.flows import runs, tables
-from bench.interrupts import run_interruptibly
 from bench.jobs.rig import Rig
 from bench.runner import (
     Runner,
@@ -26,6 +25,7 @@ from bench.runner import (
     parser_of,
     running,
 )
+from tools.interrupts import run_interruptibly
 
 _RUNS = ("schedules", "flows")
 

@@ -14,7 +14,6 @@ from itertools import product
 
 from bench import install
 from bench.fleet import Fleet, Setup
-from bench.interrupts import run_interruptibly
 from bench.jobs import tables
 from bench.jobs.delayed import delayed
 from bench.jobs.lanes import LANES
@@ -28,6 +27,7 @@ from bench.runner import (
     parser_of,
     running,
 )
+from tools.interrupts import run_interruptibly
 
 _RUNS = (*LANES, "latency", "delayed")
 

@@ -15,7 +15,7 @@ from bench.jobs.latency import latency, probes
 from bench.jobs.rates import through
 from bench.jobs.rig import Rig
 from bench.runner import Figures
-from bench.servers.process import ServerError
+from tools.processes import ServerError
 
 JOBS = 1_000_000
 _BULK = 10_000

@@ -13,11 +13,11 @@ from logd_client import App
 from bench.histogram import Histogram
 from bench.jobs.rig import Rig
 from bench.runner import Figures
-from bench.servers.process import ServerError
 from bench.steal import Steal
+from tools.processes import ServerError
 
 RATE = 1_000
-#: They take turns at a blocking `send`, as those of a web server do.
+#: They share the load, each in a blocking `send`, as those of a web server do.
 _THREADS = 100
 _WARM_UP_S = 0.5
 

@@ -15,7 +15,7 @@ from bench.interpreters import Interpreter
 from bench.jobs.lanes import Lane
 from bench.jobs.tally import total
 from bench.runs import Running
-from bench.servers.process import Processes, ServerError, cpu_seconds_of, kill_group
+from tools.processes import Processes, ServerError, cpu_seconds_of, kill_group
 
 _PATIENCE_S = 60.0
 

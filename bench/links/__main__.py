@@ -15,10 +15,10 @@ from pathlib import Path
 
 from logd_client import Admin
 
-from bench.interrupts import run_interruptibly
 from bench.links import clients, tables
 from bench.runner import Figures, new_document, parser_of, running
 from tests.support.proxied import proxied_node
+from tools.interrupts import run_interruptibly
 
 _TOPIC = "events"
 

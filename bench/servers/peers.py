@@ -21,7 +21,7 @@ from logd_wire.errors import LogdError
 from bench import install
 from bench.interpreters import Interpreter, own
 from bench.servers import securing
-from bench.servers.process import HOST, Processes, ServerError, free_ports
+from tools.processes import HOST, Processes, ServerError, free_ports
 
 _UP_SECONDS = 60.0
 

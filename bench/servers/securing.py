@@ -5,8 +5,8 @@ from __future__ import annotations
 import secrets
 from pathlib import Path
 
-from bench.servers.process import HOST
 from logd.tls.issuing import issue, new_authority
+from tools.processes import HOST
 
 
 def prepare(folder: Path) -> str:

@@ -15,7 +15,6 @@ from __future__ import annotations
 import argparse
 from itertools import product
 
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     appended,
     at_least,
@@ -29,6 +28,7 @@ from bench.single import tables
 from bench.single.lanes import LANES, Run
 from bench.single.rig import Rig
 from bench.steady.rig import Load
+from tools.interrupts import run_interruptibly
 
 _SIZE = 250
 _JOB_RATE = 1_000

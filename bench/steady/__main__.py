@@ -20,7 +20,6 @@ from functools import partial
 
 from bench import install
 from bench.drivers.worker import STAMP_BYTES
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     Runner,
     at_least,
@@ -31,6 +30,7 @@ from bench.runner import (
 from bench.steady import tables
 from bench.steady.cells import KINDS, LANES, Cell, cells_of
 from bench.steady.rig import Load, Rig
+from tools.interrupts import run_interruptibly
 
 
 def _setting(text: str) -> tuple[str, str]:
@@ -86,7 +86,7 @@ def _run(
 ) -> None:
     named = {cell.run_name(lane): LANES[lane] for lane in lanes}
     with runner.attempt(cell.run_name("cleaning")):
-        rig.turn_to(cell, named.values())
+        rig.switch_to(cell, named.values())
     for name, lane in named.items():
         with runner.attempt(name):
             rig.prepare(cell, lane, runner.say)

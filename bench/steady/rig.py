@@ -19,11 +19,11 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet, Setup
 from bench.runner import Figures
 from bench.runs import RunError, Running, Worker
-from bench.servers.process import Processes, kill_group
 from bench.session import still_rising
 from bench.steady.cells import Cell, Lane
 from bench.steal import Steal
 from bench.task import Outcome, Task
+from tools.processes import Processes, kill_group
 
 _KEY_BYTES = 16
 _WARM_SECONDS = 0.5
@@ -73,7 +73,7 @@ class Rig:
     def server(self, cell: Cell, lane: Lane) -> Running:
         return self._fleet.get(self._setup(cell, lane))
 
-    def turn_to(self, cell: Cell, lanes: Iterable[Lane]) -> None:
+    def switch_to(self, cell: Cell, lanes: Iterable[Lane]) -> None:
         """Keep the servers and topics that this cell can use, and nothing that would disturb it."""
         last, self._last = self._last, cell
         shared = {cell.kind, last.kind if last else ""} <= {"ack", "group", "lone"}

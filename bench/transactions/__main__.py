@@ -20,7 +20,6 @@ import json
 from contextlib import closing
 from itertools import product
 
-from bench.interrupts import run_interruptibly
 from bench.runner import (
     appended,
     at_least,
@@ -33,6 +32,7 @@ from bench.runs import Document
 from bench.transactions import tables
 from bench.transactions.lanes import ABORTED, LANES, Run
 from bench.transactions.rig import RECORD_BYTES, Load, Rig
+from tools.interrupts import run_interruptibly
 
 _SHORT = {
     "rounds": 1,

@@ -15,9 +15,9 @@ from bench.drivers.steady import histogram_of
 from bench.drivers.worker import STALLED_SECONDS, until
 from bench.runner import Figures
 from bench.runs import RunError, Running
-from bench.servers.process import Processes
 from bench.steady.rig import watch
 from tools import postgres
+from tools.processes import Processes
 
 _TOPIC = "outbox"
 _ROW_BYTES = 100

@@ -15,13 +15,13 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet
 from bench.runner import Figures
 from bench.runs import Worker
-from bench.servers.process import Processes
 from bench.session import still_rising
 from bench.steady import rig as steady
 from bench.task import Outcome, Task
 from bench.transactions.aborted import AbortedLog
 from bench.transactions.lanes import LANES, Run
 from bench.transactions.outbox import Relay
+from tools.processes import Processes
 
 RECORD_BYTES = 100
 _PARTITIONS = 3

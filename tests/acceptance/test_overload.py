@@ -21,9 +21,9 @@ from bench.crowd.load import Crowd, Values
 from bench.crowd.topics import Topics
 from bench.crowd.writers import PORTS, add_writers
 from bench.runs import Running
-from bench.servers.process import Processes
 from tests.acceptance.bystanders import standing_by
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
+from tools.processes import Processes
 
 pytestmark = pytest.mark.acceptance
 

@@ -19,12 +19,11 @@ from typing import Final, Literal, NamedTuple
 
 from playwright.async_api import Browser
 
-from bench.console.served import console_of
-from bench.interpreters import ROOT
-from bench.interrupts import run_interruptibly
 from tests.support.quorum import LONG_SESSIONS, RealCluster
 from tools import browser
+from tools.interrupts import run_interruptibly
 from tools.screenshots import jobs, streams
+from tools.served_console import ROOT, console_of
 
 README_PICTURE: Final = ROOT / "docs" / "console.png"
 

@@ -7,11 +7,11 @@ from logd_client import Admin
 
 from bench import install
 from bench.servers.peers import start_kafka
-from bench.servers.process import Processes
 from tests.compat.kafka_clients import scenario
 from tests.compat.kafka_clients.programs import running
 from tests.support.needs import need_program
 from tests.support.nodes import RealNode
+from tools.processes import Processes
 
 
 @pytest.fixture(scope="package")

@@ -10,11 +10,11 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from bench.console.served import console_of
 from logd.testing import serve
 from tests.support.needs import need
 from tests.support.nodes import free_port
 from tools import browser
+from tools.served_console import console_of
 
 PATIENCE_MS = 60_000
 

@@ -8,10 +8,10 @@ import pytest
 from logd_client import Acl, Offset, TopicPartition, aio
 from playwright.async_api import expect
 
-from bench.console.served import console_of
 from tests.integration.browser.hostile import BYTES, MARKUP
 from tests.support.nodes import free_port
 from tests.support.quorum import RealCluster
+from tools.served_console import console_of
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

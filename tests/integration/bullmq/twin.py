@@ -14,11 +14,11 @@ from pathlib import Path
 
 from bench import install
 from bench.servers.peers import start_redis
-from bench.servers.process import Processes
 from tests.sim.seeds import parse_seeds
 from tests.support.bullmq import PACKAGE, build
 from tests.support.nodes import RealNode
 from tools import npm
+from tools.processes import Processes
 
 
 def reports(seeds, steps, without):

@@ -11,6 +11,7 @@ from bench.crowd.search import highest
 from bench.crowd.tally import Tally
 from bench.publish import publish_part
 from bench.runner import new_document
+from bench.sheet import lost_rows
 from tests.unit.bench.pages import DETAILS, copy_pages
 
 
@@ -131,3 +132,18 @@ def test_the_page_gets_the_medians_and_says_when_the_load_was_busy(tmp_path):
     publish_part("crowd", tmp_path, tmp_path)
     assert "| gRPC | logd | **1 234** |  |  |  | 1.00 + 0.90 ¶ | 0 |" in page.read_text()
     assert "¶ The load used" in page.read_text()
+
+
+def test_a_peer_is_faster_by_a_higher_rate_or_a_shorter_wait():
+    runs = {
+        "lone kafka 1 logd": [{"rate": 1}],
+        "lone kafka 1 kafka": [{"rate": 2}],
+        "readers 10 1 logd": [{"p50": 1}],
+        "readers 10 1 kafka": [{"p50": 2}],
+        "readers 100 1 logd": [{"p50": 4}],
+        "readers 100 1 kafka": [{"p50": 3}],
+    }
+    assert list(lost_rows(tables.results(document_of(runs)).comparisons)) == [
+        ["lone requests on Kafka's port", "Kafka", "a second", "2", "1"],
+        ["a record to 100 readers", "Kafka", "ms", "3", "4"],
+    ]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bench.drivers.single import call_in_turn
+from bench.drivers.single import call_one_by_one
 from bench.fleet import Setup
 from bench.interpreters import ROOT
 from bench.publish import publish_part
@@ -62,7 +62,7 @@ def test_bad_options_are_refused(words):
 
 def test_connecting_and_warming_are_not_timed():
     measure, calls = Unattended(Task("produce", "", "t", "", 1, seconds=0, warm_seconds=0)), []
-    assert call_in_turn(measure, lambda: calls.append(1)) == len(calls) == 3
+    assert call_one_by_one(measure, lambda: calls.append(1)) == len(calls) == 3
     assert (measure.warm_records, measure.records, measure.latency.total) == (2, 1, 1)
 
 

@@ -11,7 +11,7 @@ from bench.publish import publish_part
 from bench.steady.__main__ import arguments_of, plan_of
 from bench.steady.cells import Cell
 from bench.task import Task
-from tests.unit.bench.pages import copy_pages
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 #: Three first records, 10 to warm up with and 20 that count, all due at once.
 TASK = Task("produce", "", "t", "", 50, 16, partitions=3, rate=1e9, seconds=2e-8, warm_seconds=1e-8)
@@ -126,3 +126,6 @@ def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
     )
     assert "Medians of 3 rounds" in page
     assert "A restart follows 20 MiB of values, in 1 round." in page
+    assert "1 000 partitions, own client | Kafka | ms | 5 | 8 |" in page
+    assert "own client | Kafka, synced | ms |" not in page
+    assert "baseline |" not in (tmp_path / DETAILS).read_text().partition("## Goals")[2]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -9,8 +10,10 @@ from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.interpreters import own
-from bench.servers.process import HOST, Processes, free_ports
+from tools.processes import HOST, Processes, free_ports
+
+ROOT = Path(__file__).resolve().parent.parent
+_THIS_CHECKOUT = {"PYTHONPATH": f"{ROOT}:{ROOT / 'client'}", "PYTHONDONTWRITEBYTECODE": ""}
 
 
 class Console(NamedTuple):
@@ -46,11 +49,11 @@ class Console(NamedTuple):
 @contextmanager
 def console_of(bootstrap: str, port: int = 0) -> Iterator[Console]:
     """Serve a console, by default on a free port. Raises ServerError if it does not start."""
-    port, python = port or free_ports(1)[0], own()
+    port = port or free_ports(1)[0]
     with tempfile.TemporaryDirectory(prefix="logd-console-") as folder:
         processes = Processes(Path(folder))
-        command = python.command("logd", "console", "-b", bootstrap, "--port", str(port))
-        processes.start("console", command, python.environment())
+        command = [sys.executable, "-P", "-m", "logd", "console", "-b", bootstrap]
+        processes.start("console", [*command, "--port", str(port)], _THIS_CHECKOUT)
         try:
             processes.wait_for_port(port)
             yield Console(port, processes)

@@ -1,4 +1,4 @@
-"""Ending a benchmark early."""
+"""Ending a benchmark or a tool early."""
 
 from __future__ import annotations
 
