@@ -55,10 +55,10 @@ check: lint types layers ## the inner loop: lint, types and the quick tests, wit
 	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
 
 test: lint types layers bullmq ## every check, the cheap tests and the essential ones, within 5 minutes
-	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --costs $(COSTS)/test.jsonl
+	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --costs=$(COSTS)/test.jsonl
 
 test-slow: bullmq ## the other tests, in about a quarter of an hour
-	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs $(COSTS)/test-slow.jsonl
+	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs=$(COSTS)/test-slow.jsonl
 
 tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run
 	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)

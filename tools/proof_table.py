@@ -137,7 +137,7 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "examples",
-        "property tests pass with fifty times the examples of `make test`, new on every run",
+        "property tests pass with fifty times the examples of CI, new on every run",
         tests("tests/unit", "tests/compat", "tests/scenarios", mark="not proof"),
         limit_s=6 * HOUR_S,
     ),
@@ -381,7 +381,7 @@ PROOFS: tuple[Proof, ...] = (
     Proof(
         "kafka-clients",
         "Java, franz-go, Sarama, kcat and Kafka's tools work on logd; Kafka 4.3.1 gives the same "
-        "transcripts for them and for the clients of `make test`",
+        "transcripts for them and for the clients of CI",
         tests("tests/compat/kafka_clients"),
     ),
     Proof(
@@ -454,7 +454,7 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "ten-runs",
-        "every test of `make test`, ten times in a row without a flake",
+        "every test of CI, ten times in a row without a flake",
         (sys.executable, "-m", "tools.repeat", "10"),
     ),
 )

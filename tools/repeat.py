@@ -1,4 +1,4 @@
-"""Run the tests of `make test` N times in a row; stop at the first run that fails."""
+"""Run the tests of CI N times in a row; stop at the first run that fails."""
 
 from __future__ import annotations
 

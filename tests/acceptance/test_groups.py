@@ -1,7 +1,7 @@
 """Consumer groups on three real nodes: members and coordinators are killed and frozen, and nothing
 is skipped, nobody waits for long.
 
-`make test` runs a small storm beside other tests, and so only measures how long things take;
+CI runs a small storm beside other tests, and so only measures how long things take;
 `make proof` runs every kind several times, and the whole storm, and holds them to their bounds.
 `python -m tests.acceptance.group_trials` and `... group_load` run any by hand.
 """

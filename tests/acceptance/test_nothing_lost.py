@@ -1,6 +1,6 @@
 """Real processes under load: killed, without power, with a disk that fails or is full.
 
-`make test` runs a few rounds of each; `make proof` runs them all.
+CI runs a few rounds of each; `make proof` runs them all.
 """
 
 from __future__ import annotations

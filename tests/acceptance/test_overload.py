@@ -1,6 +1,6 @@
 """Three real nodes at three times their capacity, from hundreds of connections on all ports.
 
-`make test` runs two seconds beside other tests, and so with long sessions and no bound on waits.
+CI runs two seconds beside other tests, and so with long sessions and no bound on waits.
 OVERLOAD_SECONDS in the environment shortens the proof.
 """
 

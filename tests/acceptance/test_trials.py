@@ -1,6 +1,6 @@
 """Trials of three real nodes: nothing is lost, and nobody waits for long.
 
-`make test` runs one trial with few partitions, beside other tests, and so only measures how long
+CI runs one trial with few partitions, beside other tests, and so only measures how long
 writes waited; `make proof` runs twenty of each kind with 300, and holds them to their bounds.
 `python -m tests.acceptance.trials` runs any of them by hand.
 """

@@ -51,7 +51,7 @@ MORE = {
     "transactions": (*range(3), FEW_FROM + 794, FEW_FROM + 1372),
 }
 
-#: The seeds of `make test`: a few that reach every state, and some of `MORE`. `make proof` runs the
+#: The seeds of CI: a few that reach every state, and some of `MORE`. `make proof` runs the
 #: others. One seed of flows has only a fifth of the kills.
 SAMPLE = {
     "node": (2, 3, 5, 6, 9, 10, 17, 23, FEW_FROM, FEW_FROM + 307),

@@ -1,4 +1,4 @@
-"""Split the cases of a test: `make test` runs a sample, and `make proof` runs the rest."""
+"""Split the cases of a test: CI runs a sample, and `make proof` runs the rest."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def in_proof(*values):
 
 
 def sampled(cases, first):
-    """Return all `cases`, of which `make test` runs the `first` so many."""
+    """Return all `cases`, of which CI runs the `first` so many."""
     return [*cases[:first], *(in_proof(case) for case in cases[first:])]
 
 

@@ -30,7 +30,7 @@ from tests.support import (
 )
 from tests.support.planting import ROOT, Mutant, Table
 
-#: Each bug has one test. `make test` plants the first bug of each table.
+#: Each bug has one test. CI plants the first bug of each table.
 QUICK = (
     controller_mutants.TABLE,
     fairness_mutants.TABLE,

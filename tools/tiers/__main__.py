@@ -21,7 +21,7 @@ def _exists(function: str) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tools.tiers", description=__doc__)
-    parser.add_argument("costs", type=Path, nargs="*", help="files of `pytest --costs FILE`")
+    parser.add_argument("costs", type=Path, nargs="*", help="files of `pytest --costs=FILE`")
     files = sorted(parser.parse_args().costs, key=lambda path: path.stat().st_mtime)
     lines = (line for path in files for line in path.read_text(encoding="utf-8").splitlines())
     costs = [Cost(*json.loads(line)) for line in lines]

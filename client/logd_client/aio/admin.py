@@ -113,7 +113,7 @@ class Admin:
         self, *, include_internal: bool = False, brief: bool = False, partitions: bool = True
     ) -> list[TopicInfo]:
         """Every topic, by name. `brief` is quicker: it leaves out `durability`, and the settings
-        that a topic does not set itself. A node of an earlier release sends them anyway.
+        that a topic does not set itself. A node of 0.1.0 may send them anyway.
         The same holds for the partitions with `partitions=False`, which is quicker still."""
         call = self._life.use().describe_topics(
             (), include_internal=include_internal, brief=brief, partitions=partitions

@@ -65,7 +65,7 @@ def java(*arguments, pom=None):
     return ["java", *options, "-cp", f"{jars}/*", *arguments]
 
 
-#: The clients of `make test`, then those that `make proof` adds.
+#: The clients of CI, then those that `make proof` adds.
 LIGHT = {
     "confluent-classic": functools.partial(python, "with_confluent", "classic"),
     "confluent-consumer": functools.partial(python, "with_confluent", "consumer"),
