@@ -94,7 +94,7 @@ BUGS = (
         "            point.done = True\n",
         "power_loss",
         "producer-id-reused|the metadata log in raft/log cannot be read",
-        "3:15",
+        "4:15",
     ),
     Bug(
         "the name of a new segment is not synced",
