@@ -14,7 +14,7 @@ _HEADING = "# The test functions of `make test-slow`. `make tiers` writes this f
 
 
 def _exists(function: str) -> bool:
-    file, *_, name = function.split("::")
+    file, name, *_ = function.split("::")
     path = ROOT / file
     return path.exists() and bool(re.search(rf"\b{name}\b", path.read_text(encoding="utf-8")))
 
