@@ -51,13 +51,14 @@ demo: $(RUNTIME) ## produce, consume and replay records of this machine, through
 cluster-test: $(RUNTIME) ## the demo on three containers, one of them killed; skips where it cannot
 	$(BIN)/python -m tools.cluster_test
 
-check: lint types layers ## the inner loop: lint, types and the quick tests, within a minute
-	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof' --hypothesis-profile=quick $(QUICK)
+check: lint types layers ## the inner loop: lint, types and the quick tests
+	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof and not whole_tree' \
+		--hypothesis-profile=quick $(QUICK)
 
-test: lint types layers bullmq ## every check, the cheap tests and the essential ones, within 5 minutes
+test: lint types layers bullmq ## every check, the cheap tests and the essential ones
 	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --costs=$(COSTS)/test.jsonl
 
-test-slow: bullmq ## the other tests, in about a quarter of an hour
+test-slow: bullmq ## the other tests
 	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs=$(COSTS)/test-slow.jsonl
 
 tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run

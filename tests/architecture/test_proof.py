@@ -37,10 +37,12 @@ def idle(ids: list[str], rows: Iterable[Proof]) -> list[str]:
     return [each for each in asked(rows) if not any(selects(each, test) for test in ids)]
 
 
+@pytest.mark.whole_tree
 def test_every_proof_is_run_by_a_row(collected) -> None:
     assert forgotten(collected.proofs, PROOFS) == []
 
 
+@pytest.mark.whole_tree
 def test_every_row_runs_something(collected) -> None:
     assert idle(collected.proofs, PROOFS) == []
     for row in PROOFS:

@@ -4,11 +4,15 @@ import json
 import subprocess
 import sys
 
+import pytest
+
 from tests.architecture.sources import ROOT
+from tools.tiers.__main__ import rewrite
 from tools.tiers.choice import Cost, slow_functions
-from tools.tiers.lists import Tiers, function_of
+from tools.tiers.lists import Tiers, function_of, read_list
 
 
+@pytest.mark.whole_tree
 def test_every_essential_test_exists_outside_the_proofs(collected):
     tests = {*collected.tests, *map(function_of, collected.tests)}
     assert Tiers.read().essential - tests == set()
@@ -43,6 +47,17 @@ def test_users_share_the_set_up_of_a_fixture():
 def test_a_function_near_the_bound_keeps_its_tier():
     costs = [Cost("listed", 0.1, {}), Cost("unlisted", 0.1, {}), Cost("mended", 0.01, {})]
     assert slow_functions(costs, {"listed", "mended"}) == ["listed"]
+
+
+def test_the_list_keeps_what_was_not_measured_and_drops_what_is_gone(tmp_path):
+    here = "tests/architecture/test_tiers.py::"
+    unmeasured = here + "test_users_share_the_set_up_of_a_fixture"
+    cheap = here + "test_a_function_near_the_bound_keeps_its_tier"
+    costly = here + "test_the_two_targets_select_every_test_once"
+    (path := tmp_path / "slow.txt").write_text(f"{unmeasured}\n{cheap}\ngone.py::test_gone\n")
+    said = rewrite(path, [Cost(cheap, 0.001, {}), Cost(costly, 5, {})])
+    assert read_list(path) == {unmeasured, costly}
+    assert said == "2 slow functions: 1 came, 2 left"
 
 
 def test_a_run_records_costs_and_counts_what_it_leaves_out(tmp_path):

@@ -19,6 +19,16 @@ def _exists(function: str) -> bool:
     return path.exists() and bool(re.search(rf"\b{name}\b", path.read_text(encoding="utf-8")))
 
 
+def rewrite(slow_list: Path, costs: list[Cost]) -> str:
+    """Write the list anew, and say what has changed. A function without a cost keeps its tier."""
+    before = read_list(slow_list)
+    unmeasured = before - {function_of(cost.test) for cost in costs}
+    after = set(filter(_exists, [*slow_functions(costs, before), *unmeasured]))
+    lines = "".join(f"{each}\n" for each in sorted(after))
+    slow_list.write_text(_HEADING + lines, encoding="utf-8")
+    return f"{len(after)} slow functions: {len(after - before)} came, {len(before - after)} left"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tools.tiers", description=__doc__)
     parser.add_argument("costs", type=Path, nargs="*", help="files of `pytest --costs=FILE`")
@@ -27,11 +37,7 @@ def main() -> None:
     costs = [Cost(*json.loads(line)) for line in lines]
     if not costs:
         parser.error("no costs are recorded: run `make test` or `make test-slow` first")
-    before = read_list(SLOW)
-    unmeasured = before - {function_of(cost.test) for cost in costs}
-    after = set(filter(_exists, [*slow_functions(costs, before), *unmeasured]))
-    SLOW.write_text(_HEADING + "".join(f"{each}\n" for each in sorted(after)), encoding="utf-8")
-    print(f"{len(after)} slow functions: {len(after - before)} came, {len(before - after)} left")
+    print(rewrite(SLOW, costs))
 
 
 if __name__ == "__main__":

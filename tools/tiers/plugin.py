@@ -57,7 +57,7 @@ class Marking:
     def pytest_terminal_summary(
         self, terminalreporter: pytest.TerminalReporter, config: pytest.Config
     ) -> None:
-        if config.option.markexpr != "not slow and not proof":
+        if not (self._left_out and config.getoption("costs")):
             return
         terminalreporter.section("tiers")
         for report in self._costly:
