@@ -12,6 +12,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shutil
+import stat
 import subprocess
 import sys
 import tomllib
@@ -90,6 +91,9 @@ def main() -> None:
     if missing := missing_programs():
         sys.exit(f"there is no {' and no '.join(missing)}: see docs/internals/contributing.md")
     command = [*python(), *sys.argv[1:]]
+    if any(stat.S_ISREG(os.fstat(descriptor).st_mode) for descriptor in (1, 2)):
+        # Under Wine, Python does not start with a file of Linux as its output. A pipe works.
+        command = ["bash", "-o", "pipefail", "-c", '"$@" 2>&1 | cat', "bash", *command]
     os.execvpe(command[0], command, environment())
 
 
