@@ -1,4 +1,4 @@
-"""Files on a real file system (Linux)."""
+"""Files on a real file system."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from typing import cast
 
 from logd_wire.runs import pwrite_each
 
+from logd.platform.files import KEEP_ACCESS_TIME, allocate, sync, sync_data
 from logd.storage.files import Entry, Write, parent_and_name
 
 #: Whoever opens a partition, or makes one, uses several of its files in a row.
@@ -71,7 +72,7 @@ class RealFile:
     def sync(self) -> None:
         begun_ns = time.monotonic_ns()
         try:
-            os.fdatasync(self._fd)
+            sync_data(self._fd)
         except OSError as error:
             error.filename = self._path
             raise
@@ -85,7 +86,7 @@ class RealFile:
         return os.fstat(self._fd).st_size
 
     def allocate(self, size: int) -> None:
-        os.posix_fallocate(self._fd, 0, size)
+        allocate(self._fd, size)
 
     def close(self) -> None:
         fd, self._fd = self._fd, -1
@@ -197,7 +198,7 @@ class RealFiles:
             parent, name = self._split(path)
             try:
                 # Else each read of a new batch writes the file's time of access.
-                fd = os.open(name, flags | os.O_NOATIME, 0o600, dir_fd=parent.fd)
+                fd = os.open(name, flags | KEEP_ACCESS_TIME, 0o600, dir_fd=parent.fd)
             except PermissionError:
                 # Only its owner may ask for that.
                 fd = os.open(name, flags, 0o600, dir_fd=parent.fd)
@@ -263,7 +264,7 @@ class RealFiles:
     def sync_dir(self, path: str) -> None:
         with _named(path):
             directory = self._directories.get(path)
-            os.fsync(directory.fd)
+            sync(directory.fd)
 
     def total_bytes(self) -> int:
         root = self._directories.get("")

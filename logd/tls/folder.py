@@ -14,6 +14,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from logd_wire.errors import ConfigError
 
+from logd.platform.files import sync
 from logd.tls import pem
 from logd.tls.issuing import LOOPBACK, Issued, Key, hosts_of, issue, new_authority
 
@@ -134,7 +135,7 @@ def _replace(path: Path, data: bytes, mode: int) -> None:
             os.fchmod(descriptor, mode)
             file.write(data)
             file.flush()
-            os.fsync(descriptor)
+            sync(descriptor)
         os.replace(temporary, path)
     finally:
         Path(temporary).unlink(missing_ok=True)

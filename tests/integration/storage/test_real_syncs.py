@@ -1,9 +1,13 @@
 """Syncs reach the kernel. Only root can show that they reach the disk, by a power loss."""
 
+import fcntl
 import os
+import runpy
 
 import pytest
 
+from logd.platform import files
+from logd.storage import real_files
 from logd.storage.real_files import RealFiles
 
 
@@ -13,14 +17,20 @@ def synced(monkeypatch):
     inodes = []
 
     def watching(sync):
-        def call(descriptor):
-            sync(descriptor)
+        def call(descriptor, *command):
+            sync(descriptor, *command)
             inodes.append(os.fstat(descriptor).st_ino)
 
         return call
 
-    for name in ("fsync", "fdatasync"):
-        monkeypatch.setattr(os, name, watching(getattr(os, name)))
+    for module, name in ((os, "fsync"), (os, "fdatasync"), (fcntl, "fcntl")):
+        if hasattr(module, name):
+            monkeypatch.setattr(module, name, watching(getattr(module, name)))
+    # The calls are chosen at import.
+    chosen = runpy.run_path(files.__file__)
+    for name in ("sync", "sync_data"):
+        assert getattr(real_files, name) is getattr(files, name)
+        monkeypatch.setattr(real_files, name, chosen[name])
     return inodes
 
 

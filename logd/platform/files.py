@@ -1,0 +1,62 @@
+"""Syncs that reach the medium, reserved space, and reads that leave a file's times alone."""
+
+from __future__ import annotations
+
+import errno
+import os
+import sys
+from collections.abc import Callable
+from typing import Final
+
+#: A flag of `os.open`: reads do not write the file's time of access. Only its owner may ask for it.
+KEEP_ACCESS_TIME: Final[int] = getattr(os, "O_NOATIME", 0)
+
+#: How a file system says that it has no F_FULLFSYNC, as some network shares do.
+_UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
+_ZEROS_BYTES: Final = 1 << 20
+
+
+def _full_sync() -> Callable[[int], None] | None:
+    """Return the sync of macOS, whose `fsync` leaves the bytes in the drive's cache."""
+    if sys.platform == "win32":
+        return None
+    import fcntl
+
+    command = getattr(fcntl, "F_FULLFSYNC", None)
+    if command is None:
+        return None
+
+    def sync(descriptor: int) -> None:
+        try:
+            fcntl.fcntl(descriptor, command)
+        except OSError as error:
+            # After any other error the bytes may be lost, and a second sync could hide that.
+            if error.errno not in _UNSUPPORTED:
+                raise
+            os.fsync(descriptor)
+
+    return sync
+
+
+def _write_zeros(descriptor: int, size: int) -> None:
+    """Grow a file by writing, because `ftruncate` makes a hole, which takes no space."""
+    if sys.platform == "win32":
+        raise NotImplementedError("a node does not run on Windows")
+    end = os.fstat(descriptor).st_size
+    while end < size:
+        end += os.pwrite(descriptor, bytes(min(size - end, _ZEROS_BYTES)), end)
+
+
+_FULL_SYNC: Final = _full_sync()
+#: Makes a file or a directory durable, with all its attributes.
+sync: Final[Callable[[int], None]] = _FULL_SYNC or os.fsync
+#: Makes the bytes and the length of a file durable.
+sync_data: Final[Callable[[int], None]] = _FULL_SYNC or getattr(os, "fdatasync", os.fsync)
+
+
+def allocate(descriptor: int, size: int) -> None:
+    """Grow a file to `size` bytes with zeros that take space. Nobody else may write meanwhile."""
+    if sys.platform == "linux" and hasattr(os, "posix_fallocate"):
+        os.posix_fallocate(descriptor, 0, size)
+    else:
+        _write_zeros(descriptor, size)
