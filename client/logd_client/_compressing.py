@@ -13,6 +13,8 @@ from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final
 
+from logd_wire.platform.forks import register_at_fork
+
 from logd_client._core.producer.batch import ProducerBatch
 from logd_client._threads import are_green
 
@@ -26,7 +28,7 @@ def _threads() -> ThreadPoolExecutor:
     return ThreadPoolExecutor(_THREADS, "logd-client-compress")
 
 
-os.register_at_fork(after_in_child=_threads.cache_clear)
+register_at_fork(after_in_child=_threads.cache_clear)
 
 
 def compress_ahead(batches: Sequence[ProducerBatch]) -> None:

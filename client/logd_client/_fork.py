@@ -13,6 +13,8 @@ from typing import Any, Final, Protocol
 from weakref import WeakValueDictionary
 
 from logd_wire.errors import ForkError
+from logd_wire.platform.forks import CAN_FORK, register_at_fork
+from logd_wire.platform.sockets import UNIX_FAMILY
 
 from logd_client import _threads
 
@@ -57,16 +59,21 @@ def new_socket(family: int, kind: int = socket.SOCK_STREAM, protocol: int = 0) -
     """A socket that no forked child keeps open."""
     with _no_fork:
         made = socket.socket(family, kind, protocol)
-        _sockets[made.fileno()] = os.fstat(made.fileno()).st_ino
+        _list(made.fileno())
     return made
 
 
 def duplicate(descriptor: int) -> int:
     """A second descriptor of a socket, which no forked child keeps open either."""
     with _no_fork:
-        made = os.dup(descriptor)
-        _sockets[made] = os.fstat(made).st_ino
+        made = _socket.dup(descriptor)
+        _list(made)
     return made
+
+
+def _list(descriptor: int) -> None:
+    if CAN_FORK:
+        _sockets[descriptor] = os.fstat(descriptor).st_ino
 
 
 def imported(name: str) -> ModuleType:
@@ -81,7 +88,7 @@ def _release_sockets() -> None:
     for descriptor, inode in _sockets.items():
         with contextlib.suppress(OSError):
             if os.fstat(descriptor).st_ino == inode:
-                with contextlib.closing(_socket.socket(socket.AF_UNIX)) as blank:
+                with contextlib.closing(_socket.socket(UNIX_FAMILY or socket.AF_INET)) as blank:
                     os.dup2(blank.fileno(), descriptor, inheritable=False)
     _sockets.clear()
 
@@ -94,7 +101,7 @@ def _in_child() -> None:
         inherited.forked()
 
 
-os.register_at_fork(
+register_at_fork(
     before=_no_fork.acquire, after_in_parent=_no_fork.release, after_in_child=_in_child
 )
 

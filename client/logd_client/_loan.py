@@ -19,7 +19,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import select
 from collections.abc import Callable
 from threading import get_ident
 from typing import Final, NamedTuple
@@ -27,6 +26,7 @@ from typing import Final, NamedTuple
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
 from logd_wire.joined import Template
+from logd_wire.platform.sockets import CAN_POLL, poller
 
 from logd_client import _fork, _threads
 from logd_client._core.metadata import Leader
@@ -58,10 +58,7 @@ class _Node:
     def __init__(self, stream: LentStream, ended: int, now_ms: float) -> None:
         self.stream = stream
         self.used_ms = now_ms
-        watched = select.poll()
-        watched.register(stream.descriptor, select.POLLIN)
-        watched.register(ended, select.POLLIN)
-        self.poll = watched.poll
+        self.poll = poller(stream.descriptor, ended)
 
 
 class _Route(NamedTuple):
@@ -320,9 +317,9 @@ class SocketLoan:
 
 
 def new_loan(engine: ProducerEngine, ask_back: Callable[[], object]) -> Loan | None:
-    """None without a free descriptor, and for greenlets, which must not block their thread."""
+    """None without `poll` or a free descriptor, and for greenlets, which must not block."""
     with contextlib.suppress(OSError):
-        return None if _threads.are_green() else SocketLoan(engine, ask_back)
+        return SocketLoan(engine, ask_back) if CAN_POLL and not _threads.are_green() else None
     return None
 
 

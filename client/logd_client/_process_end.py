@@ -15,6 +15,8 @@ import time
 from collections.abc import Callable
 from typing import Final, NoReturn
 
+from logd_wire.platform.forks import CAN_FORK, register_at_fork
+
 from logd_client import _fork, _threads
 
 #: The main thread has so long to end the process itself, which it cannot from inside of C code.
@@ -45,7 +47,9 @@ def before_termination_of_worker(last: Callable[[], None]) -> None:
     """In a daemon process that leaves SIGTERM at its default, have the signal call `last` first."""
     processes = sys.modules.get("multiprocessing.process")
     if (
-        processes is not None
+        # Windows, which has no forks, also ends a process without a signal.
+        CAN_FORK
+        and processes is not None
         and processes.current_process().daemon
         and threading.current_thread() is threading.main_thread()
         and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
@@ -62,12 +66,12 @@ class _Termination:
         self._last = last
         self._done = False
         self._heard, self._tell = os.pipe()
-        os.set_blocking(self._tell, False)
+        os.set_blocking(self._tell, False)  # type: ignore[attr-defined, unused-ignore]
         _threads.thread(self._run, "logd-client-sigterm").start()
         signal.signal(signal.SIGTERM, self._handle)
         if (taken := signal.set_wakeup_fd(self._tell)) >= 0:
             signal.set_wakeup_fd(taken)
-        os.register_at_fork(after_in_child=self._withdraw)
+        register_at_fork(after_in_child=self._withdraw)
 
     def _is_in_charge(self) -> bool:
         return signal.getsignal(signal.SIGTERM) == self._handle
@@ -94,4 +98,4 @@ class _Termination:
             self._done = True
             os.kill(os.getpid(), signal.SIGTERM)
             time.sleep(_KILL_AFTER_SECONDS)
-            os.kill(os.getpid(), signal.SIGKILL)
+            os.kill(os.getpid(), signal.SIGKILL)  # type: ignore[attr-defined, unused-ignore]

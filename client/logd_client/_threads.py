@@ -17,6 +17,8 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, Protocol
 
+from logd_wire.platform.sockets import native_pair
+
 
 class Thread(Protocol):
     """What the client uses of `threading.Thread`."""
@@ -155,7 +157,7 @@ class _GreenEvent:
     def wait(self, timeout: float | None = None) -> bool:
         if self._is_set:
             return True
-        ear, bell = _socket.socketpair()
+        ear, bell = native_pair()
         with contextlib.closing(bell), socket.socket(fileno=ear.detach()) as green:
             with self._lock:
                 self._bells.append(bell)

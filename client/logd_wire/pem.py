@@ -5,16 +5,13 @@ Nodes, clients and `logd tls` all read it here. `source` names the file in each 
 
 from __future__ import annotations
 
-import os
 import re
 import ssl
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import IO, Final
+from typing import Final
 
 from logd_wire.errors import ConfigError
 from logd_wire.limits import MIB
+from logd_wire.platform.secret_files import secret_path
 
 FILE_BYTES_MAX: Final = 16 * MIB
 _BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----")
@@ -43,13 +40,13 @@ def private_key(source: str, data: bytes) -> str:
 def trust(context: ssl.SSLContext, authorities: bytes) -> None:
     """Let `context` verify against these certificates. Raises ssl.SSLError."""
     # Unlike gRPC, `cadata` would skip a TRUSTED CERTIFICATE.
-    with _as_path(authorities) as path:
+    with secret_path(authorities) as path:
         context.load_verify_locations(path)
 
 
 def present(context: ssl.SSLContext, chain: bytes, key: bytes) -> None:
     """Let `context` show this certificate. Raises ssl.SSLError."""
-    with _as_path(chain + key) as path:
+    with secret_path(chain + key) as path:
         context.load_cert_chain(path, password="")
 
 
@@ -81,19 +78,3 @@ def _blocks(source: str, text: str, kind: str) -> tuple[str, ...]:
         )
         for label, body in wanted
     )
-
-
-@contextmanager
-def _as_path(data: bytes) -> Iterator[str]:
-    """`ssl` loads by path only."""
-    with _nameless_file() as file:
-        file.write(data)
-        file.seek(0)
-        yield f"/dev/fd/{file.fileno()}"
-
-
-def _nameless_file() -> IO[bytes]:
-    # Some builds of Python lack memfd_create.
-    if hasattr(os, "memfd_create"):
-        return open(os.memfd_create("tls"), "w+b")
-    return tempfile.TemporaryFile()

@@ -38,7 +38,8 @@ def pure_pwrite_each(writes: Sequence[tuple[int, bytes, int]], /) -> list[int]:
     results = []
     for write in writes:
         try:
-            results.append(os.pwrite(*write))
+            # Windows lacks the call, and runs no node.
+            results.append(os.pwrite(*write))  # type: ignore[attr-defined, unused-ignore]
         except OSError as error:
             results.append(-(error.errno or errno.EIO))
     return results

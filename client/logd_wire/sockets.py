@@ -22,7 +22,9 @@ def pure_receive(fd: int, size: int, /) -> bytes:
 
 
 def pure_receive_into(fd: int, buffer: memoryview, size: int, /) -> int:
-    return os.readv(fd, [memoryview(buffer)[:size]])
+    # Windows lacks the call, and runs no node.
+    count: int = os.readv(fd, [memoryview(buffer)[:size]])  # type: ignore[attr-defined, unused-ignore]
+    return count
 
 
 def pure_send(fd: int, data: bytes | bytearray | memoryview, /) -> int:

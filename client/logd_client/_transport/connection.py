@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.http2.frames import ProtocolError
 from logd_wire.http2.status import Code, Status
+from logd_wire.platform.sockets import limit_retransmission, upload_progress
 
 from logd_client._transport import sockets
 from logd_client._transport.call import Call
@@ -238,7 +239,7 @@ class Connection(Wire):
     def _limit_retransmission(self, seconds: float) -> None:
         if seconds != self._retransmission_s:
             self._retransmission_s = seconds
-            sockets.limit_retransmission(self._socket, seconds)
+            limit_retransmission(self._socket, seconds)
 
     def _flush(self) -> None:
         if not self._socket.is_open:
@@ -274,7 +275,7 @@ class Connection(Wire):
         elif left_s > 0:
             self._watch = self._loop.call_later(left_s, self._ping_if_quiet)
         else:
-            self._acknowledged, waiting = sockets.upload_progress(self._socket)
+            self._acknowledged, waiting = upload_progress(self._socket)
             self._before_ping = self._acknowledged + waiting + sum(map(len, self._backlog))
             self._expect_word(self._heard_at, self._keepalive.ping_s)
             self.http2.ping()
@@ -301,5 +302,5 @@ class Connection(Wire):
     def _has_ping_advanced(self) -> bool:
         """Whether bytes ahead of the ping have left. Proxies and older nodes send no receipts."""
         before = self._acknowledged
-        self._acknowledged, _ = sockets.upload_progress(self._socket)
+        self._acknowledged, _ = upload_progress(self._socket)
         return before < min(self._acknowledged, self._before_ping)

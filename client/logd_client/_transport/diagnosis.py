@@ -10,12 +10,13 @@ from collections.abc import Callable
 from typing import Final
 
 from logd_wire.errors import LogdError, NetworkError, TimeoutError, TlsError
+from logd_wire.platform.sockets import REFUSAL_SECONDS
 
 from logd_client import _fork
 from logd_client._transport import sockets
 from logd_client._transport.security import Certificates, is_socket_file
 
-_DIAGNOSIS_SECONDS: Final = 1.0
+_DIAGNOSIS_SECONDS: Final = 1.0 + REFUSAL_SECONDS
 #: What a call says of a connection on which nothing ever came.
 SILENT: Final = "timed out before receiving SETTINGS"
 #: What it says when it reached nobody: whoever listens there was not asked.

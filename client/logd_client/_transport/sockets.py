@@ -5,24 +5,22 @@ from __future__ import annotations
 import _socket
 import asyncio
 import contextlib
-import os
+import errno
 import re
 import socket
-import struct
-import sys
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
+
+from logd_wire.platform.sockets import UNIX_FAMILY, NativeSocket, connect_error, suppress_sigpipe
 
 from logd_client import _fork, _threads
 from logd_client._transport.security import is_socket_file
 
 #: Prefixes of gRPC's naming that an address may have.
 _SCHEME: Final = re.compile(r"^(dns://[^/]*/|(dns|ipv4|ipv6):(?=.*:))")
-#: Of Linux's `tcp_info`: `tcpi_bytes_acked` and `tcpi_notsent_bytes`.
-_TCP_INFO: Final = struct.Struct("=120xQ16xI")
 
 
-class Socket(_socket.socket):
+class Socket(NativeSocket):
     """A socket that gevent does not know, and that no forked child keeps open."""
 
     def __init__(self, family: int, descriptor: int | None = None) -> None:
@@ -30,6 +28,7 @@ class Socket(_socket.socket):
             descriptor = _fork.new_socket(family).detach()
         super().__init__(family, socket.SOCK_STREAM, 0, descriptor)
         self.setblocking(False)
+        suppress_sigpipe(self)
         self._generation = _fork.current.number
 
     @property
@@ -63,7 +62,9 @@ def host_and_port(address: str) -> tuple[str, int]:
 async def resolve(address: str) -> list[Endpoint]:
     """Where `address` leads at this moment. Raises OSError."""
     if is_socket_file(address):
-        return [Endpoint(socket.AF_UNIX, "/" + unquote(address[len("unix:") :]).lstrip("/"))]
+        if UNIX_FAMILY is None:
+            raise OSError(errno.EAFNOSUPPORT, "this system has no Unix sockets: use host:port")
+        return [Endpoint(UNIX_FAMILY, "/" + unquote(address[len("unix:") :]).lstrip("/"))]
     host, port = host_and_port(address)
     if host.lower() == "localhost":
         return [
@@ -105,7 +106,7 @@ async def connect(endpoint: Endpoint) -> Socket:
     loop = asyncio.get_running_loop()
     made = Socket(endpoint.family)
     try:
-        if endpoint.family == socket.AF_UNIX:
+        if endpoint.family == UNIX_FAMILY:
             made.connect(endpoint.where)
             return made
         made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -116,32 +117,11 @@ async def connect(endpoint: Endpoint) -> Socket:
         await writable.wait()
         loop.remove_writer(made.fileno())
         if code := made.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-            raise OSError(code, os.strerror(code))
+            raise connect_error(code)
     except BaseException:
         close(made, loop)
         raise
     return made
-
-
-def limit_retransmission(connected: Socket, seconds: float) -> None:
-    """Give up bytes that stay unacknowledged for so long. After a close, the kernel would go on
-    sending them for minutes, and they could arrive behind those of the next connection."""
-    # Only TCP on Linux has the option.
-    with contextlib.suppress(OSError, AttributeError):
-        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(seconds * 1000))
-
-
-def upload_progress(connected: Socket) -> tuple[int, int]:
-    """The bytes that the peer's host has acknowledged, and those that wait to leave this one.
-
-    Both are 0 where the system does not tell.
-    """
-    acknowledged = waiting = 0
-    if sys.platform == "linux":
-        with contextlib.suppress(OSError, struct.error):
-            info = connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
-            acknowledged, waiting = _TCP_INFO.unpack(info)
-    return acknowledged, waiting
 
 
 def close(connected: Socket, loop: asyncio.AbstractEventLoop) -> None:

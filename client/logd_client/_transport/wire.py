@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import socket
 from typing import Final, Protocol
 
 from logd_wire.http2.frames import Piece, after
+from logd_wire.platform.sockets import NO_SIGNAL
 
 from logd_client._transport.call import Call
 from logd_client._transport.http2 import Http2
@@ -49,7 +49,7 @@ class Wire:
         if self._tls is not None:
             frame = b"".join(self._tls.encrypt([frame]))
         try:
-            sent = self._socket.send(frame, socket.MSG_NOSIGNAL)
+            sent = self._socket.send(frame, NO_SIGNAL)
         except BlockingIOError:
             sent = 0
         if sent < len(frame):
@@ -61,7 +61,7 @@ class Wire:
         pieces = self._backlog or self._outgoing()
         if pieces:
             try:
-                sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), socket.MSG_NOSIGNAL)
+                sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), NO_SIGNAL)
             except BlockingIOError:
                 sent = 0
             self._backlog = after(pieces, sent) or self._outgoing()

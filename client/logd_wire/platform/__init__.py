@@ -2,4 +2,9 @@
 
 No other module of the client names a call that one of them lacks. Each module here chooses by the
 names that Python has, and not by the system's name alone.
+
+* `clock`: a monotonic clock that counts a suspend.
+* `forks`: hooks around a fork.
+* `secret_files`: a path for a key that must not stay on a disk.
+* `sockets`: flags, options and calls of sockets.
 """
