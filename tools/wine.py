@@ -48,8 +48,9 @@ def environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
         **base,
         "WINEPREFIX": str(FOLDER / "prefix"),
         "WINEDEBUG": "-all",
-        # Wine would offer to download .NET and a browser.
-        "WINEDLLOVERRIDES": "mscoree,mshtml=",
+        # Wine would offer to download .NET and a browser. Its WMI aborts on the query of
+        # `platform.uname`, which has another way where there is no WMI.
+        "WINEDLLOVERRIDES": "mscoree,mshtml,wbemprox=",
         "WINEPATH": ";".join(map(windows_path, (_PYTHON, _PYTHON / "Library/bin"))),
         "PYTHONPATH": ";".join(map(windows_path, (ROOT, ROOT / "client"))),
     }
