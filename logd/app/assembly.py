@@ -60,6 +60,7 @@ async def running_on(
         ):
             node = Node(config, entries, ports, version=__version__)
             watch.starts(node)
+            reserved.make_way("peer")
             # The others are needed to start, and to end what is under way.
             async with peer_listener(config, node, tls):
                 await node.start()

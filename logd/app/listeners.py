@@ -64,6 +64,7 @@ async def client_listeners(
     kafka_outside = dict(at.kafka_outside_advertised)
     sampling = asyncio.create_task(node.shares.keep_sampling())
     try:
+        reserved.make_way("grpc")
         await servers.add_grpc("grpc", {}, {})
         if at.outside:
             await servers.add_grpc("outside", dict(at.outside_advertised), kafka_outside)

@@ -6,7 +6,6 @@ import asyncio
 import gc
 import logging
 import os
-import resource
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Sequence
@@ -21,6 +20,7 @@ from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.node import Node
 from logd.node.sockets import Reserved, reserved_ports
+from logd.platform.resources import allow_open_files
 
 _logger = logging.getLogger("logd.node")
 
@@ -59,7 +59,8 @@ def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) ->
     gc.freeze()
     gc.enable()
     os.umask(0o077)
-    _allow_open_files()
+    # Every partition that is written to has a file open, and every client a socket.
+    allow_open_files()
     _runner()(_serve(reserved, entries, ready))
 
 
@@ -126,14 +127,6 @@ async def _unless_asked_to_stop(
     finally:
         asked.cancel()
         work.cancel()
-
-
-def _allow_open_files() -> None:
-    """As many as the system lets: the usual limit for a start, 1 024, is there for programs that
-    use select(). Every partition that is written to has a file open, and every client a socket."""
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
 def _runner() -> Callable[[Coroutine[Any, Any, None]], None]:

@@ -5,10 +5,9 @@ from __future__ import annotations
 import os
 import socket
 from pathlib import Path
-from typing import Final
 from urllib.parse import quote
 
-_PATH_BYTES_MAX: Final = 107
+from logd.platform.system import SOCKET_PATH_BYTES_MAX
 
 
 def free_socket_file(path: str) -> str:
@@ -17,8 +16,8 @@ def free_socket_file(path: str) -> str:
     Only a socket that nobody listens on, as after a kill, is removed.
     """
     file = Path(path)
-    if len(os.fsencode(path)) > _PATH_BYTES_MAX:
-        raise OSError(f"the path is longer than {_PATH_BYTES_MAX} bytes")
+    if len(os.fsencode(path)) > SOCKET_PATH_BYTES_MAX:
+        raise OSError(f"the path is longer than {SOCKET_PATH_BYTES_MAX} bytes")
     with socket.socket(socket.AF_UNIX) as trial:
         trial.setblocking(False)
         if file.is_socket():

@@ -7,6 +7,7 @@ texts and labels are those of the catalogue. All label values are escaped by it.
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, cast
 
@@ -130,7 +131,14 @@ def process_metrics() -> list[Metric]:
     """The metrics of process and interpreter. They come from files, so a thread reads them."""
     interpreter = CollectorRegistry()
     GCCollector(interpreter)
-    return [*ProcessCollector(registry=None).collect(), *interpreter.collect()]
+    process = list(ProcessCollector(registry=None).collect())
+    return [*(process or [_cpu_time()]), *interpreter.collect()]
+
+
+def _cpu_time() -> Metric:
+    """The one figure of a process that needs no /proc."""
+    words = "Total user and system CPU time spent in seconds."
+    return CounterMetricFamily("process_cpu_seconds_total", words, value=time.process_time())
 
 
 def render(

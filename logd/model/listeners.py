@@ -103,7 +103,7 @@ LISTENER_SETTINGS: Final = (
         Kind.TEXT,
         "DATA_DIR/local.sock",
         "Unix socket for `--local`, whose callers are super users; empty: none. `DATA_DIR` stands "
-        "for `node.data_dir`. A path over 107 bytes gives none, with a warning.",
+        "for `node.data_dir`. A path over 107 bytes (macOS: 103) gives none, with a warning.",
     ),
 )
 

@@ -3,15 +3,14 @@
     a socket is readable  -+-> the slice has time, and nobody waits: at once
     a task is woken       -+-> otherwise: the fair queue -> a later slice
 
-The sockets are in an edge-triggered epoll of the scheduler's own, which the event loop watches. It
-reports new bytes once, so `Share.has_input` remembers them until a read has emptied the socket.
+The sockets are in a poller of the scheduler's own: on Linux, an edge-triggered epoll. It reports
+new bytes once, so `Share.has_input` remembers them until a read has emptied the socket.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-import select
 from collections.abc import Awaitable, Callable, Generator
 from contextvars import Context
 from time import monotonic_ns, thread_time_ns
@@ -27,6 +26,7 @@ from logd.fairness import (
     next_read_bytes,
 )
 from logd.node.incidents import presentable
+from logd.platform.polling import ONLY_INPUT, Poller, new_poller
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -40,8 +40,6 @@ _UNINTERRUPTED_NS: Final = 100_000
 _GAP_ITERATIONS: Final = 10
 _GAP_NS: Final = 2_000_000
 _LOAD_SPAN_NS: Final = 30_000_000
-_EVENTS: Final = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET
-_ONLY_INPUT: Final = select.EPOLLIN
 _NAME_CHARACTERS_MAX: Final = 255
 
 #: Reads at most so many bytes from a socket, adds them to `Share.bytes_in`, and handles them.
@@ -174,7 +172,7 @@ class Scheduler:
     It holds a descriptor only while it has connections, so it needs no start or stop.
     """
 
-    _epoll: select.epoll
+    _poller: Poller
 
     def __init__(self, *, has_slices: bool = True) -> None:
         self.has_slices = has_slices
@@ -203,17 +201,15 @@ class Scheduler:
 
     def register(self, fileno: int, share: Share) -> None:
         if not self.connections:
-            self._epoll, self._loop = select.epoll(), asyncio.get_running_loop()
-            self._loop.add_reader(self._epoll.fileno(), self._on_events)
-        self._epoll.register(fileno, _EVENTS)
+            self._poller = new_poller(self._on_events, self._is_unread)
+        self._poller.register(fileno)
         self.connections[fileno] = share
 
     def unregister(self, fileno: int) -> None:
         del self.connections[fileno]
-        self._epoll.unregister(fileno)
+        self._poller.unregister(fileno)
         if not self.connections:
-            self._loop.remove_reader(self._epoll.fileno())
-            self._epoll.close()
+            self._poller.close()
 
     def come_back_to(self, share: Share) -> None:
         """Its socket may hold bytes that no further event will announce."""
@@ -224,6 +220,9 @@ class Scheduler:
         if not self._is_slice_due:
             self._is_slice_due = True
             asyncio.get_running_loop().call_soon(self._slice)
+
+    def _is_unread(self, fileno: int) -> bool:
+        return self.connections[fileno].has_input
 
     def _on_events(self) -> None:
         if not self._is_slice_due:
@@ -266,10 +265,10 @@ class Scheduler:
         """The connections with new bytes, then those that the last slice left some."""
         ready: dict[Share, None] = {}
         if connections := self.connections:
-            for fileno, events in self._epoll.poll(0):
+            for fileno, events in self._poller.poll(0):
                 share = connections[fileno]
                 share.has_input = True
-                if events != _ONLY_INPUT:
+                if events != ONLY_INPUT:
                     share.has_hung_up = True
                 ready[share] = None
         if self._unfinished:

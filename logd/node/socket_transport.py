@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 from logd_wire.limits import KIB
+from logd_wire.platform.sockets import NO_SIGNAL
 from logd_wire.sockets import receive, receive_into, send
 
 from logd.node.scheduler import Share
@@ -24,7 +25,6 @@ _RECEIVE_BYTES: Final = 128 * KIB
 _JOINED_BYTES_MAX: Final = 32 * KIB
 #: What one system call takes.
 _PIECES_MAX: Final = 1024
-_NO_SIGNAL: Final = int(socket.MSG_NOSIGNAL)
 
 
 class SocketTransport(asyncio.Transport):
@@ -136,7 +136,7 @@ class SocketTransport(asyncio.Transport):
     def _send(self, pieces: deque[_Bytes]) -> int:
         """Remove from `pieces` what the socket takes, and return its size."""
         try:
-            sent = left = self._socket.sendmsg(islice(pieces, _PIECES_MAX), (), _NO_SIGNAL)
+            sent = left = self._socket.sendmsg(islice(pieces, _PIECES_MAX), (), NO_SIGNAL)
         except BlockingIOError:
             return 0
         except OSError as error:

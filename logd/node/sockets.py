@@ -18,6 +18,7 @@ from logd_wire.errors import ConfigError
 from logd.model.addresses import host_of
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig
+from logd.platform.system import CAN_BIND_TWICE
 
 _BACKLOG: Final = 1_024
 
@@ -54,6 +55,12 @@ class Reserved:
             raise _unavailable(setting, getattr(self.config.listeners, setting), error) from error
         return self._sockets[setting]
 
+    def make_way(self, setting: str) -> None:
+        """Call it just before a gRPC listener binds its port, which macOS gives to one socket."""
+        if not CAN_BIND_TWICE:
+            for each in self._sockets.pop(setting, ()):
+                each.close()
+
     def _for_grpc(self, setting: str, address: str) -> str:
         """The listener binds a socket of its own beside this one, which never listens."""
         if not address:
@@ -65,6 +72,7 @@ class Reserved:
                 # Names of hosts are the server's to look up.
                 return address
             raise _unavailable(setting, address, error) from error
+        self._sockets[setting] = [bound]
         return _with_port(address, bound.getsockname()[1])
 
     def _for_clients(self, setting: str, at: ListenersSection) -> str:

@@ -4,5 +4,10 @@ No other module of `logd` names a call that only Linux has, and no command for a
 that Windows lacks. Each module here chooses by the names that Python has, and not by the system's
 name alone.
 
-    files        syncs that reach the medium, and reserved space
+* `boot`: the boot's id, and a clock that counts a suspend.
+* `files`: syncs that reach the medium, and reserved space.
+* `inner_sockets`: private sockets between a gRPC port and grpcio.
+* `polling`: the scheduler's pollers.
+* `resources`: the limit of open files, and the C library's heaps.
+* `system`: whether this is Linux, and facts of its sockets.
 """

@@ -20,7 +20,7 @@ def _full_sync() -> Callable[[int], None] | None:
     """Return the sync of macOS, whose `fsync` leaves the bytes in the drive's cache."""
     if sys.platform == "win32":
         return None
-    import fcntl
+    import fcntl  # noqa: PLC0415 - Windows lacks it
 
     command = getattr(fcntl, "F_FULLFSYNC", None)
     if command is None:

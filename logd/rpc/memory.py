@@ -16,10 +16,11 @@ requests of every size stays some twenty megabytes smaller.
 from __future__ import annotations
 
 import asyncio
-import ctypes
-from typing import Any, Final
+from typing import Final
 
 from logd_wire.limits import KIB, MIB
+
+from logd.platform.resources import glibc
 
 #: From this size on a block is mapped by itself, and unmapped when it is freed. Batches and frames
 #: of the usual sizes stay below: mapping costs a page fault for every 4 KiB.
@@ -44,7 +45,7 @@ _M_ARENA_MAX: Final = -8
 
 def share_heaps() -> None:
     """Let all threads of this process share few heaps; before it starts any."""
-    library = _glibc()
+    library = glibc()
     if library is not None:
         library.mallopt(_M_ARENA_MAX, HEAPS_MAX)
 
@@ -53,7 +54,7 @@ class Memory:
     """The C library's memory of this process; does nothing where that is not glibc."""
 
     def __init__(self) -> None:
-        self._library = _glibc()
+        self._library = glibc()
         self._trimming = False
         #: Notable requests so far, and how many there were when the timer was set that waits for
         #: them to cease; None: it is not set.
@@ -89,9 +90,3 @@ class Memory:
         self._trimming = False
         # Walks all heaps: a few milliseconds, in which the lock of the interpreter is not held.
         asyncio.get_running_loop().run_in_executor(None, self._library.malloc_trim, 0)
-
-
-def _glibc() -> Any:
-    library = ctypes.CDLL(None)
-    known = all(hasattr(library, name) for name in ("mallopt", "malloc_trim"))
-    return library if known else None

@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 
 from logd_wire.shield import shield
 
+from logd.platform.boot import BOOT_CLOCK, read_boot_id
 from logd.runtime.ports import BootTime, WriteJob
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
 
@@ -31,8 +32,6 @@ READ_THREADS = 4
 #: The longest that the loop waits for the writer, should a write have to wait for the disk.
 STAND_BACK_S = 0.003
 
-#: One for each boot of a Linux machine.
-_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 #: The cleaner's answer. Start-up hooks of Python may print before it, also without a newline.
 _ANSWER = re.compile(rb'\{"(?:result|refused)": .*\}\n')
 
@@ -41,11 +40,11 @@ class SystemClock:
     """Implements `Clock` with the operating system's clocks."""
 
     def __init__(self) -> None:
-        self._boot_id = _read_boot_id()
+        self._boot_id = read_boot_id()
 
     def monotonic_ms(self) -> int:
         # A suspend counts: the controller ends this node's session meanwhile.
-        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+        return time.clock_gettime_ns(BOOT_CLOCK) // 1_000_000
 
     # Read twice for every batch: without a call of our own in between.
     monotonic_ns = staticmethod(time.monotonic_ns)
@@ -54,18 +53,11 @@ class SystemClock:
         return time.time_ns() // 1_000_000
 
     def boot_time(self) -> BootTime:
-        boot_ms = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+        boot_ms = time.clock_gettime_ns(BOOT_CLOCK) // 1_000_000
         return tuple.__new__(BootTime, (self._boot_id, boot_ms))
 
     async def sleep_ms(self, milliseconds: float) -> None:
         await asyncio.sleep(milliseconds / 1000)
-
-
-def _read_boot_id() -> str:
-    try:
-        return _BOOT_ID.read_text(encoding="ascii").strip()
-    except OSError:
-        return ""
 
 
 class _Threads:

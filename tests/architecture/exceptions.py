@@ -33,7 +33,7 @@ OPENS_FILES: dict[str, str] = {
     "client/logd_wire/pem.py": "`ssl` loads a key only from a file, here one in memory",
     "logd/testing/served.py": "the settings and the log of its child, in its own temporary folder",
     "logd/node/logins/founding.py": "security.admin_password_file lies outside the data directory",
-    "logd/runtime/adapters.py": "the kernel shows the boot's id as a file",
+    "logd/platform/boot.py": "the kernel shows the boot's id as a file",
     "logd/tls/folder.py": "it writes the files of `logd tls`",
     "logd/tls/pem.py": "certificates and keys are outside the data directory",
     "logd/storage/real_files.py": "the adapter that everything else uses",

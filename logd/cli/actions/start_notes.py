@@ -10,6 +10,7 @@ from logd_wire import CODEC
 
 from logd.model.node_config import NodeConfig
 from logd.model.units import rough_size
+from logd.platform.system import IS_LINUX
 
 _logger = logging.getLogger("logd.serve")
 
@@ -24,6 +25,14 @@ def note_codec(environ: Mapping[str, str]) -> None:
         _logger.warning(
             "using the slower pure Python codec: the compiled one is missing; install logd again "
             "with a C compiler and Python's headers present"
+        )
+
+
+def note_system() -> None:
+    """Warn on a system that logd supports for development alone."""
+    if not IS_LINUX:
+        _logger.warning(
+            "on this system a node is for development and tests; run production on Linux"
         )
 
 

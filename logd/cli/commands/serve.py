@@ -93,7 +93,8 @@ def serve(
         if print_config:
             _print_config(invocation, entries)
         else:
-            _run(invocation, node_config, entries, console_port if dev and not no_console else None)
+            console = console_port if dev and not no_console else None
+            _run(invocation, node_config, entries, console, dev=dev)
 
 
 def _flags(*, node_id: int | None, data_dir: str | None) -> dict[str, str]:
@@ -184,8 +185,10 @@ def _run(
     config: NodeConfig,
     entries: Sequence[NodeConfigEntry],
     console_port: int | None,
+    *,
+    dev: bool,
 ) -> None:
-    from logd.cli.actions.start_notes import note_codec, note_free_space
+    from logd.cli.actions.start_notes import note_codec, note_free_space, note_system
     from logd.cli.terminal.log_format import log_to_stderr
     from logd.node.sockets import reserved_ports
 
@@ -197,6 +200,8 @@ def _run(
 
     log_to_stderr(invocation, node_id=config.node.id)
     note_codec(invocation.environ)
+    if not dev:
+        note_system()
     # Imports take most of the start, and Kafka clients can connect meanwhile.
     with reserved_ports(config) as reserved, contextlib.ExitStack() as stack:
         gc.disable()

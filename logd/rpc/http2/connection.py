@@ -17,6 +17,7 @@ from logd_wire.http2.frames import Piece, ProtocolError, after
 from logd_wire.http2.status import Code, Status
 from logd_wire.http2.tls import TlsSession
 from logd_wire.limits import KIB, MIB
+from logd_wire.platform.sockets import NO_SIGNAL
 from logd_wire.sockets import receive, send
 
 from logd.node.admission import shutting_down
@@ -108,7 +109,7 @@ class ServerConnection:
             if self._tls is not None and not self._backlog:
                 with suppress(OSError):
                     # The alert tells the client why.
-                    self._socket.sendmsg(self._tls.encrypt([]), (), socket.MSG_NOSIGNAL)
+                    self._socket.sendmsg(self._tls.encrypt([]), (), NO_SIGNAL)
             self.close()
             return
         if self.http2.missing_bytes and not self._backlog:
@@ -206,7 +207,7 @@ class ServerConnection:
 
     def _send(self, pieces: list[Piece]) -> None:
         try:
-            sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), socket.MSG_NOSIGNAL)
+            sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), NO_SIGNAL)
         except BlockingIOError:
             sent = 0
         self.share.writes += 1

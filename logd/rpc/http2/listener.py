@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -17,6 +16,7 @@ from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor, listen_on
 from logd.node.logins.origin import peer_name
 from logd.node.scheduler import Share
+from logd.platform.inner_sockets import InnerSockets, inner_sockets
 from logd.rpc.binding import BoundMethod
 from logd.rpc.http2.connection import ServerConnection, Timeouts
 from logd.rpc.http2.opening import OPENING_BYTES_MAX, is_own_plaintext, is_own_tls
@@ -28,7 +28,6 @@ _logger = logging.getLogger("logd.rpc")
 #: Descriptors that a proxy takes beside the accepted one: both ends of its connection to grpcio.
 _PROXY_SOCKETS: Final = 2
 _ANY_HOST: Final = ("0.0.0.0", "::")
-_ABSTRACT: Final = "unix-abstract:"
 _FILE: Final = "unix:"
 #: Of a caller on a socket file, whose name may be logged.
 _PEER_CHARACTERS_MAX: Final = 128
@@ -37,8 +36,8 @@ _PEER_CHARACTERS_MAX: Final = 128
 class Listener:
     """Accepts the connections of one port, and serves each or passes it to grpcio.
 
-    grpcio listens at `inner_address`, a Unix socket without a file. Any local process could connect
-    there, so only those that `share_of` knows may call. A socket file is left to grpcio.
+    grpcio listens at `inner_address`, a Unix socket. Other local processes could connect there, so
+    only those that `share_of` knows may call. A socket file given to `bind` is left to grpcio.
     """
 
     def __init__(
@@ -51,7 +50,9 @@ class Listener:
         new_share: Callable[[str], Share],
     ) -> None:
         self._new_share = new_share
-        self.inner_address = _new_address()
+        self.inner_address = ""
+        self._is_left_to_grpcio = False
+        self._inner: InnerSockets | None = None
         self._methods = methods
         self._streams_max = streams_max
         self._sockets_max = sockets_max
@@ -68,14 +69,14 @@ class Listener:
 
     def share_of(self, inner_peer: str) -> Share | None:
         """The caller's connection, for the address that grpcio sees."""
-        if self.inner_address.startswith(_FILE):
+        if self._is_left_to_grpcio:
             return self._new_share(inner_peer[:_PEER_CHARACTERS_MAX])
         return self._shares.get(inner_peer)
 
     async def bind(self, address: str) -> int:
         """Take "host:port" on every address of the host, and return the port. Raises OSError."""
         if address.startswith(_FILE):
-            self.inner_address = address
+            self.inner_address, self._is_left_to_grpcio = address, True
             return 0
         host, port = host_of(address), int(address.rpartition(":")[2])
         failure = OSError(f"{host} has no address")
@@ -91,6 +92,8 @@ class Listener:
                 break
         if not self._listening:
             raise failure
+        self._inner = inner_sockets()
+        self.inner_address = self._inner.address
         return port
 
     def accept(self, tls: Callable[[], SSLContext] | None) -> None:
@@ -108,6 +111,8 @@ class Listener:
             each.close()
         for connection in list(self._connections.values()):
             connection.drain()
+        if self._inner is not None:
+            self._inner.close()
 
     async def close(self, grace_s: float) -> None:
         """After `drain`: wait so long for the connections to close, and close the rest."""
@@ -163,11 +168,11 @@ class Listener:
     def _proxy(self, accepted: socket.socket, share: Share) -> Proxy:
         if not self._has_room(_PROXY_SOCKETS):
             raise OSError("the limit of open files leaves no room")
-        inner, address = socket.socket(socket.AF_UNIX), _new_address()
+        assert self._inner is not None, "a port is bound"
+        inner = socket.socket(socket.AF_UNIX)
         try:
             inner.setblocking(False)
-            inner.bind(address.replace(_ABSTRACT, "\0"))
-            inner.connect(self.inner_address.replace(_ABSTRACT, "\0"))
+            address = self._inner.connect(inner)
         except OSError:
             inner.close()
             raise
@@ -227,10 +232,6 @@ class _Opening:
         elif (is_own := self._is_own(self._received)) is not None:
             self._stop()
             self._decided(self._socket, self._received, is_own)
-
-
-def _new_address() -> str:
-    return f"{_ABSTRACT}logd-{os.urandom(16).hex()}"
 
 
 async def _places(host: str) -> list[tuple[int, tuple[object, ...]]]:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 from logd_wire.limits import KIB
+from logd_wire.platform.sockets import NO_SIGNAL
 
 from logd.node.scheduler import Share
 
@@ -88,7 +89,7 @@ class _Direction(ABC):
 
     def send(self, data: bytes | memoryview) -> None:
         try:
-            sent = self._sink.send(data, socket.MSG_NOSIGNAL)
+            sent = self._sink.send(data, NO_SIGNAL)
         except BlockingIOError:
             sent = 0
         except OSError:

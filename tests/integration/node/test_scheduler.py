@@ -1,4 +1,4 @@
-"""The scheduler and its transport on real sockets, with both event loops."""
+"""The scheduler and its transport on real sockets, with both event loops and both pollers."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ import uvloop
 from logd.fairness import READ_REQUESTS, SLICE_NS
 from logd.node.shares import Shares
 from logd.node.socket_transport import SocketTransport
+from logd.platform.polling import LoopPoller, new_poller
 from logd.rpc.api import URGENT_METHODS
 from logd.runtime.pacing import unpaced
 from tests.support.loops import settle, until
@@ -31,6 +32,9 @@ class Edge(asyncio.Protocol):
         self.client, ours = socket.socketpair()
         for end in (self.client, ours):
             end.setblocking(False)
+            # Linux doubles this to its default. That of macOS is 8 KiB.
+            for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
+                end.setsockopt(socket.SOL_SOCKET, option, 106_496)
         self.share = rig.shares.share(f"ipv4:127.0.0.1:{ours.fileno()}", "kafka")
         self.share.identify("ann", client_id)
         self.transport = SocketTransport(ours, self, self.share)
@@ -71,7 +75,9 @@ def on_both_loops(scenario):
                 await scenario(rig)
 
     @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
-    def test(run):
+    @pytest.mark.parametrize("poller", [new_poller, LoopPoller], ids=["native", "portable"])
+    def test(run, poller, monkeypatch):
+        monkeypatch.setattr("logd.node.scheduler.new_poller", poller)
         run(main())
 
     return test
@@ -122,6 +128,18 @@ async def test_bytes_that_arrive_during_a_pause_are_read_after_it(rig):
     assert not edge.received
     edge.transport.resume_reading()
     await until(lambda: edge.received == REQUEST, 5)
+
+
+@on_both_loops
+async def test_unread_bytes_of_a_paused_connection_cause_no_more_slices(rig):
+    edge, slices = rig.connect(), []
+    edge.transport.pause_reading()
+    edge.client.send(REQUEST)
+    await until(lambda: edge.share.has_input, 5)
+    await settle()
+    rig.shares._slice = lambda: slices.append(None)
+    await settle()
+    assert not slices
 
 
 @on_both_loops

@@ -1,0 +1,33 @@
+"""This process's limit of open files, and its C library's heaps."""
+
+from __future__ import annotations
+
+import ctypes
+import resource
+from contextlib import suppress
+from typing import Any, Final
+
+#: OPEN_MAX of macOS. Its hard limit reads "unlimited", but the kernel grants far fewer.
+_OPEN_FILES_GRANTED: Final = 10_240
+
+
+def allow_open_files() -> None:
+    """Raise the limit of open files as far as the system lets.
+
+    The usual limit for a start, 1,024 on Linux and 256 on macOS, is for programs that use select().
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    modest = _OPEN_FILES_GRANTED
+    if soft != resource.RLIM_INFINITY:
+        modest = max(soft, modest)
+    for wanted in (modest,) if hard == resource.RLIM_INFINITY else (hard, modest):
+        with suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            return
+
+
+def glibc() -> Any:
+    """Return the C library if it has `mallopt` and `malloc_trim`, else None."""
+    library = ctypes.CDLL(None)
+    known = all(hasattr(library, name) for name in ("mallopt", "malloc_trim"))
+    return library if known else None

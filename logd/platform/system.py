@@ -1,0 +1,13 @@
+"""Whether this is Linux, and the facts of its kernel that no name in Python tells."""
+
+from __future__ import annotations
+
+import select
+import sys
+from typing import Final
+
+IS_LINUX: Final = sys.platform == "linux" and hasattr(select, "epoll")
+#: The longest path of a Unix socket.
+SOCKET_PATH_BYTES_MAX: Final = 107 if IS_LINUX else 103
+#: Whether a socket can be bound beside one that has the same address and does not listen.
+CAN_BIND_TWICE: Final = IS_LINUX
