@@ -1,7 +1,6 @@
 """A node on Linux, and CPython for Windows under Wine to talk to it."""
 
 import subprocess
-import tempfile
 
 import pytest
 
@@ -22,21 +21,16 @@ class Windows:
 
     def run(self, *arguments, stdin=b"", timeout=TIMEOUT_S):
         """Run Python with these arguments to its end. Its outputs are bytes."""
-        # Wine's own services inherit stderr, and would keep a pipe open.
-        with tempfile.TemporaryFile() as errors:
-            done = subprocess.run(
-                [*self.python, *arguments],
-                input=stdin,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                cwd=self.folder,
-                env=self.environ,
-                timeout=timeout,
-                check=False,
-            )
-            errors.seek(0)
-            done.stderr = errors.read()
-        return done
+        # Python under Wine takes pipes as its standard streams, but no files.
+        return subprocess.run(
+            [*self.python, *arguments],
+            input=stdin,
+            capture_output=True,
+            cwd=self.folder,
+            env=self.environ,
+            timeout=timeout,
+            check=False,
+        )
 
     def program(self, source, *arguments):
         """Run a program that must succeed, and return the lines that it prints."""
