@@ -27,8 +27,8 @@ OPTIONAL_DISTRIBUTIONS = frozenset({"uvloop", "lz4"})
 
 #: Modules that may open files by path; everything else goes through `logd.storage`.
 OPENS_FILES: dict[str, str] = {
-    "client/logd_client/_jobs/linux/keeper.py": "the kernel shows a process's parent in a file",
-    "client/logd_client/_jobs/linux/processes.py": "the kernel shows a process's memory as a file",
+    "client/logd_wire/platform/keeper.py": "the kernel shows a process's parent in a file",
+    "client/logd_wire/platform/memory.py": "the kernel shows a process's memory as a file",
     "client/logd_client/_transport/tls_files.py": "the certificates that the application names",
     "client/logd_wire/pem.py": "`ssl` loads a key only from a file, here one in memory",
     "logd/testing/served.py": "the settings and the log of its child, in its own temporary folder",

@@ -30,5 +30,4 @@ process_pool        the children for tasks with `process=True`; `child_process` 
 child               the program of a child; `main_thread` runs its functions
 child_messages      what a worker and a child tell each other; `child_logging` adds the log
 origins             where a task is declared, so that a child finds it again
-linux               the calls that only Linux has
 """

@@ -20,9 +20,12 @@ from typing import Any, Final, cast
 
 from logd_wire import WireRecord
 from logd_wire.errors import ConfigError, LogdError
+from logd_wire.platform.forks import register_at_fork
+from logd_wire.platform.processes import parent_link
+from logd_wire.platform.stop_signals import cancel_alarm, has_alarm, stop_signals
 from logd_wire.uptime import uptime_ms
 
-from logd_client import _threads
+from logd_client import _fork, _threads
 from logd_client._core.job_policy import InvalidJobError
 from logd_client._core.jobs.work_session import Answer, Run, Session
 from logd_client._core.ports import Rng
@@ -42,7 +45,6 @@ from logd_client._jobs.child_messages import (
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import HookCaller, Hooks, Tracer
-from logd_client._jobs.linux.processes import private
 from logd_client._jobs.loop_guard import guarded
 from logd_client._jobs.main_thread import MainThread
 from logd_client._jobs.slot import Slot
@@ -61,11 +63,7 @@ class Parent:
     errors = ()
 
     def __init__(self, descriptor: int) -> None:
-        # It is never closed, so the parent sees its end when this process has exited.
-        self._descriptor = private(descriptor)
-        # A worker under gevent has made the socket non-blocking, which would look like its end.
-        os.set_blocking(self._descriptor, True)
-        self._input = io.BufferedReader(io.FileIO(self._descriptor, closefd=False))
+        self._input, self._write = parent_link(descriptor, _fork.duplicate)
         self._lock, self._process = _threads.owned_lock(), os.getpid()
         self._run: Run | None = None
         self._had_alarm = False
@@ -82,7 +80,7 @@ class Parent:
             rest = memoryview(framed(message))
             with self._lock, contextlib.suppress(ConnectionError):
                 while rest:
-                    rest = rest[os.write(self._descriptor, rest) :]
+                    rest = rest[self._write(rest) :]
 
     def receive(self) -> Any:
         """The next message; None after the last."""
@@ -101,7 +99,7 @@ class Parent:
             self.news()
 
     def start(self, run: Run) -> bool:
-        self._had_alarm = any(signal.getitimer(signal.ITIMER_REAL))
+        self._had_alarm = has_alarm()
         return True
 
     def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
@@ -111,7 +109,7 @@ class Parent:
     def answer(self, run: Run, answer: Answer, error: BaseException | None = None) -> None:
         if not self._had_alarm:
             # An alarm that this run has left behind would hit the next job.
-            signal.alarm(0)
+            cancel_alarm()
         ended = Ended(answer)
         if error is not None:
             text = "".join(traceback.format_exception(error))[-_TRACEBACK_CHARACTERS:]
@@ -157,10 +155,10 @@ class _Slots(Slots):
 def main(descriptor: int) -> None:
     """Work for the parent at the other end of a socket."""
     faulthandler.enable()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in stop_signals():
         # A service manager signals every process, and the parent lets running jobs finish.
         signal.signal(number, lambda *_: None)
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     if isinstance(sys.stdout, io.TextIOWrapper):
         # A kill would lose what is buffered.
         sys.stdout.reconfigure(line_buffering=True)
@@ -173,6 +171,8 @@ def main(descriptor: int) -> None:
         if not isinstance(error, ConfigError):
             traceback.print_exc()
         parent.send(Ready(f"{type(error).__name__}: {error}"))
+        # On Windows an exit resets the connection, which would discard that message.
+        parent.receive()
         return
     child_logging.forward(parent.send, setup.log_levels)
     thread = MainThread()
@@ -223,6 +223,7 @@ async def _work(
             await hooks.start(caller)
         except LogdError as error:
             parent.send(Ready(error.message))
+            parent.receive()
             return False
         parent.send(Ready(missing_hooks=max(0, setup.hooks - len(hooks.all)), pid=os.getpid()))
         await HandlerThread(in_place=False).call(parent.take_orders)

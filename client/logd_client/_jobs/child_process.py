@@ -14,6 +14,8 @@ from collections.abc import Callable
 from contextvars import Context
 from typing import Any, Final
 
+from logd_wire.platform import memory
+from logd_wire.platform.processes import ProcessTree, described
 from logd_wire.shield import shield
 
 from logd_client import _fork
@@ -30,7 +32,6 @@ from logd_client._jobs.child_messages import (
     Stop,
     framed,
 )
-from logd_client._jobs.linux.processes import ProcessTree, described, resident_bytes
 from logd_client._jobs.time_limit import exceeded
 
 logger = logging.getLogger("logd.client.worker")
@@ -45,6 +46,8 @@ _MEASURE_S: Final = 0.05
 EXIT_S: Final = 10.0
 #: Other callbacks of the loop run after so many messages of a child.
 _SLICE_MESSAGES: Final = 100
+#: On Windows, a pair of sockets is a TCP connection.
+_open_link: Final = getattr(asyncio, "open_unix_connection", asyncio.open_connection)
 
 
 class ChildProcess:
@@ -65,20 +68,17 @@ class ChildProcess:
         #: Gets the child's answer to the last message, or the reason why there is none.
         self._reply: asyncio.Future[Any] = self._loop.create_future()
         first = framed(setup)
-        own_end, its_end = socket.socketpair()
-        with own_end, its_end:
-            flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
-            paths = [os.path.abspath(path) for path in sys.path]
-            self._process = ProcessTree(
-                [sys.executable, *flags, "-c", _PROGRAM, str(its_end.fileno()), *paths],
-                its_end.fileno(),
-                stdin=subprocess.DEVNULL,
-            )
-            link = socket.socket(fileno=_fork.duplicate(own_end.fileno()))
+        flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
+        paths = [os.path.abspath(path) for path in sys.path]
+        self._process = ProcessTree(
+            lambda number: [*flags, "-c", _PROGRAM, str(number), *paths], _fork.duplicate
+        )
         #: Known once it is ready.
         self.pid = 0
         #: Done when the process is gone.
-        self.ended = self._loop.create_task(self._serve(link, first), context=Context())
+        self.ended = self._loop.create_task(
+            self._serve(self._process.link, first), context=Context()
+        )
 
     async def ready(self) -> Ready:
         """Wait for the end of its imports and of `on_start`."""
@@ -90,11 +90,11 @@ class ChildProcess:
 
     @property
     def is_usable(self) -> bool:
-        return not self.is_ending and self.memory_bytes() > 0
+        return not self.is_ending and (self.memory_bytes() > 0 or not memory.is_measurable())
 
     def memory_bytes(self) -> int:
-        """Its resident memory; 0 once it has ended."""
-        return resident_bytes(self.pid)
+        """Its resident memory; 0 once it has ended, and where it cannot be measured."""
+        return memory.resident_bytes(self.pid)
 
     async def run(
         self,
@@ -163,7 +163,7 @@ class ChildProcess:
     async def _serve(self, link: socket.socket, first: bytes) -> None:
         try:
             with contextlib.suppress(EOFError, ConnectionError):
-                reader, self._writer = await asyncio.open_unix_connection(sock=link)
+                reader, self._writer = await _open_link(sock=link)
                 self._writer.write(first)
                 await self._read(reader)
             if self.is_ending:

@@ -12,6 +12,8 @@ logger = logging.getLogger("logd.client.worker")
 
 #: How long the tasks that handlers have left behind get to clean up.
 _LEFT_BEHIND_S: Final = 1.0
+#: The modules in which a loop waits.
+_SELECTORS: Final = ("selectors", "asyncio.windows_events")
 
 
 Loop = asyncio.AbstractEventLoop
@@ -67,8 +69,10 @@ def run_until_stopped(loop: Loop, main: asyncio.Task[bool] | None = None) -> Non
 
 def _is_of_a_callback(error: BaseException) -> bool:
     """A signal handler that interrupts the idle loop is none."""
-    frames = traceback.walk_tb(error.__traceback__)
-    return not any(frame.f_globals.get("__name__") == "selectors" for frame, _ in frames)
+    return not any(
+        frame.f_code.co_name == "select" and frame.f_globals.get("__name__") in _SELECTORS
+        for frame, _ in traceback.walk_tb(error.__traceback__)
+    )
 
 
 async def _clean_up(timeout_s: float | None) -> bool:

@@ -14,6 +14,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import ConfigError
+from logd_wire.platform.memory import is_measurable
+from logd_wire.platform.processes import usable_cores
 
 from logd_client._config import integer
 from logd_client._core.job_policy import ProcessError
@@ -25,7 +27,6 @@ from logd_client._jobs.child_process import ChildProcess
 from logd_client._jobs.connection import HANDLERS_MAX
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import Hooks
-from logd_client._jobs.linux.processes import usable_cores
 from logd_client.jobs import converted
 from logd_client.serializers import json_deserializer
 
@@ -111,6 +112,11 @@ class ProcessPool:
         self, hooks: Hooks, options: Mapping[str, Any], stop: Callable[[], None]
     ) -> None:
         """Start the first child. Raises ConfigError if it cannot run the tasks."""
+        if self._max_bytes and not is_measurable():
+            raise ConfigError(
+                "max_memory is set, and the memory of a process cannot be measured here",
+                hint="install psutil, or on Linux mount /proc; or run without max_memory",
+            )
         self._spawn = partial(ChildProcess, _setup(self._queues, hooks, options), stop)
         try:
             child = await self._new_child()

@@ -14,9 +14,11 @@ from collections.abc import Callable, Iterable, Iterator
 from importlib.util import cache_from_source, find_spec
 from typing import Final
 
+from logd_wire.platform.processes import TERMINATED, TiedProcess, described, lifeline_watch
+from logd_wire.platform.stop_signals import stop_signals
 from logd_wire.words import printable
 
-from logd_client._jobs.linux.processes import TiedProcess, described
+from logd_client import _threads
 
 _VARIABLE: Final = "_LOGD_SUPERVISED"
 _POLL_S: Final = 0.05
@@ -32,8 +34,15 @@ Stamps = dict[str, tuple[int, int]]
 
 
 def is_supervised() -> bool:
-    """Whether `supervise` has started this process. It says so once."""
-    return os.environ.pop(_VARIABLE, None) is not None
+    """Whether `supervise` has started this process. It says so once.
+
+    From then on, the end of the supervisor stops this process on every system.
+    """
+    if os.environ.pop(_VARIABLE, None) is None:
+        return False
+    if watch := lifeline_watch():
+        _threads.thread(watch, "logd-client-lifeline").start()
+    return True
 
 
 def supervise(modules: Iterable[str], say: Callable[[str], None]) -> int:
@@ -88,6 +97,13 @@ def _sources(root: str) -> Iterator[str]:
         yield from (os.path.join(folder, it) for it in files if it.endswith(".py") and it[0] != ".")
 
 
+def _shown(path: str) -> str:
+    # On Windows, no relative path leads to another drive.
+    with contextlib.suppress(ValueError):
+        path = os.path.relpath(path)
+    return printable(path)
+
+
 class _Supervisor:
     """The loop that starts, stops and restarts the program."""
 
@@ -96,14 +112,14 @@ class _Supervisor:
         self._signals = 0
 
     def run(self) -> int:
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in stop_signals():
             signal.signal(number, self._on_signal)
         is_first = True
         while not self._is_stopped():
             code, changed = self._run_once()
             if self._is_stopped():
                 # A signal ends a program that is still importing.
-                return 0 if code in (_DONE, -signal.SIGTERM) else 1
+                return 0 if code in (_DONE, TERMINATED) else 1
             if not changed:
                 if code == _DONE or (is_first and code in _CANNOT_START):
                     return code
@@ -123,15 +139,14 @@ class _Supervisor:
         self._signals += 1
 
     def _run_once(self) -> tuple[int, list[str]]:
-        command, environ = [sys.executable, *sys.orig_argv[1:]], os.environ | {_VARIABLE: "1"}
-        process = TiedProcess(command, env=environ)
+        process = TiedProcess(sys.orig_argv[1:], os.environ | {_VARIABLE: "1"})
         try:
             changed, sent = self._wait_for_changes(process.has_ended), 0
             while not process.has_ended():
                 # The first signal only joins a stop that a change has begun.
                 if sent < max(1, self._signals):
                     sent += 1
-                    os.kill(process.pid, signal.SIGTERM)
+                    process.terminate()
                 time.sleep(_POLL_S)
         finally:
             code = process.close()
@@ -141,6 +156,6 @@ class _Supervisor:
         while not (self._is_stopped() or is_over()):
             time.sleep(_POLL_S)
             if time.monotonic() >= self._files.next_s and (changed := self._files.changes()):
-                self._say(f"{printable(os.path.relpath(changed[0]))} has changed: reloading")
+                self._say(f"{_shown(changed[0])} has changed: reloading")
                 return changed
         return []

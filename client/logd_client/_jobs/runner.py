@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import os
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -13,6 +12,8 @@ from functools import partial
 from typing import Any, Final
 
 from logd_wire.errors import ClosedError
+from logd_wire.platform.forks import register_at_fork
+from logd_wire.platform.stop_signals import stop_signals
 
 from logd_client._engine.jobs.job_failures import Failure, JobFailures
 from logd_client._jobs.breakers import Breakers
@@ -30,6 +31,8 @@ logger = logging.getLogger("logd.client.worker")
 
 #: How long cancelled coroutines have to clean up, and the hooks of a stop that has no time left.
 _CANCELLED_S: Final = 2.0
+#: How often a loop that no signal wakes lets Python run its signal handlers.
+_WAKE_S: Final = 0.2
 
 
 class Runner:
@@ -206,15 +209,29 @@ class Runner:
 
         with contextlib.ExitStack() as restore:
             if threading.current_thread() is threading.main_thread():
-                for number in (signal.SIGINT, signal.SIGTERM):
+                for number in stop_signals():
                     _replaced[number] = signal.getsignal(number) or signal.SIG_DFL
                     restore.callback(_restore, number)
-                    # Only for the loop's wakeup descriptor. Without it, the loop sleeps through a
-                    # signal that reaches another thread, or comes just before it waits.
-                    self.loop.add_signal_handler(number, lambda: None)
-                    restore.callback(self.loop.remove_signal_handler, number)
+                    restore.callback(self._wake_for(number))
                     signal.signal(number, handle)
             yield
+
+    def _wake_for(self, number: int) -> Callable[[], object]:
+        """Keep the loop from sleeping through a signal, and return the function that undoes it.
+
+        Such a signal reaches another thread, or comes just before the loop waits.
+        """
+        try:
+            # The handler is only for the loop's wakeup descriptor.
+            self.loop.add_signal_handler(number, lambda: None)
+        except NotImplementedError:
+            return self.loop.create_task(_keep_waking()).cancel
+        return partial(self.loop.remove_signal_handler, number)
+
+
+async def _keep_waking() -> None:
+    while True:
+        await asyncio.sleep(_WAKE_S)
 
 
 #: The signal handlers that a running worker has replaced.
@@ -228,4 +245,4 @@ def _restore(number: int) -> None:
 
 # A handler must be able to terminate a process that it forks. That process still outlives Ctrl-C,
 # which a terminal sends to the whole group.
-os.register_at_fork(after_in_child=lambda: _restore(signal.SIGTERM))
+register_at_fork(after_in_child=lambda: _restore(signal.SIGTERM))

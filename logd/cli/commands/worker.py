@@ -121,7 +121,7 @@ def _load(target: str) -> BaseApp[Any]:
 
     name, _, attribute = target.partition(":")
     attribute = attribute or "app"
-    if name.endswith(".py") or "/" in name or not all(name.split(".")):
+    if name.endswith(".py") or "/" in name or "\\" in name or not all(name.split(".")):
         raise UsageProblem(f"{name!r} is not a module's name (write shop/jobs.py as shop.jobs:app)")
     sys.path.insert(0, os.getcwd())
     try:
