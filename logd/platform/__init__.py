@@ -5,9 +5,11 @@ that Windows lacks. Each module here chooses by the names that Python has, and n
 name alone.
 
 * `boot`: the boot's id, and a clock that counts a suspend.
+* `cgroups`: the memory limits of a container.
 * `files`: syncs that reach the medium, and reserved space.
 * `inner_sockets`: private sockets between a gRPC port and grpcio.
 * `polling`: the scheduler's pollers.
+* `processes`: finding and holding the processes of `logd dev`.
 * `resources`: the limit of open files, and the C library's heaps.
 * `system`: whether this is Linux, and facts of its sockets.
 """

@@ -34,6 +34,8 @@ OPENS_FILES: dict[str, str] = {
     "logd/testing/served.py": "the settings and the log of its child, in its own temporary folder",
     "logd/node/logins/founding.py": "security.admin_password_file lies outside the data directory",
     "logd/platform/boot.py": "the kernel shows the boot's id as a file",
+    "logd/platform/cgroups.py": "the kernel shows the limits as files",
+    "logd/platform/processes.py": "the kernel shows processes as files, or a locked file names one",
     "logd/tls/folder.py": "it writes the files of `logd tls`",
     "logd/tls/pem.py": "certificates and keys are outside the data directory",
     "logd/storage/real_files.py": "the adapter that everything else uses",

@@ -1,13 +1,13 @@
-"""The memory limit of this process's cgroup, and the budgets of a node that fit into it."""
+"""The budgets of a node that fit into the memory limit of its cgroup."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from logd_wire.limits import MIB
+
+from logd.platform.cgroups import memory_limits
 
 #: The built-in budgets fit from this limit on.
 _ROOMY_BYTES: Final = 1024 * MIB
@@ -24,28 +24,10 @@ BUDGETS_MIB: Final = {
 
 def fitting_budgets(root: Path = Path("/")) -> dict[str, str]:
     """Defaults for a node under the present limit; none if the built-in ones fit."""
-    limit = min(_limits(root), default=_ROOMY_BYTES)
+    limit = min(memory_limits(root), default=_ROOMY_BYTES)
     if limit >= _ROOMY_BYTES:
         return {}
     share = (limit - _BASE_BYTES) / (_ROOMY_BYTES - _BASE_BYTES)
     return {
         name: f"{max(int(usual * share), least)}MiB" for name, (usual, least) in BUDGETS_MIB.items()
     }
-
-
-def _limits(root: Path) -> Iterator[int]:
-    """Those of the cgroup and its ancestors, in both versions of cgroups.
-
-    A container may see its own cgroup at the mount point, under whatever path it is listed.
-    """
-    with suppress(OSError, ValueError):
-        for line in (root / "proc/self/cgroup").read_text().splitlines():
-            _, controllers, path = line.split(":", 2)
-            if controllers not in ("", "memory"):
-                continue
-            group = Path(path.lstrip("/"))
-            name = "memory.limit_in_bytes" if controllers else "memory.max"
-            for each in (group, *group.parents):
-                # The file is missing without the controller, and says "max" without a limit.
-                with suppress(OSError, ValueError):
-                    yield int((root / "sys/fs/cgroup" / controllers / each / name).read_text())

@@ -35,7 +35,7 @@ def test_the_table_has_the_built_in_sizes():
 
 
 def test_settings_stay_and_remain_valid(monkeypatch):
-    monkeypatch.setattr(memory_limit, "_limits", lambda _: [256 * MIB])
+    monkeypatch.setattr(memory_limit, "memory_limits", lambda _: [256 * MIB])
     limits = _load(None, None, {}, {"limits.fetch_bytes": "99MiB"}, dev=False)[0].limits
     assert (limits.produce_bytes, limits.fetch_bytes) == (16 * MIB, 99 * MIB)
     assert _load(None, None, {}, {"limits.produce_bytes_per_connection": "64MiB"}, dev=False)

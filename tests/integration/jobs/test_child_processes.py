@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from logd_client import JobFailedError, aio
 
-from logd.cli.local.processes import _pidfd_open
+from logd.platform.processes import pidfd_open
 from tests.integration.jobs import test_processes
 from tests.integration.jobs.test_processes import WORKER, read_until
 
@@ -126,7 +126,7 @@ def failure(added):
 def have_ended(pids):
     for pid in pids:
         try:
-            descriptor = _pidfd_open(pid)
+            descriptor = pidfd_open(pid)
         except OSError as error:
             # Older kernels say EINVAL or ENOENT while only the group of that number is left.
             if error.errno not in (errno.ESRCH, errno.EINVAL, errno.ENOENT):

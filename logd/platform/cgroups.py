@@ -1,0 +1,25 @@
+"""The memory limits of this process's cgroups. Other systems than Linux have none."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+
+def memory_limits(root: Path) -> Iterator[int]:
+    """Yield the limits of the cgroup and its ancestors, in both versions of cgroups.
+
+    A container may see its own cgroup at the mount point, under whatever path it is listed.
+    """
+    with suppress(OSError, ValueError):
+        for line in (root / "proc/self/cgroup").read_text().splitlines():
+            _, controllers, path = line.split(":", 2)
+            if controllers not in ("", "memory"):
+                continue
+            group = Path(path.lstrip("/"))
+            name = "memory.limit_in_bytes" if controllers else "memory.max"
+            for each in (group, *group.parents):
+                # The file is missing without the controller, and says "max" without a limit.
+                with suppress(OSError, ValueError):
+                    yield int((root / "sys/fs/cgroup" / controllers / each / name).read_text())
