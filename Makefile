@@ -1,6 +1,7 @@
 # The targets need make and Python >= 3.11 with venv, and the tests a C compiler and git too. They
 # set up the rest on first use. docs/internals/contributing.md names the optional programs.
 
+# macOS has GNU make 3.81, which ignores .SHELLFLAGS: no recipe may depend on these flags.
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -42,8 +43,7 @@ INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) co
 .PHONY: help reference docs demo cluster-test check test test-slow tiers proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | \
-		while IFS=$$'\t' read -r name text; do printf '  make %-13s %s\n' "$$name" "$$text"; done
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: $(RUNTIME) ## produce, consume and replay records of this machine, through the CLI
 	@PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/python -m tools.demo
@@ -149,7 +149,9 @@ clean: ## remove everything that make made, the environments included
 # --- environments -------------------------------------------------------------------------------
 
 define CHECK_PYTHON
-	@test "$$(uname -s)" = Linux || { echo "logd runs on Linux; this is $$(uname -s)"; exit 1; }
+	@case "$$(uname -s)" in Linux | Darwin) ;; \
+		MINGW* | MSYS* | CYGWIN* | Windows*) echo "on Windows, run make in WSL: wsl --install"; exit 1 ;; \
+		*) echo "a node runs on Linux and macOS; this is $$(uname -s)"; exit 1 ;; esac
 	@test -n "$(PYTHON)" || { echo "no Python >= 3.11 found; name one: make PYTHON=/path/to/python3"; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "$(PYTHON) has no venv; on Debian: apt-get install python3-venv"; exit 1; }
 endef

@@ -4,12 +4,23 @@
 # Tests of power losses and full disks mount file systems of their own.
 set -euo pipefail
 
-needed_kib=$((6 * 1024 * 1024))
-free_kib=$(df --output=avail -k /dev/shm 2>/dev/null | tail -n 1) || free_kib=0
-if [[ -n ${TMPDIR:-} ]] || ((free_kib < needed_kib)) || grep -q ' /dev/shm .*noexec' /proc/mounts; then
-  exec "$@"
+# A terminal of macOS allows 256 open files, and a test may hold both ends of more connections.
+if [[ $(ulimit -S -n) == 256 ]]; then
+  ulimit -S -n 4096 || true
 fi
-TMPDIR=$(mktemp -d /dev/shm/logd.XXXXXX)
+
+if [[ $(uname -s) == Darwin ]]; then
+  # macOS has no /dev/shm, and its own TMPDIR leaves no room for the path of a Unix socket.
+  parent=/private/tmp
+else
+  parent=/dev/shm
+  needed_kib=$((6 * 1024 * 1024))
+  free_kib=$(df --output=avail -k /dev/shm 2>/dev/null | tail -n 1) || free_kib=0
+  if [[ -n ${TMPDIR:-} ]] || ((free_kib < needed_kib)) || grep -qs ' /dev/shm .*noexec' /proc/mounts; then
+    exec "$@"
+  fi
+fi
+TMPDIR=$(mktemp -d "$parent/logd.XXXXXX")
 export TMPDIR
 trap 'rm -rf "$TMPDIR"' EXIT
 "$@"
