@@ -443,6 +443,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/node/test_served.py"),
     ),
     Proof(
+        "macos",
+        "on Linux without the calls that macOS lacks and without /proc: the demo, the fixture, "
+        "three nodes with a failover, workers, and the tests of `make test`",
+        tests("tests/compat/macos", mark="proof or not proof"),
+    ),
+    Proof(
         "floors",
         "node and client build and work with the oldest dependencies that they declare",
         tests("tests/integration/dist/test_floors.py"),

@@ -15,6 +15,7 @@ from logd_client import Acl, Admin, App, AuthError, Consumer, Producer
 
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.certificates import Authority
+from tests.support.needs import need_linux
 from tests.support.quorum import RealCluster, wait_for
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
@@ -63,6 +64,7 @@ class SecuredCluster(RealCluster):
 
 
 def peak_mib(pid):
+    need_linux("/proc, which shows a process's memory")
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next((int(line.split()[1]) // 1024 for line in lines if line.startswith("VmHWM")), 0)
 

@@ -19,7 +19,8 @@ def selections(row: Proof) -> list[str]:
 
 
 def asked(rows: Iterable[Proof]) -> list[str]:
-    return [selection for row in rows if "proof" in row.command for selection in selections(row)]
+    asking = [row for row in rows if {"proof", "proof or not proof"} & set(row.command)]
+    return [selection for row in asking for selection in selections(row)]
 
 
 def selects(selection: str, test: str) -> bool:

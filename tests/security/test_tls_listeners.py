@@ -23,6 +23,7 @@ from logd.tls.store import CertificateStore
 from tests.support.certificates import Authority, served
 from tests.support.kafka import RawClient, batch, fetching, frame, kafka_node, producing
 from tests.support.loops import until
+from tests.support.needs import IS_LINUX
 from tests.support.nodes import RealNode, free_port
 
 HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
@@ -163,7 +164,8 @@ async def test_sighup_renews_every_listener_of_a_node_without_the_extra(tmp_path
         metrics = dict(re.findall(r"\nlogd_tls_(\w+) (\S+)", page.decode()))
         assert round(float(metrics["certificate_expires_seconds"]) / 86_400) == 30
         assert float(metrics["reload_failures_total"]) >= 1
-        assert "cryptography" not in Path(f"/proc/{node.pid}/maps").read_text()
+        if IS_LINUX:
+            assert "cryptography" not in Path(f"/proc/{node.pid}/maps").read_text()
         assert node.stop() == 0
 
 

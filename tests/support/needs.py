@@ -1,4 +1,4 @@
-"""What a test needs of its machine: root, a program, the compiled codec.
+"""What a test needs of its machine: root, a program, Linux, the compiled codec.
 
 Where that is missing, the test is skipped with the reason. With `CI` set it fails, because nobody
 reads the skips of a green run. No test skips in another way: `tests/architecture` checks that.
@@ -7,6 +7,7 @@ reads the skips of a green run. No test skips in another way: `tests/architectur
 import importlib.util
 import os
 import shutil
+import sys
 
 import pytest
 from logd_wire import CODEC
@@ -25,6 +26,24 @@ def need(is_there, reason):
     __tracebackhide__ = True
     if not is_there:
         lacking(reason)
+
+
+def _is_linux():
+    """Return False under `tools.like_macos` too, which hides /proc and keeps the system's name."""
+    try:
+        return sys.platform == "linux" and bool(os.listdir("/proc"))
+    except FileNotFoundError:
+        return False
+
+
+IS_LINUX = _is_linux()
+
+
+def need_linux(what):
+    """Go on only on Linux, which alone has `what`. No system can install that, so CI skips too."""
+    __tracebackhide__ = True
+    if not IS_LINUX:
+        pytest.skip(f"only Linux has {what}")
 
 
 def need_program(name, package=None):

@@ -22,6 +22,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from types import TracebackType
 from typing import Self
 
+from tests.support.needs import need_linux
+
 _TUN = "/dev/net/tun"
 _TUNSETIFF = 0x400454CA
 _IFF_TUN_NO_PI = 0x1001
@@ -36,6 +38,7 @@ HERE = 254
 
 def why_not() -> str | None:
     """What is missing for namespaces here; None: nothing."""
+    need_linux("network namespaces")
     if os.geteuid() != 0:
         return "network namespaces need root"
     missing = [name for name in ("ip", "nsenter") if shutil.which(name) is None]

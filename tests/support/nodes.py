@@ -15,6 +15,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from tests.support.needs import IS_LINUX, need_linux
+
 ROOT = Path(__file__).resolve().parents[2]
 
 #: How long a node may take to serve, or to end.
@@ -177,6 +179,8 @@ class RealNode:
             time.sleep(0.001)
 
     def _frozen(self) -> bool:
+        if not IS_LINUX:
+            return os.WIFSTOPPED(os.waitpid(self.pid, os.WUNTRACED | os.WNOHANG)[1])
         threads = Path(f"/proc/{self.pid}/task").glob("*/stat")
         return all(thread.read_text().rpartition(")")[2].split()[0] == "T" for thread in threads)
 
@@ -200,10 +204,12 @@ class RealNode:
 
     def memory_bytes(self, *, peak: bool = False) -> int:
         """Resident memory of the process, or the most that it has had."""
+        need_linux("/proc, which shows a process's memory")
         status = Path(f"/proc/{self.pid}/status").read_text()
         return int(status.partition("VmHWM:" if peak else "VmRSS:")[2].split()[0]) * 1024
 
     def open_files(self) -> int:
+        need_linux("/proc, which shows a process's files")
         return len(os.listdir(f"/proc/{self.pid}/fd"))
 
     def log_tail(self) -> str:

@@ -16,6 +16,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.needs import need_linux
+
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = 2
 FIFREEZE = 0xC0045877
@@ -25,6 +27,7 @@ MIB = 1024 * 1024
 
 def why_not() -> str | None:
     """What is missing for mounting here; None: nothing."""
+    need_linux("loop devices and tmpfs")
     if os.geteuid() != 0:
         return "mounting needs root"
     if not os.path.exists("/dev/loop-control"):

@@ -11,6 +11,7 @@ from typing import Self, TypeVar
 
 from logd_client import Admin, ClusterInfo, LogdError
 
+from tests.support.needs import need_linux
 from tests.support.network import Switch
 from tests.support.nodes import RealNode, free_port
 
@@ -185,5 +186,6 @@ def wait_for_voters(node: RealNode, wanted: set[int]) -> None:
 
 def cpu_seconds(node: RealNode) -> float:
     """What the process has used so far, in user and system mode."""
+    need_linux("/proc, which shows a process's time")
     fields = Path(f"/proc/{node.pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -21,6 +21,7 @@ from pathlib import Path
 from logd.app import running_node
 from logd.model.node_config import load_node_config
 from logd.node.node import Node
+from tests.support.needs import need_linux
 from tests.support.rpc_broker import FakeBroker
 from tests.support.rpc_server import serving
 
@@ -38,6 +39,7 @@ class ServerProcess:
 
     def memory_bytes(self, name: str = "VmRSS") -> int:
         """Resident memory now (`VmRSS`) or at its highest (`VmHWM`)."""
+        need_linux("/proc, which shows a process's memory")
         for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
             if line.startswith(name + ":"):
                 return int(line.split()[1]) * 1024
@@ -45,6 +47,7 @@ class ServerProcess:
 
     def forget_highest(self) -> None:
         """Let `VmHWM` begin anew at what is resident now."""
+        need_linux("/proc, which shows a process's memory")
         Path(f"/proc/{self.pid}/clear_refs").write_text("5")
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from bench.figures import load
 from tests.integration.cli.conftest import Shell
+from tests.support.needs import need_linux
 
 
 @pytest.mark.parametrize(
@@ -76,6 +77,7 @@ def under_way(folder: Path) -> bool:
 def test_a_signal_ends_everything(
     shell: Shell, tmp_path: Path, arguments: str, number: int
 ) -> None:
+    need_linux("/proc, which shows other processes")
     (tmp_path / "copy.py").write_text("raise SystemExit('a file of the user was imported')")
     with python(shell, tmp_path, arguments) as process:
         try:

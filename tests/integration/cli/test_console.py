@@ -17,6 +17,7 @@ import pytest
 from logd.tls.folder import Folder
 from tests.integration.cli.conftest import start_node
 from tests.integration.cli.test_dev import dev, runs, said  # noqa: F401
+from tests.support.needs import need_linux
 from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
 
@@ -42,6 +43,7 @@ def log_until(process, wanted):
 
 
 def test_the_console_of_a_node_starts_with_its_first_visitor_and_ends_with_sigkill(shell):
+    need_linux("/proc, which shows other processes")
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         process, address = start_node(shell, "--dev", "--console-port", str(port))

@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,9 @@ import pytest
 
 from logd.cli.local import layout, processes
 from tests.integration.cli.conftest import Shell, clean_environ
+from tests.support.needs import IS_LINUX, need_linux
 from tests.support.nodes import free_ports
+from tests.support.quorum import wait_for
 
 Said = subprocess.CompletedProcess[bytes]
 
@@ -54,12 +57,20 @@ def states(shell: Shell) -> list[str]:
     return [node["state"] for node in nodes(shell).values()]
 
 
-def runs(pid: int) -> bool:
-    """Whether it has not ended; nobody may have waited for it yet."""
-    try:
-        return Path(f"/proc/{pid}/cmdline").read_bytes() != b""
-    except OSError:
+def assert_ended(pid: int) -> None:
+    """Nobody may have waited for it yet; without /proc, only that wait shows its end."""
+    if IS_LINUX:
+        with suppress(OSError):
+            assert Path(f"/proc/{pid}/cmdline").read_bytes() == b""
+    else:
+        wait_for("the process is gone", lambda: is_gone(pid))
+
+
+def is_gone(pid: int) -> bool:
+    with suppress(ProcessLookupError):
+        os.kill(pid, 0)
         return False
+    return True
 
 
 def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
@@ -83,7 +94,7 @@ def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
         assert health.returncode == 0, said(health)
 
     assert "killed node 2" in said(dev.run("dev", "kill", "2"))
-    assert not runs(made[1]["pid"])
+    assert_ended(made[1]["pid"])
     assert states(dev) == ["running", "stopped", "running"]
     assert "node 2 does not run" in said(dev.run("dev", "kill", "2"))
     started = dev.process("dev", "start", "2")
@@ -124,7 +135,7 @@ def test_other_things_than_it_was_made_with_are_refused(dev: Shell) -> None:
     broken = dev.run("dev", "status")
     assert broken.returncode == 2 and "to begin anew: logd dev down --delete" in said(broken)
     assert "stopped node 1" in said(dev.process("dev", "down", "--delete", "-y"))
-    assert not runs(only["pid"])
+    assert_ended(only["pid"])
 
 
 @pytest.mark.parametrize("count", range(1, layout.NODES_MAX + 1))
@@ -263,6 +274,7 @@ def test_a_node_is_known_by_its_whole_command_line(
     monkeypatch: pytest.MonkeyPatch,
     python: str,
 ) -> None:
+    need_linux("/proc, which shows command lines")
     if python == "for old systems":
         monkeypatch.delattr(os, "pidfd_open", raising=False)
         monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
@@ -286,6 +298,7 @@ def test_a_node_is_known_by_its_whole_command_line(
 
 def test_a_node_is_found_as_soon_as_it_is_started(tmp_path: Path) -> None:
     """On one processor the caller often runs again before the kernel has finished the exec."""
+    need_linux("sched_setaffinity")
     config = tmp_path / "node.toml"
     # The node waits for its configuration, and opens no port.
     os.mkfifo(config)

@@ -14,6 +14,7 @@ from logd_client import Consumer
 
 from tests.integration.cli.conftest import Shell, clean_environ, start_node, stop
 from tests.integration.cli.test_hosts import sent_by
+from tests.support.needs import need_linux
 
 COMMON = """
 import asyncio, gc, multiprocessing, os, signal, threading, warnings
@@ -218,6 +219,7 @@ def test_the_buffer_and_its_callbacks_stay_with_the_parent(node, tmp_path):
 
 
 def test_membership_and_leases_stay_with_the_parent(node, tmp_path):
+    need_linux("/proc, which shows a process's connections")
     assert sent_by(node, tmp_path, "leases", COMMON + LEASES) == ["before", "child read before"]
 
 

@@ -226,7 +226,8 @@ def test_lines_before_damaged_utf16_are_passed_on(damage: bytes) -> None:
 
 
 def test_a_pause_of_a_non_blocking_input_is_not_its_end() -> None:
-    reading, writing = os.pipe2(os.O_NONBLOCK)
+    reading, writing = os.pipe()
+    os.set_blocking(reading, False)
 
     class Late(io.FileIO):
         """The writer goes on only after a read has found nothing."""

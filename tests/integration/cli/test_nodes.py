@@ -15,6 +15,7 @@ import pytest
 
 from logd.cli.benchmark.processes import stop
 from tests.integration.cli.conftest import ROOT, Shell, clean_environ, start_node
+from tests.support.needs import need_linux
 from tests.support.samples import in_proof
 from tools.demo import TEN_LINES
 
@@ -202,6 +203,7 @@ def test_the_readme_has_the_demos_ten_lines() -> None:
 
 def test_closed_streams_lead_nowhere(shell: Shell, tmp_path: Path) -> None:
     """Else the next file that is opened takes the place of one, and gets what is printed."""
+    need_linux("/proc, which shows a process's files")
     command = f'"{sys.executable}" -m logd serve --port 0 --data-dir "{tmp_path / "data"}"'
     listed = 'for one in 0 1 2; do readlink "/proc/$node/fd/$one"; done'
     ready = f'until [ -e "{tmp_path / "data" / "meta.json"}" ]; do sleep 0.1; done'
@@ -218,6 +220,7 @@ def test_closed_streams_lead_nowhere(shell: Shell, tmp_path: Path) -> None:
 
 def test_a_node_may_have_more_files_open_than_a_shell_allows_at_first(shell: Shell) -> None:
     """Else writing to a thousand partitions at once would stop it."""
+    need_linux("prlimit")
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (before[1] // 2, before[1]))
     try:

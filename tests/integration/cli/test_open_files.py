@@ -13,6 +13,7 @@ from logd_wire.http2.frames import PREFACE, SETTINGS, frame
 
 from logd.cli.benchmark.processes import stop
 from tests.integration.cli.conftest import Shell
+from tests.support.needs import IS_LINUX
 
 LIMIT = 160
 #: Of logd's own client, and of any other.
@@ -27,7 +28,7 @@ def test_a_node_stays_within_its_hard_limit(shell: Shell) -> None:
         "LOGD__LISTENERS__KAFKA": "127.0.0.1:0",
         "LOGD__LISTENERS__AMQP": "127.0.0.1:0",
         "LOGD__DISK__FREE_BYTES_MIN": "0",
-        "TMPDIR": "/dev/shm",
+        "TMPDIR": "/dev/shm" if IS_LINUX else "/tmp",
     }
     node = subprocess.Popen(
         ["sh", "-c", script, sys.executable],

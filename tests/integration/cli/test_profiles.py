@@ -24,6 +24,7 @@ from logd.cli.input.profile_file import (
 from logd.cli.local import layout
 from logd.cli.options import Invocation
 from tests.integration.cli.conftest import Shell
+from tests.support.needs import need_linux
 
 
 @pytest.fixture
@@ -50,6 +51,7 @@ def test_without_anything_the_default(environ: dict[str, str]) -> None:
 
 def test_the_default_knows_the_other_nodes_of_logd_dev(environ: dict[str, str]) -> None:
     """`logd dev kill 1` takes the default address away, and the cluster goes on."""
+    need_linux("/proc, which shows command lines")
     environ["XDG_STATE_HOME"] = environ["XDG_CONFIG_HOME"]
     made = layout.LocalCluster(layout.state_folder(environ), layout.BASE_PORT_DEFAULT, 3)
     layout.save(made)

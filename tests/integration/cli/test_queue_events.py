@@ -14,6 +14,7 @@ from logd_client._engine.jobs import worker
 
 from tests.integration.cli.conftest import ROOT
 from tests.integration.cli.test_queues import app, cli, queue
+from tests.support.needs import need_linux
 from tests.support.quorum import wait_for
 
 __all__ = ["app", "cli", "queue"]
@@ -38,6 +39,7 @@ def is_asleep(process):
 
 
 def test_a_second_process_follows_progress(node, queue):
+    need_linux("/proc, which shows other processes")
     queue.add("first", delay=3600)
     with node.start("queue", "events", queue.name, "-J", "--kind", "added,progress") as process:
         try:

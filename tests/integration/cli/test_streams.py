@@ -17,6 +17,7 @@ import pytest
 from logd_client import Admin
 
 from tests.integration.cli.conftest import Shell
+from tests.support.needs import need_linux
 
 COUNT = 3_000
 #: Several times what a pipe holds.
@@ -70,6 +71,7 @@ def test_a_short_write_fails_and_is_not_committed(node: Shell, topic: str, tmp_p
 
 @pytest.mark.parametrize("env", [{}, UNBUFFERED])
 def test_a_non_blocking_pipe_gets_everything(node: Shell, topic: str, env: dict[str, str]) -> None:
+    need_linux("pipes of a chosen size")
     small = "import os, fcntl; os.set_blocking(1, False); fcntl.fcntl(1, fcntl.F_SETPIPE_SZ, 4096)"
     with running(node, f"consume {topic} -e", first=small, env=env) as process:
         assert process.communicate(timeout=30) == (LINES, b"")
@@ -78,12 +80,14 @@ def test_a_non_blocking_pipe_gets_everything(node: Shell, topic: str, env: dict[
 
 @pytest.mark.parametrize("line", ["version", "--version", "--help", "cluster health"])
 def test_a_full_disk_is_one_line_and_code_1(node: Shell, line: str) -> None:
+    need_linux("/dev/full")
     with open("/dev/full", "wb") as full, running(node, line, stdout=full) as process:
         _, said = process.communicate(timeout=30)
     assert (process.returncode, said) == (1, b"logd: standard output: No space left on device\n")
 
 
 def test_lost_messages_do_not_change_the_result(node: Shell, topic: str) -> None:
+    need_linux("/dev/full")
     with (
         open("/dev/full", "wb") as full,
         running(node, f"consume {topic} -e -v", stderr=full) as process,

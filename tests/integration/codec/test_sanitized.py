@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import codec_build, codec_mutants
-from tests.support.needs import need_program
+from tests.support.needs import need_linux, need_program
 from tests.support.planting import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -33,6 +33,7 @@ pytestmark = pytest.mark.proof
 
 @pytest.fixture(scope="module", autouse=True)
 def _gcc_has_the_sanitizers():
+    need_linux("LD_PRELOAD")
     need_program("gcc")
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 import yaml
 
 from tests.integration.cli.conftest import clean_environ
+from tests.support.needs import need_linux
 from tests.support.nodes import ROOT, free_port
 from tests.support.quorum import PATIENCE_S
 
@@ -43,6 +44,7 @@ class Machine:
     """The administrator's shell, and what the pods share."""
 
     def __init__(self, home, stack):
+        need_linux("loopback addresses beside 127.0.0.1")
         self.home, self.stack, self.secrets = home, stack, {}
         self.ports = defaultdict(free_port)
         self.environ = clean_environ(home)

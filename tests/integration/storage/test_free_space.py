@@ -9,9 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from logd.storage import RealFiles, real_files
+from tests.support.needs import need_linux
 
 
 def test_a_file_system_without_a_size_is_not_full() -> None:
+    need_linux("/proc")
     assert os.statvfs("/proc").f_blocks == 0
     assert RealFiles("/proc").free_bytes() == 1 << 60
 

@@ -1,0 +1,1 @@
+"""logd on Linux without what macOS lacks: see `tools.like_macos`."""

@@ -1,0 +1,33 @@
+"""`make demo` and the tests of `make test`, without what macOS lacks."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.integration.cli.conftest import ROOT, clean_environ
+from tools import like_macos
+
+
+def run(tmp_path, *command):
+    done = subprocess.run(
+        like_macos.wrapped(command),
+        cwd=ROOT,
+        env=like_macos.environment(clean_environ(tmp_path)),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout[-10_000:] + done.stderr
+    return done.stdout
+
+
+def test_the_demo(tmp_path):
+    assert "Everything was as it must be" in run(tmp_path, sys.executable, "-m", "tools.demo")
+
+
+@pytest.mark.proof
+def test_the_tests_of_make_test(tmp_path):
+    options = ("-q", "-n", "2", "--dist", "loadfile", "-m", "not slow and not proof")
+    output = run(tmp_path, "tools/in_memory.sh", sys.executable, "-m", "pytest", *options)
+    assert "only Linux has" in output
