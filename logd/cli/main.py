@@ -46,7 +46,8 @@ class Root(Group):
         prog_name: str | None = None,
         complete_var: str | None = None,
         standalone_mode: bool = True,
-        windows_expand_args: bool = True,
+        # On Windows, Typer would replace `*`, `~` and `%NAME%` in patterns, keys and values.
+        windows_expand_args: bool = False,
         **extra: Any,
     ) -> Any:
         code: Any

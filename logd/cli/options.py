@@ -20,6 +20,7 @@ from typer._types import TyperChoice
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from logd.cli.process import startup
+from logd.platform.node_support import require_node_support
 from logd.reports.times import parse_timeout_seconds
 
 
@@ -195,6 +196,8 @@ _GLOBAL_PARAMETERS = [
     _option("yes --yes -y", "Do it without asking: delete, move.", is_flag=True, default=False),
 ]
 _GLOBAL_NAMES = frozenset(parameter.name for parameter in _GLOBAL_PARAMETERS)
+#: The commands that run a node, or read its data directory.
+_FOR_LOCAL_NODES = frozenset({"serve", "dev", "log"})
 _SECTION = "Global options, before or after the command"
 
 
@@ -236,7 +239,10 @@ class Command(TyperCommand):
         return _with_comments(super().get_help(ctx))
 
     def invoke(self, ctx: Any) -> Any:
-        startup.load(ctx.find_root().invoked_subcommand)
+        name = ctx.find_root().invoked_subcommand
+        if name in _FOR_LOCAL_NODES:
+            require_node_support(f"`logd {name}`")
+        startup.load(name)
         return super().invoke(ctx)
 
 

@@ -4,12 +4,18 @@ No other module of `logd` names a call that only Linux has, and no command for a
 that Windows lacks. Each module here chooses by the names that Python has, and not by the system's
 name alone.
 
+* `alarms`: the timer of `--timeout`.
 * `boot`: the boot's id, and a clock that counts a suspend.
 * `cgroups`: the memory limits of a container.
 * `files`: syncs that reach the medium, and reserved space.
+* `folders`: locks and rights in the folders that commands write.
+* `hardware`: the processor, the memory and the load.
 * `inner_sockets`: private sockets between a gRPC port and grpcio.
+* `keyboard`: single keys of a terminal.
+* `node_support`: the refusal of a node on Windows.
 * `polling`: the scheduler's pollers.
 * `processes`: finding and holding the processes of `logd dev`.
 * `resources`: the limit of open files, and the C library's heaps.
+* `streams`: encodings, terminals and closed pipes.
 * `system`: whether this is Linux, and facts of its sockets.
 """

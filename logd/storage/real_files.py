@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import stat
 import threading
@@ -284,6 +283,8 @@ class RealFiles:
         return free
 
     def lock(self, path: str) -> RealLock:
+        import fcntl  # noqa: PLC0415 - Windows lacks it, and `logd backup` imports this package
+
         flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
         with _named(path):
             parent, name = self._split(path)

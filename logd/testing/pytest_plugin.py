@@ -29,6 +29,7 @@ def logd_settings() -> Settings:
 @pytest.fixture(scope="session")
 def logd_node(logd_settings: Settings) -> Iterator[ServedNode]:
     """A real node for all tests of this process, at `.kafka`, `.amqp` and `.grpc`."""
+    _require_node_support("logd_node")
     with testing.serve(logd_settings) as node:
         yield node
 
@@ -42,6 +43,7 @@ def logd_prefix(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def logd_own_node(request: pytest.FixtureRequest, logd_settings: Settings) -> Iterator[ServedNode]:
     """An empty node for this test alone; `@pytest.mark.logd({...})` adds settings."""
+    _require_node_support("logd_own_node")
     settings = dict(logd_settings)
     for marker in reversed(list(request.node.iter_markers("logd"))):
         settings.update(*marker.args, **marker.kwargs.get("settings", marker.kwargs))
@@ -52,7 +54,15 @@ def logd_own_node(request: pytest.FixtureRequest, logd_settings: Settings) -> It
 @pytest.fixture
 def run_in_memory() -> object:
     """`logd.testing.run`: takes a scenario, and options of the cluster by name."""
+    _require_node_support("run_in_memory")
     return testing.run
+
+
+def _require_node_support(fixture: str) -> None:
+    from logd.platform.node_support import RUNS_NODES, no_node  # noqa: PLC0415
+
+    if not RUNS_NODES:
+        pytest.fail(no_node(f"the fixture {fixture}").text, pytrace=False)
 
 
 # The older form of wrapper, because the plugin loads into whichever pytest is installed.

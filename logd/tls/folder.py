@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from logd_wire.errors import ConfigError
 
 from logd.platform.files import sync
+from logd.platform.folders import set_rights
 from logd.tls import pem
 from logd.tls.issuing import LOOPBACK, Issued, Key, hosts_of, issue, new_authority
 
@@ -118,7 +119,8 @@ class Folder:
 
 
 def _check_name(name: str) -> None:
-    if name.lower() == AUTHORITY or "/" in name or len(name.encode()) > _NAME_BYTES_MAX:
+    is_path = os.path.basename(name) != name
+    if name.lower() == AUTHORITY or is_path or len(name.encode()) > _NAME_BYTES_MAX:
         raise ConfigError(
             f"{name[:80]!r} cannot name a certificate's files",
             hint=f"write a short name without `/`, other than `{AUTHORITY}`",
@@ -130,9 +132,7 @@ def _replace(path: Path, data: bytes, mode: int) -> None:
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".new-")
     try:
         with open(descriptor, "wb") as file:
-            if os.geteuid() == 0 and path.exists():
-                os.fchown(descriptor, path.stat().st_uid, path.stat().st_gid)
-            os.fchmod(descriptor, mode)
+            set_rights(descriptor, mode, replaces=path)
             file.write(data)
             file.flush()
             sync(descriptor)

@@ -8,6 +8,8 @@ import stat
 from logd_wire import pem
 from logd_wire.errors import ConfigError
 
+from logd.platform.folders import own_user
+
 
 def read_certificates(setting: str, path: str) -> tuple[str, ...]:
     """Each certificate of the file, in order. Raises ConfigError that names `setting`."""
@@ -39,5 +41,5 @@ def _read(setting: str, path: str) -> bytes:
         denied = isinstance(error, PermissionError)
         raise ConfigError(
             f"{setting}: cannot read {path}: {error.strerror}",
-            hint=f"let user {os.geteuid()} read it" if denied else "`logd tls init` makes one",
+            hint=f"let {own_user()} read it" if denied else "`logd tls init` makes one",
         ) from None

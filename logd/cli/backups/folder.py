@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import fcntl
 import hashlib
 import json
 import os
@@ -19,6 +18,8 @@ from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.cli.exits import NotFound, UsageProblem
 from logd.metadata import ClusterImage
+from logd.platform.files import sync
+from logd.platform.folders import LOCK_FILE, NO_FOLLOW, forget_pages, locked, sync_names
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 
 FORMAT: Final = 1
@@ -133,19 +134,14 @@ class Folder:
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         else:
             self.cluster_id()
-        descriptor = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
-        try:
+        with contextlib.ExitStack() as stack:
             try:
-                fcntl.flock(
-                    descriptor, (fcntl.LOCK_EX if writes else fcntl.LOCK_SH) | fcntl.LOCK_NB
-                )
+                stack.enter_context(locked(self.path, exclusive=writes))
             except BlockingIOError:
                 raise LogdError(
                     f"another `logd backup` is using {self.path}", hint="wait until it has ended"
                 ) from None
             yield
-        finally:
-            os.close(descriptor)
 
     def cluster_id(self) -> str:
         """The cluster whose backups the directory holds."""
@@ -163,7 +159,7 @@ class Folder:
     def begin(self, cluster_id: str) -> None:
         """Take an empty directory for this cluster, and note that a backup is under way."""
         if not (self.path / _IDENTITY).exists():
-            if {each.name for each in self.path.iterdir()} - {_PARTIAL, "lost+found"}:
+            if {each.name for each in self.path.iterdir()} - {_PARTIAL, LOCK_FILE, "lost+found"}:
                 raise UsageProblem(f"{self.path} has other files: name a new or empty directory")
             with contextlib.suppress(PermissionError):
                 self.path.chmod(0o700)
@@ -212,8 +208,8 @@ class Folder:
 
     def commit(self, backup: Backup) -> None:
         """Make the backup complete."""
-        _sync_directory(self.path / "logs")
-        _sync_directory(self.path)
+        sync_names(self.path / "logs")
+        sync_names(self.path)
         content = backup._asdict() | {
             "backup_id": backup.backup_id.hex(),
             "image": base64.b64encode(encode_image(backup.image)).decode(),
@@ -226,7 +222,7 @@ class Folder:
         """Delete all but the newest `keep` backups, and every chunk that no backup needs."""
         for number in self.numbers()[:-keep] if keep else ():
             self._manifest(number).unlink()
-        _sync_directory(self.path / "backups")
+        sync_names(self.path / "backups")
         needed: dict[str, set[str]] = {}
         for number in self.numbers():
             for name, log in _read(self._manifest(number))["logs"].items():
@@ -309,23 +305,13 @@ def _write(path: Path, content: Any) -> None:
 
 
 def _create(path: Path) -> IO[bytes]:
-    return open(path, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600))
+    return open(path, "wb", opener=lambda name, flags: os.open(name, flags | NO_FOLLOW, 0o600))
 
 
 def _publish(file: IO[bytes], path: Path) -> None:
     file.flush()
-    os.fsync(file.fileno())
-    if hasattr(os, "posix_fadvise"):
-        # The next read is then one of the disk.
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    sync(file.fileno())
+    forget_pages(file.fileno())
     file.close()
     path.with_name(_PARTIAL).replace(path)
-    _sync_directory(path.parent)
-
-
-def _sync_directory(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    sync_names(path.parent)

@@ -15,6 +15,7 @@ from logd_wire.errors import InvalidConfigError
 from logd.cli.benchmark.workload import Acks, Api, Workload
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, Invocation, group, invocation_of
+from logd.platform.node_support import require_node_support
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -251,6 +252,8 @@ def _measure(ctx: typer.Context, workload: Workload, *, bare: bool) -> None:
     start_time_limit(invocation)
     settings = client_settings(invocation)
     own = settings.bootstrap_source == "default"
+    if own:
+        require_node_support("`logd bench` without -b")
     progress = Progress(invocation, f"bench {workload.kind}")
     run: Callable[..., Result] = {
         "produce": runs.produce,

@@ -17,6 +17,7 @@ from logd.cli.exits import TimeLimitPassed, UsageProblem, complain, one_line
 from logd.cli.options import Invocation, command, invocation_of
 from logd.cli.terminal.completion import topic_names
 from logd.cli.terminal.output import refuse_list_formats
+from logd.platform.streams import END_OF_INPUT
 
 if TYPE_CHECKING:
     from logd.cli.input.record_parser import Parser, Recipe
@@ -233,7 +234,7 @@ def _input(file: str | None, invocation: Invocation) -> Iterator[BinaryIO]:
             yield stream
         return
     if sys.stdin.isatty():
-        invocation.say("reading records from the terminal, one a line; Ctrl-D ends")
+        invocation.say(f"reading records from the terminal, one a line; {END_OF_INPUT} ends")
     yield sys.stdin.buffer
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
@@ -25,6 +24,7 @@ from logd.cli.input.profile_file import (
 )
 from logd.cli.options import Command, Invocation, group, invocation_of
 from logd.cli.terminal.output import emit
+from logd.platform.streams import EDITOR, command_words
 
 app = group(
     "Named sets of connection settings, in ~/.config/logd/config.toml.",
@@ -213,11 +213,11 @@ Examples:
 def edit(ctx: typer.Context) -> None:
     invocation = invocation_of(ctx)
     path = config_path(invocation.environ)
-    editor = invocation.environ.get("VISUAL") or invocation.environ.get("EDITOR") or "vi"
+    editor = invocation.environ.get("VISUAL") or invocation.environ.get("EDITOR") or EDITOR
     if not path.exists():
         save_profiles(path, Profiles())
     try:
-        code = subprocess.run([*shlex.split(editor), os.fspath(path)], check=False).returncode
+        code = subprocess.run([*command_words(editor), os.fspath(path)], check=False).returncode
     except (OSError, ValueError) as error:
         raise ConfigError(
             f"cannot start the editor {editor!r}: {error}", hint="set EDITOR, or edit " + str(path)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import inspect
+import os
 import signal
 import sys
 import threading
@@ -15,9 +16,10 @@ from logd_wire.errors import ConfigError, LogdError, UnknownTopicError
 from logd_wire.security_names import DOTTED
 
 from logd.cli.connection.settings import ClientSettings, client_settings, option_name
-from logd.cli.exits import TimeLimitPassed
+from logd.cli.exits import TimeLimitPassed, report
 from logd.cli.input.profile_file import Scalar
 from logd.cli.options import Invocation
+from logd.platform.alarms import ALARM, is_alarm_set, set_alarm
 
 if TYPE_CHECKING:
     from logd_client import Admin, App, Consumer, Producer, aio
@@ -223,28 +225,31 @@ def start_time_limit(invocation: Invocation) -> None:
     seconds = invocation.timeout_seconds
     if seconds is None or threading.current_thread() is not threading.main_thread():
         return
-    if signal.getitimer(signal.ITIMER_REAL)[0]:
+    if is_alarm_set():
         return
     from logd.cli.connection.retries import LAST_RETRY
 
     LAST_RETRY.watch()
 
-    def passed(_number: int, _frame: object) -> None:
+    def error() -> TimeLimitPassed:
         if cause := LAST_RETRY.cause:
-            raise TimeLimitPassed(f"not done within --timeout {seconds:g} s; {cause}")
-        raise TimeLimitPassed(
+            return TimeLimitPassed(f"not done within --timeout {seconds:g} s; {cause}")
+        return TimeLimitPassed(
             f"not done within --timeout {seconds:g} s (give it more time, or see whether the node "
             "answers: logd cluster info)"
         )
 
-    signal.signal(signal.SIGALRM, passed)
-    signal.setitimer(signal.ITIMER_REAL, seconds, _AGAIN_SECONDS)
+    def passed(_number: int, _frame: object) -> None:
+        raise error()
+
+    signal.signal(ALARM, passed)
+    set_alarm(seconds, _AGAIN_SECONDS, give_up=lambda: os._exit(report(error(), verbose=0)))
 
 
 def stop_time_limit() -> None:
     """End the time limit, if one runs."""
     if threading.current_thread() is threading.main_thread():
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        set_alarm(0)
 
 
 def suggest_topic(

@@ -11,13 +11,14 @@ from logd_wire.errors import AuthError, ConfigError, NetworkError
 
 from logd.cli.connection.connect import open_admin, start_time_limit
 from logd.cli.options import Command, Invocation
+from logd.platform.node_support import require_node_support
+from logd.platform.system import SOCKET_PATH_BYTES_MAX
 
 if TYPE_CHECKING:
     from logd_client import Admin
 
 #: The value of an option that was given without one. No argument of a process can hold it.
 BARE = "\0"
-_PATH_BYTES_MAX = 107
 
 Local = Annotated[
     str | None,
@@ -68,6 +69,7 @@ def admin_for(invocation: Invocation, local: str | None) -> Admin:
 
 def socket_path(invocation: Invocation, local: str) -> str:
     """The socket file that `local` names, or the one inside. Raises why it cannot be used."""
+    require_node_support("--local")
     if not local:
         raise ConfigError("--local is empty", hint="is a shell variable not set?")
     environ = invocation.environ
@@ -75,10 +77,10 @@ def socket_path(invocation: Invocation, local: str) -> str:
         folder = environ.get("LOGD__NODE__DATA_DIR") or "logd-data"
         local = (environ.get("LOGD__LISTENERS__LOCAL") or "DATA_DIR").replace("DATA_DIR", folder)
     path = os.path.abspath(os.path.join(local, "local.sock") if os.path.isdir(local) else local)
-    if len(os.fsencode(path)) > _PATH_BYTES_MAX:
+    if len(os.fsencode(path)) > SOCKET_PATH_BYTES_MAX:
         raise NetworkError(
             f"{path} is too long for a socket file",
-            hint=f"give a path of at most {_PATH_BYTES_MAX} bytes to listeners.local and --local",
+            hint=f"give a path of at most {SOCKET_PATH_BYTES_MAX} bytes to listeners.local and --local",
         )
     try:
         if stat.S_ISSOCK(os.stat(path).st_mode):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import os
 import re
+import sys
 from typing import BinaryIO
 
 _FILE_BYTES_MAX = 64 * 2**20
@@ -40,6 +41,9 @@ def mistaken_for_text(head: bytes) -> str | None:
 
 def read_text(path: str | os.PathLike[str]) -> str:
     """The file's text with LF line ends and no byte-order marks. Raises OSError or NotText."""
+    # Windows has no such file, and the commands that the console shows name it.
+    if path == "/dev/stdin":
+        return text_of(sys.stdin.buffer)
     with open(path, "rb") as file:
         return text_of(file)
 

@@ -15,6 +15,7 @@ from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import CodeType, ModuleType
 from typing import Any
 
+_SYSTEMS = {"linux": "Linux", "darwin": "Darwin", "win32": "Windows"}
 #: Modules that typer, asyncio, protobuf or logd import, and that a short command seldom uses.
 #: Beside each is what those read of it while they are imported; `...` is a function to call later.
 SELDOM_USED: dict[str, dict[str, object]] = {
@@ -29,7 +30,7 @@ SELDOM_USED: dict[str, dict[str, object]] = {
     "google.protobuf.text_encoding": {},
     "hpack.huffman_table": {"decode_huffman": ...},
     "json": {},
-    "platform": {"system": lambda: os.uname().sysname},
+    "platform": {"system": lambda: _SYSTEMS.get(sys.platform, sys.platform)},
     "shellingham": {},
     "shlex": {},
     "shutil": {"get_terminal_size": ...},
@@ -92,7 +93,7 @@ class SubmoduleFinder:
         if not isinstance(path, list) or len(path) != 1:
             return None
         stem = name.rpartition(".")[2]
-        source = f"{path[0]}/{stem}.py"
+        source = f"{path[0]}{os.sep}{stem}.py"
         cached = f"{path[0]}/__pycache__/{stem}.{sys.implementation.cache_tag}.pyc"
         with contextlib.suppress(OSError, struct.error), open(cached, "rb", buffering=0) as file:
             status, data = os.stat(source), file.read()

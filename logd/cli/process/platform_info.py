@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import platform
 from contextlib import suppress
 from typing import Any
@@ -26,19 +25,15 @@ def versions() -> dict[str, str]:
 
 def machine() -> dict[str, Any]:
     """Processor, cores that may be used, memory and kernel."""
+    from logd_wire.platform.processes import usable_cores
+
+    from logd.platform import hardware
+
     return {
-        "processor": _processor(),
-        "cores": len(os.sched_getaffinity(0)),
-        "memory_bytes": os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+        "processor": hardware.processor(),
+        "cores": usable_cores(),
+        "memory_bytes": hardware.memory_bytes(),
         "kernel": platform.release(),
         "architecture": platform.machine(),
-        "load_1m": round(os.getloadavg()[0], 2),
+        "load_1m": round(hardware.load_1m(), 2),
     }
-
-
-def _processor() -> str:
-    with suppress(OSError), open("/proc/cpuinfo", encoding="utf-8") as lines:
-        for line in lines:
-            if line.startswith("model name"):
-                return line.partition(":")[2].strip()
-    return platform.processor() or "unknown"

@@ -10,6 +10,8 @@ import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
 
+from logd.platform.alarms import ALARM, interrupt, known_signals, set_alarm
+
 #: How long `deferred` holds a signal back at most.
 GRACE_SECONDS = 2.0
 
@@ -18,7 +20,7 @@ def handle_as_process_one() -> None:
     """Let SIGTERM and SIGHUP end process 1 of a container as they end any other process: the kernel
     drops the signals for which process 1 has no handler."""
     if os.getpid() == 1:
-        for number in (signal.SIGTERM, signal.SIGHUP):
+        for number in known_signals("SIGTERM", "SIGHUP"):
             if ends_at_once(number):
                 signal.signal(number, _exit)
 
@@ -34,7 +36,7 @@ def repeat_lost_interrupts() -> None:
             return
         # From this thread it would be raised in this hook. No thread starts in a process that ends.
         with contextlib.suppress(RuntimeError):
-            _thread.start_new_thread(signal.pthread_kill, (main, signal.SIGINT))
+            _thread.start_new_thread(interrupt, (main, signal.SIGINT))
 
     sys.unraisablehook = hook
 
@@ -78,10 +80,10 @@ def deferred(wake: Callable[[], None] = lambda: None) -> Iterator[Callable[[], b
 
     thread = threading.get_ident()
     pending: list[int] = []
-    grace = threading.Timer(GRACE_SECONDS, lambda: signal.pthread_kill(thread, pending[0]))
+    grace = threading.Timer(GRACE_SECONDS, lambda: interrupt(thread, pending[0]))
     handlers = {
         int(number): handler
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)
+        for number in (signal.SIGINT, signal.SIGTERM, ALARM)
         if callable(handler := signal.getsignal(number))
     }
 
@@ -119,13 +121,13 @@ def stop_requests(grace_seconds: float) -> Iterator[Callable[[], bool]]:
             os.write(2, b"logd: stopped before the work in hand was finished\n")
             os._exit(1)
         asked = True
-        signal.setitimer(signal.ITIMER_REAL, grace_seconds)
+        set_alarm(grace_seconds)
 
-    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)
+    numbers = (signal.SIGINT, signal.SIGTERM, ALARM)
     handlers = {number: signal.signal(number, ask) for number in numbers}
     try:
         yield lambda: asked
     finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        set_alarm(0)
         for number, before in handlers.items():
             signal.signal(number, before)

@@ -10,15 +10,24 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from logd.platform.streams import encoding_for, is_terminal, standard_input, writer
+
 
 class _Output(io.FileIO):
     """A file whose `write` writes everything or raises, and keeps nothing for a later flush."""
+
+    def __init__(self, descriptor: int) -> None:
+        super().__init__(descriptor, "w", closefd=False)
+        self._write = writer(descriptor)
+
+    def isatty(self) -> bool:
+        return is_terminal(self.fileno())
 
     def write(self, data: Any, /) -> int:
         rest = whole = memoryview(data).cast("B")
         while rest:
             try:
-                rest = rest[os.write(self.fileno(), rest) :]
+                rest = rest[self._write(rest) :]
             except BlockingIOError:
                 # O_NONBLOCK is shared with the other users of the pipe, so it has to stay set.
                 select.select([], [self], [])
@@ -44,11 +53,11 @@ def standard_streams() -> Iterator[None]:
     Exits with code 1 and one line when stdout cannot be written, unless its reader has left.
     """
     _fill_closed_descriptors()
-    output = _Output(1, "w", closefd=False)
+    output = _Output(1)
     output.name = "standard output"
-    sys.stdin = sys.stdin or os.fdopen(0, closefd=False)
+    sys.stdin = standard_input()
     sys.stdout = _text(output, like=sys.stdout)
-    sys.stderr = _text(_Diagnostics(2, "w", closefd=False), like=sys.stderr)
+    sys.stderr = _text(_Diagnostics(2), like=sys.stderr)
     try:
         try:
             yield
@@ -64,10 +73,11 @@ def standard_streams() -> Iterator[None]:
 
 
 def _text(file: _Output, *, like: object) -> io.TextIOWrapper:
-    """Text over `file`, with the encoding and buffering that Python chose for the stream `like`."""
+    """Text over `file`, in place of the stream `like` and with its buffering."""
     return io.TextIOWrapper(
         file,
-        encoding=getattr(like, "encoding", "utf-8"),
+        encoding=encoding_for(like),
+        newline="\n",
         # A terminal that cannot show a character gets its escape, not an error.
         errors="backslashreplace",
         line_buffering=getattr(like, "line_buffering", False),

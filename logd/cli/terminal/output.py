@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import re
-import select
 import sys
 import time
 from collections.abc import Sequence
@@ -15,6 +14,7 @@ from logd_wire.words import printable
 
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Format, Invocation
+from logd.platform.streams import has_reader_left
 from logd.reports import exact_json
 from logd.reports.times import format_bytes
 
@@ -111,10 +111,7 @@ def hand_over() -> None:
         descriptor = sys.stdout.fileno()
     except (OSError, ValueError):
         return
-    poll = select.poll()
-    # Errors and hang-ups are told without being asked for.
-    poll.register(descriptor, 0)
-    if poll.poll(0):
+    if has_reader_left(descriptor):
         raise BrokenPipeError(errno.EPIPE, os.strerror(errno.EPIPE))
 
 

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
 import signal
 import sys
-import termios
 import time
-import tty
 from collections.abc import Sequence
 from types import FrameType
 from typing import Any, Final, Self
+
+from logd.platform.alarms import known_signals
+from logd.platform.keyboard import Keyboard
+from logd.platform.streams import writer
 
 #: The alternate screen, without a cursor and without wrapping; and back.
 _ENTER: Final = "\x1b[?1049h\x1b[?25l\x1b[?7l"
@@ -24,13 +25,12 @@ class Screen:
     """The terminal at stdout. Keys are read from stdin if that is a terminal too."""
 
     def __init__(self) -> None:
-        self._keys = sys.stdin.fileno() if sys.stdin and sys.stdin.isatty() else None
-        self._modes: list[Any] | None = None
+        self._keys = Keyboard(sys.stdin.fileno()) if sys.stdin and sys.stdin.isatty() else None
         self._handlers: dict[int, Any] = {}
         self._is_stale = False
 
     def __enter__(self) -> Self:
-        for number in (signal.SIGTSTP, signal.SIGHUP, signal.SIGQUIT):
+        for number in known_signals("SIGTSTP", "SIGHUP", "SIGQUIT"):
             if signal.getsignal(number) == signal.SIG_DFL:
                 self._handlers[number] = signal.signal(number, self._step_aside)
         try:
@@ -58,26 +58,24 @@ class Screen:
         """Return after `seconds`, or when the screen has to be drawn again; False after a `q`."""
         size, end_s = self.size(), time.monotonic() + seconds
         while (left_s := end_s - time.monotonic()) > 0:
-            keys = [] if self._keys is None else [self._keys]
-            if select.select(keys, [], [], min(left_s, _LOOK_S))[0]:
-                typed = os.read(keys[0], 1024)
-                if not typed or typed.strip().lower().endswith(b"q"):
-                    return False
+            if self._keys is None:
+                time.sleep(min(left_s, _LOOK_S))
+            elif (typed := self._keys.read(min(left_s, _LOOK_S))) is not None and _quits(typed):
+                return False
             if self._is_stale or self.size() != size:
                 break
         return True
 
     def _enter(self) -> None:
         if self._keys is not None:
-            self._modes = termios.tcgetattr(self._keys)
-            tty.setcbreak(self._keys, termios.TCSANOW)
+            self._keys.take()
         _write(_ENTER)
 
     def _leave(self) -> None:
+        if self._keys is not None:
+            self._keys.release()
         # The terminal may be gone.
-        with contextlib.suppress(OSError, termios.error):
-            if self._keys is not None and self._modes is not None:
-                termios.tcsetattr(self._keys, termios.TCSANOW, self._modes)
+        with contextlib.suppress(OSError):
             _write(_LEAVE)
 
     def _step_aside(self, number: int, _frame: FrameType | None) -> None:
@@ -90,8 +88,13 @@ class Screen:
         self._is_stale = True
 
 
+def _quits(typed: bytes) -> bool:
+    return not typed or typed.strip().lower().endswith(b"q")
+
+
 def _write(text: str) -> None:
     """Unbuffered: a signal's handler writes too, which a buffered stream would refuse."""
     data = text.encode(sys.stdout.encoding, errors="replace")
+    write = writer(sys.stdout.fileno())
     while data:
-        data = data[os.write(sys.stdout.fileno(), data) :]
+        data = data[write(data) :]

@@ -6,6 +6,7 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import wait
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -30,6 +31,7 @@ _ASK_MS: Final = 5_000
 #: Enough for a part that waits for another, if both run into their timeouts.
 _SAMPLE_S_MAX: Final = 30.0
 _RATE_S: Final = 1.0
+_WAIT_S: Final = 0.2
 
 
 class _Samples:
@@ -74,7 +76,11 @@ class _Samples:
         self._loop.close()
 
     def _run(self, work: Coroutine[Any, Any, T]) -> T:
-        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+        future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        # On Windows, Ctrl-C does not end a wait, and is handled after it.
+        while not future.done():
+            wait([future], _WAIT_S)
+        return future.result()
 
 
 @contextmanager
