@@ -7,10 +7,11 @@ reads the skips of a green run. No test skips in another way: `tests/architectur
 import importlib.util
 import os
 import shutil
-import sys
 
 import pytest
 from logd_wire import CODEC
+
+from logd.platform.system import IS_LINUX
 
 
 def lacking(reason):
@@ -26,17 +27,6 @@ def need(is_there, reason):
     __tracebackhide__ = True
     if not is_there:
         lacking(reason)
-
-
-def _is_linux():
-    """Return False under `tools.like_macos` too, which hides /proc and keeps the system's name."""
-    try:
-        return sys.platform == "linux" and bool(os.listdir("/proc"))
-    except FileNotFoundError:
-        return False
-
-
-IS_LINUX = _is_linux()
 
 
 def need_linux(what):
