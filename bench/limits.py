@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 from logd.cli.benchmark.processes import bare_messages_per_second
+from logd.platform.files import sync_data
 
 _BLOCK = 1 << 20
 _BLOCKS = 512
@@ -40,7 +41,7 @@ def fdatasync_ms(folder: Path) -> tuple[float, float]:
         for _ in range(_SYNCS):
             started = time.perf_counter()
             file.write(bytes(_SYNCED_BYTES))
-            os.fdatasync(file.fileno())
+            sync_data(file.fileno())
             samples.append((time.perf_counter() - started) * 1000)
     return statistics.median(samples), statistics.quantiles(samples, n=100)[98]
 

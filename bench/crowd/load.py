@@ -17,10 +17,11 @@ import resource
 import select
 import socket
 import struct
+import sys
 from collections import deque
 from collections.abc import Callable, Sequence
 from time import monotonic
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bench.crowd.tally import Tally
 from tools.processes import ServerError
@@ -74,11 +75,12 @@ class Link:
         self._unsent, self._rest = b"", b""
         #: The bytes to come that are dropped unread.
         self.skipping = 0
-        self._socket = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        self._socket = socket.socket()
+        self._socket.setblocking(False)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket.connect_ex((host, int(port)))
         crowd.links[self._socket.fileno()] = self
-        crowd.epoll.register(self._socket, select.EPOLLIN)
+        crowd.epoll.register(self._socket, select.POLLIN)
 
     def parse(self, data: bytes, now: float) -> int:
         """Handle the whole frames at the start of `data`. Returns their length."""
@@ -92,7 +94,7 @@ class Link:
             self._unsent += data
         elif unsent := self._write(data):
             self._unsent = unsent
-            self.crowd.epoll.modify(self._socket, select.EPOLLIN | select.EPOLLOUT)
+            self.crowd.epoll.modify(self._socket, select.POLLIN | select.POLLOUT)
 
     def _write(self, data: bytes) -> bytes:
         try:
@@ -104,11 +106,11 @@ class Link:
             return b""
 
     def on_event(self, event: int) -> None:
-        if event & select.EPOLLOUT:
+        if event & select.POLLOUT:
             self._unsent = self._write(self._unsent)
             if not (self._unsent or self.loss):
-                self.crowd.epoll.modify(self._socket, select.EPOLLIN)
-        if event != select.EPOLLOUT and not self.loss:
+                self.crowd.epoll.modify(self._socket, select.POLLIN)
+        if event != select.POLLOUT and not self.loss:
             self._read()
 
     def _read(self) -> None:
@@ -210,6 +212,12 @@ def _never() -> bool:
     return False
 
 
+def _epoll() -> Any:
+    if sys.platform == "linux":
+        return select.epoll()
+    raise ServerError("a crowd needs epoll, which only Linux has")
+
+
 class Crowd:
     """The connections of one thread. Each of its readers expects every record of its writers."""
 
@@ -218,7 +226,8 @@ class Crowd:
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         #: How long after an offer's end, or in a writer's hold, a request is waited for.
         self.patience_s = patience_s
-        self.epoll = select.epoll()
+        #: Its events have the numbers of `poll`'s.
+        self.epoll = _epoll()
         self.buffer = memoryview(bytearray(_READ_BYTES))
         self.links: dict[int, Link] = {}
         self.writers: list[Writer] = []

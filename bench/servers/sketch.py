@@ -25,6 +25,8 @@ from crc32c import crc32c
 from logd_proto.v1 import log_pb2
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from logd.platform.files import sync_data
+
 OPTIONS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
@@ -55,7 +57,7 @@ class Disk(threading.Thread):
             written = os.writev(self.descriptor, parts)
             assert written == sum(map(len, parts)), "the disk is full"
             if self._sync:
-                os.fdatasync(self.descriptor)
+                sync_data(self.descriptor)
             self._loop.call_soon_threadsafe(_answer, [future for _, future in taken])
 
 

@@ -22,6 +22,7 @@ from bench.crowd.topics import Topics
 from bench.crowd.writers import PORTS, add_writers
 from bench.runs import Running
 from tests.acceptance.bystanders import standing_by
+from tests.support.needs import need_linux
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
 from tools.processes import Processes
 
@@ -149,6 +150,8 @@ async def beside_bystanders(cluster, load, record_figure, session_ms):
 
 
 def test_a_short_overload_refuses_and_loses_nothing(tmp_path, record_figure):
+    need_linux("epoll")
+
     def load(crowd):
         overload = Overload(cluster, crowd, record_figure, window=5)
         overload.offer(3 * overload.capacity(0.5), 2)
@@ -162,6 +165,8 @@ def test_a_short_overload_refuses_and_loses_nothing(tmp_path, record_figure):
 @pytest.mark.proof
 @pytest.mark.timeout(SECONDS + 300)
 def test_ten_minutes_at_three_times_the_capacity(tmp_path, record_figure):
+    need_linux("epoll")
+
     def load(crowd):
         overload = Overload(cluster, crowd, record_figure, window=32)
         before = overload.light_waits("before")
