@@ -80,7 +80,8 @@ def socket_path(invocation: Invocation, local: str) -> str:
     if len(os.fsencode(path)) > SOCKET_PATH_BYTES_MAX:
         raise NetworkError(
             f"{path} is too long for a socket file",
-            hint=f"give a path of at most {SOCKET_PATH_BYTES_MAX} bytes to listeners.local and --local",
+            hint=f"give a path of at most {SOCKET_PATH_BYTES_MAX} bytes to listeners.local "
+            "and --local",
         )
     try:
         if stat.S_ISSOCK(os.stat(path).st_mode):
