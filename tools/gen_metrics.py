@@ -70,7 +70,7 @@ The series of a [queue](../jobs/queues.md) cover the partitions that the node le
 """
 
 _TAIL = """
-prometheus-client adds `process_*` and `python_gc_*`.
+prometheus-client adds `process_*` and `python_gc_*`. Of the first, macOS has only the CPU time.
 
 ## Alerts
 

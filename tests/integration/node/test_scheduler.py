@@ -143,6 +143,19 @@ async def test_unread_bytes_of_a_paused_connection_cause_no_more_slices(rig):
 
 
 @on_both_loops
+async def test_a_reset_ends_a_connection_and_its_descriptor_serves_the_next(rig):
+    other = rig.connect()
+    for unread in (1, 1_000_000, 1):
+        edge = rig.connect()
+        edge.client.send(REQUEST)
+        await until(lambda edge=edge: edge.received == REQUEST, 5)
+        edge.transport.write(bytes(unread))
+        edge.client.close()
+        await until(lambda edge=edge: "lost" in edge.events, 5)
+    assert list(rig.shares.connections.values()) == [other.share]
+
+
+@on_both_loops
 async def test_a_close_sends_all_output_in_order(rig):
     edge, rng = rig.connect(), random.Random(0)
     pieces = [rng.randbytes(rng.choice([0, 3, 2_000])) for _ in range(3_000)]

@@ -17,6 +17,7 @@ from logd_wire.limits import MIB
 
 from logd.model.security_settings import TlsSection
 from logd.node.admission import CallLimits
+from logd.platform.inner_sockets import FolderSockets, inner_sockets
 from logd.rpc import server as server_module
 from logd.rpc.api import Methods, StreamMethod, UnaryMethod
 from logd.rpc.credentials import server_credentials
@@ -152,7 +153,9 @@ async def test_large_and_small_messages_pass_both_servers():
                 assert (await read()).part == part
 
 
-async def test_the_socket_of_grpcio_serves_nobody_but_the_listener():
+@pytest.mark.parametrize("sockets", [inner_sockets, FolderSockets], ids=["native", "folder"])
+async def test_the_socket_of_grpcio_serves_nobody_but_the_listener(sockets, monkeypatch):
+    monkeypatch.setattr("logd.rpc.http2.listener.inner_sockets", sockets)
     async with served() as it:
         inner = it.server._listener.inner_address
         async with grpc.aio.insecure_channel(inner, CHANNEL_OPTIONS) as channel:
