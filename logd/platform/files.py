@@ -8,6 +8,9 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
+if sys.platform != "win32":
+    import fcntl
+
 #: A flag of `os.open`: reads do not write the file's time of access. Only its owner may ask for it.
 KEEP_ACCESS_TIME: Final[int] = getattr(os, "O_NOATIME", 0)
 
@@ -20,8 +23,6 @@ def _full_sync() -> Callable[[int], None] | None:
     """Return the sync of macOS, whose `fsync` leaves the bytes in the drive's cache."""
     if sys.platform == "win32":
         return None
-    import fcntl  # noqa: PLC0415 - Windows lacks it
-
     command = getattr(fcntl, "F_FULLFSYNC", None)
     if command is None:
         return None

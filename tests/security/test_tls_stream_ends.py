@@ -160,7 +160,8 @@ def test_the_admin_port_answers_a_client_that_has_ended_its_output(run, ca, cont
     def ask(address):
         with connected(address, ca) as client:
             # The request and the end arrive together.
-            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+            if hasattr(socket, "TCP_CORK"):
+                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
             client.sendall(b"GET /livez HTTP/1.0\r\n\r\n")
             socket.socket.shutdown(client, socket.SHUT_WR)
             return client.recv(4_096)
