@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -15,6 +16,10 @@ from logd_wire.runs import pwrite_each
 
 from logd.platform.files import KEEP_ACCESS_TIME, allocate, sync, sync_data
 from logd.storage.files import Entry, Write, parent_and_name
+
+# `logd backup` imports this package on Windows too.
+if sys.platform != "win32":
+    import fcntl
 
 #: Whoever opens a partition, or makes one, uses several of its files in a row.
 _DIRECTORIES_KEPT = 32
@@ -283,8 +288,7 @@ class RealFiles:
         return free
 
     def lock(self, path: str) -> RealLock:
-        import fcntl  # noqa: PLC0415 - Windows lacks it, and `logd backup` imports this package
-
+        assert sys.platform != "win32", "a node does not run there"
         flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
         with _named(path):
             parent, name = self._split(path)

@@ -45,6 +45,7 @@ PACKAGES = [
     "logd/observe",
     "logd/tls",
     "logd/model",
+    "logd/platform",
     "client/logd_client/_core",
     "client/logd_client/_engine",
     "client/logd_client/_transport",
