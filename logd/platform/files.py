@@ -13,6 +13,11 @@ if sys.platform != "win32":
 
 #: A flag of `os.open`: reads do not write the file's time of access. Only its owner may ask for it.
 KEEP_ACCESS_TIME: Final[int] = getattr(os, "O_NOATIME", 0)
+#: The flags of `os.open` for a directory that is no link. On Windows, which lacks them, commands
+#: import the storage package and open no data directory.
+DIRECTORY_FLAGS: Final[int] = os.O_RDONLY | sum(
+    getattr(os, name, 0) for name in ("O_DIRECTORY", "O_NOFOLLOW", "O_CLOEXEC")
+)
 
 #: How a file system says that it has no F_FULLFSYNC, as some network shares do.
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)

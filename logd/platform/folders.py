@@ -82,7 +82,7 @@ else:
         os.lseek(descriptor, place, os.SEEK_SET)
         try:
             msvcrt.locking(descriptor, msvcrt.LK_NBLCK, size)
-        except PermissionError:
+        except OSError:
             return False
         return True
 

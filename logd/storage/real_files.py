@@ -14,7 +14,7 @@ from typing import cast
 
 from logd_wire.runs import pwrite_each
 
-from logd.platform.files import KEEP_ACCESS_TIME, allocate, sync, sync_data
+from logd.platform.files import DIRECTORY_FLAGS, KEEP_ACCESS_TIME, allocate, sync, sync_data
 from logd.storage.files import Entry, Write, parent_and_name
 
 # `logd backup` imports this package on Windows too.
@@ -28,7 +28,6 @@ _UNLIMITED_BYTES = 1 << 60
 #: Every round asks for the free space. A reading of at least so much is reused for so long.
 _AMPLE_BYTES = 4 << 30
 _AMPLE_NS = 20_000_000
-_DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 #: Told of every completed sync of a file, on whatever thread it ran: path, duration in ns.
@@ -157,7 +156,7 @@ class _Directories:
                 return found
         above, name = parent_and_name(path)
         parent = self.get(above)
-        opened = _Directory(os.open(name, _DIRECTORY_FLAGS, dir_fd=parent.fd))
+        opened = _Directory(os.open(name, DIRECTORY_FLAGS, dir_fd=parent.fd))
         with self._lock:
             if changes == self._changes:
                 self._open[path] = opened

@@ -17,10 +17,11 @@ from typing import Any
 from logd_wire.errors import BootstrapError, LogdError, NetworkError
 
 from logd.cli.process.signals import ends_at_once
+from logd.platform.alarms import known_signals
 
 _START_SECONDS = 30.0
 _STOP_SECONDS = 15.0
-_ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_ENDING = known_signals("SIGINT", "SIGTERM", "SIGHUP")
 
 
 @contextlib.contextmanager
