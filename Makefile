@@ -29,6 +29,10 @@ WORKERS ?= 3
 # The quick tests never wait, and each worker collects them all.
 CHECK_WORKERS ?= $(if $(filter file,$(origin WORKERS)),2,$(WORKERS))
 QUICK := tests/unit tests/scenarios tests/architecture
+# What runs on Windows, and the parts of it that serve a local node.
+ON_WINDOWS := client/logd_client client/logd_wire $(addprefix logd/,__main__.py cli console platform reports tls)
+NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_process node_for_tests) \
+	$(addprefix logd/platform/,boot inner_sockets polling processes resources)
 COSTS := build/test-costs
 DIST ?= dist
 SEEDS ?= 0:100
@@ -40,10 +44,10 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-slow tiers proof lint format types layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-slow tiers proof lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: $(RUNTIME) ## produce, consume and replay records of this machine, through the CLI
 	@PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/python -m tools.demo
@@ -79,6 +83,11 @@ types: $(DEV) ## mypy --strict on the source, pyright on what users type
 	$(BIN)/mypy & status=0; \
 		PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
 		wait $$! && exit $$status
+
+types-platforms: $(DEV) ## mypy as macOS on the source, as Windows on the client and the commands
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
+	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 --follow-imports silent \
+		$(foreach path,$(NOT_ON_WINDOWS),--exclude '^$(path)(/|\.py)') $(ON_WINDOWS)
 
 layers: $(DEV) ## who may import whom
 	$(BIN)/lint-imports --no-cache

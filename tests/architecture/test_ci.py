@@ -57,10 +57,11 @@ def test_ci_runs_every_step_and_ends_with_a_failure(tmp_path, failing, last_line
         (tmp_path / ".ci" / name).write_text(f"#!/bin/sh\n{text}")
         (tmp_path / ".ci" / name).chmod(0o755)
     rules = f"test:\n\t@{step('test', 2)}test-slow:\n\t@{step('test-slow', 3)}"
+    rules += f"types-platforms:\n\t@{step('types-platforms', 0)}"
     (tmp_path / "Makefile").write_text(rules)
     run = shutil.copy(ROOT / ".ci/run", tmp_path / ".ci")
     environment = {"PATH": f"{tmp_path / '.ci'}:{os.environ['PATH']}"}
     done = subprocess.run([run], env=environment, capture_output=True, text=True, check=False)
     lines = done.stdout.splitlines()
-    assert sum(line.startswith("ran ") for line in lines) == 4
+    assert sum(line.startswith("ran ") for line in lines) == 5
     assert (done.returncode, lines[-1]) == (int(bool(failing)), last_line)
