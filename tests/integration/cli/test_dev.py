@@ -57,13 +57,19 @@ def states(shell: Shell) -> list[str]:
     return [node["state"] for node in nodes(shell).values()]
 
 
-def assert_ended(pid: int) -> None:
+def runs(pid: int) -> bool:
     """Nobody may have waited for it yet; without /proc, only that wait shows its end."""
-    if IS_LINUX:
-        with suppress(OSError):
-            assert Path(f"/proc/{pid}/cmdline").read_bytes() == b""
-    else:
+    if not IS_LINUX:
+        return not is_gone(pid)
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/cmdline").read_bytes() != b""
+    return False
+
+
+def assert_ended(pid: int) -> None:
+    if not IS_LINUX:
         wait_for("the process is gone", lambda: is_gone(pid))
+    assert not runs(pid)
 
 
 def is_gone(pid: int) -> bool:
