@@ -1,7 +1,7 @@
 """The optional compiled half of `logd_wire`; everything else is in pyproject.toml.
 
-Where it cannot be built (no compiler, no headers of Python), the package is complete without it and
-its wheel is a pure one.
+Where it cannot be built (Windows, no compiler, no headers of Python), the package is complete
+without it and its wheel is a pure one.
 """
 
 from __future__ import annotations
@@ -56,7 +56,8 @@ def build(native: str) -> None:
         # setuptools writes beside the sources, which a read-only checkout does not allow.
         elsewhere = {"egg_info": {"egg_base": scratch}, "build": {"build_base": scratch}}
         setup(
-            ext_modules=[speed],
+            # The sources need POSIX and the extensions of GCC or Clang, which MSVC lacks.
+            ext_modules=[] if sys.platform == "win32" else [speed],
             cmdclass={"build_ext": BuildWithoutNoise, "bdist_wheel": WheelOfWhatWasBuilt},
             options={} if os.access(".", os.W_OK) else elsewhere,
         )

@@ -399,6 +399,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/cli/test_forks.py"),
     ),
     Proof(
+        "windows",
+        "CPython for Windows under Wine, with a node on Linux: the README's examples, groups, "
+        "transactions, TLS, workers, the commands, and the client's unit tests",
+        tests("tests/compat/windows"),
+    ),
+    Proof(
         "backups",
         "a backup under load restores three secured nodes into one, and one into three; both "
         "commands continue after kill -9, and ten times the data needs the same memory",

@@ -28,7 +28,7 @@ _PYTHON: Final = FOLDER / "python"
 #: pip reads markers for the system that it runs on, so it misses what only Windows needs.
 _FOR_WINDOWS: Final = ("colorama",)
 _FOR_TESTS: Final = (
-    *("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis"),
+    *("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis", "aiokafka", "lz4"),
     *("cryptography", "pydantic", "sqlalchemy", "opentelemetry-sdk"),
 )
 

@@ -51,6 +51,10 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - name: Install micromamba, which brings Python for Windows
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Let root read the runner's clone
         run: sudo git config --system --add safe.directory '*'
       - run: sudo env PATH="$PATH" .ci/install --proofs

@@ -1,0 +1,32 @@
+"""Runs the client's unit tests on Windows, and names those that cannot apply there.
+
+python -m tests.compat.windows.unit_tests [OPTIONS OF PYTEST]
+"""
+
+import os
+import sys
+
+import pytest
+
+FOLDERS = ("tests/unit/client", "tests/unit/wire")
+#: Files and tests, each with its reason.
+LEFT_OUT = {
+    "tests/unit/client/test_fork.py": "Windows has no forks",
+    "tests/unit/client/test_io_memory.py": "it counts the page faults of glibc's heap",
+    "tests/unit/wire/test_produced.py": "it imports a node",
+    "tests/unit/wire/test_sockets.py": "only a node makes these calls",
+}
+
+
+def main():
+    # Windows has no compiled codec, so its tests skip there even in CI.
+    os.environ.pop("CI", None)
+    options = []
+    for name, reason in LEFT_OUT.items():
+        print(f"left out: {name}: {reason}")
+        options.append(f"--deselect={name}" if "::" in name else f"--ignore={name}")
+    return pytest.main([*options, *sys.argv[1:], *FOLDERS])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
