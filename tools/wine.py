@@ -74,6 +74,17 @@ def _install(requirements: list[str]) -> None:
     subprocess.run([*pip, "-c", str(ROOT / "constraints.txt"), *requirements], check=True)
 
 
+def _link_random_bytes() -> None:
+    """Wine 8 lacks the library from which Rust takes random bytes, so cramjam and pydantic do not
+    load. This one has no code: it forwards the call to its older equivalent."""
+    library = _PYTHON / "bcryptprimitives.dll"
+    if not library.exists():
+        exports = library.with_suffix(".def")
+        exports.write_text("EXPORTS\nProcessPrng = advapi32.SystemFunction036\n", encoding="utf-8")
+        link = ["ld", "-m", "i386pep", "--shared", "-e", "0"]
+        subprocess.run([*link, "-o", library, exports], check=True)
+
+
 @cache
 def python() -> tuple[str, str]:
     """Return the command of Python for Windows, after installing what it lacks."""
@@ -85,6 +96,7 @@ def python() -> tuple[str, str]:
         if absent := [each for each in _requirements() if each not in present]:
             _install(absent)
             installed.writelines(f"{each}\n" for each in absent)
+        _link_random_bytes()
     return "wine", str(_PYTHON / "python.exe")
 
 

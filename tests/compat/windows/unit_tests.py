@@ -13,6 +13,12 @@ FOLDERS = ("tests/unit/client", "tests/unit/wire")
 LEFT_OUT = {
     "tests/unit/client/test_fork.py": "Windows has no forks",
     "tests/unit/client/test_io_memory.py": "it counts the page faults of glibc's heap",
+    "tests/unit/client/test_http2_channel.py::test_forms_of_an_address[unix:": (
+        "Python has no Unix sockets on Windows"
+    ),
+    "tests/unit/wire/test_compression.py::test_bombs_take_little_memory_of_the_libraries_too": (
+        "it measures with `resource`"
+    ),
     "tests/unit/wire/test_produced.py": "it imports a node",
     "tests/unit/wire/test_sockets.py": "only a node makes these calls",
 }
