@@ -68,7 +68,7 @@ test-slow: bullmq ## the other tests
 tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run
 	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)
 
-proof: $(DEV) ## everything at full size, for hours; writes docs/proof.md
+proof: $(DEV) $(NODE_MODULES) ## everything at full size, for hours; writes docs/proof.md
 	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing)
 
 lint: $(DEV) ## ruff, and the formatting

@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from tests.integration.cli.conftest import ROOT, clean_environ
+from tests.support import bullmq
 from tools import like_macos
 
 
@@ -28,6 +29,8 @@ def test_the_demo(tmp_path):
 
 @pytest.mark.proof
 def test_the_tests_of_make_test(tmp_path):
+    # TypeScript's compiler for Linux finds its own files through /proc.
+    bullmq.build()
     options = ("-q", "-n", "2", "--dist", "loadfile", "-m", "not slow and not proof")
     output = run(tmp_path, "tools/in_memory.sh", sys.executable, "-m", "pytest", *options)
     assert "only Linux has" in output

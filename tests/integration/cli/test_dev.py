@@ -58,7 +58,7 @@ def states(shell: Shell) -> list[str]:
 
 
 def runs(pid: int) -> bool:
-    """Nobody may have waited for it yet; without /proc, only that wait shows its end."""
+    """Whether it has not ended. Without /proc, it counts until somebody has waited for it."""
     if not IS_LINUX:
         return not is_gone(pid)
     with suppress(OSError):

@@ -11,7 +11,7 @@ import pytest
 from logd_wire import CODEC
 
 from tests.support import codec_build
-from tests.support.needs import need
+from tests.support.needs import need, need_linux
 
 #: The clocks of a machine that has slept for an hour once SLEPT is set.
 CLOCKS = """
@@ -42,6 +42,7 @@ print(*(int(clock.monotonic_ms() - ms) // 3_600_000 for clock, ms in zip(clocks,
 
 @pytest.mark.parametrize("codec", sorted({"pure", CODEC}))
 def test_an_hour_of_sleep_counts(tmp_path: Path, codec: str) -> None:
+    need_linux("LD_PRELOAD")
     need(codec_build.compiler(), "a preloaded library simulates the suspend: install gcc")
     library = str(tmp_path / "clocks.so")
     build = [str(codec_build.compiler()), "-shared", "-fPIC", "-o", library, "-xc", "-"]

@@ -18,6 +18,7 @@ from logd.platform.polling import LoopPoller, new_poller
 from logd.rpc.api import URGENT_METHODS
 from logd.runtime.pacing import unpaced
 from tests.support.loops import settle, until
+from tests.support.needs import need_linux
 from tests.support.rpc_broker import FakeBroker
 from tests.support.rpc_server import method_table
 
@@ -240,6 +241,7 @@ def test_the_urgent_methods_are_served_ones():
 
 @on_both_loops
 async def test_the_last_connection_takes_the_epoll_with_it(rig):
+    need_linux("/proc, which shows a process's files")
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(2):
         edge = rig.connect()

@@ -16,6 +16,7 @@ from logd_wire.errors import ConfigError, LogdError
 from logd.testing import serve
 from tests.integration.cli.test_dev import runs
 from tests.integration.dist.environments import Environment
+from tests.support.needs import need_linux
 from tests.support.nodes import ROOT, environment
 from tests.support.quorum import wait_for
 from tools import dist
@@ -119,6 +120,7 @@ def test_a_start_has_a_time_limit():
 
 
 def test_a_node_that_dies_is_reported_with_its_log():
+    need_linux("os.waitid in every Python")
     with pytest.raises(LogdError, match=r"(?s)exit code -9.*listening on"), serve() as node:
         os.kill(node.pid, signal.SIGKILL)
         os.waitid(os.P_PID, node.pid, os.WEXITED | os.WNOWAIT)

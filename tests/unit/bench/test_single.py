@@ -12,6 +12,7 @@ from bench.single import tables
 from bench.single.__main__ import arguments_of, document_of, plan_of
 from bench.single.lanes import Run
 from bench.task import Task
+from tests.support.needs import need_linux
 from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
 from tests.unit.bench.test_steady import Unattended
 
@@ -61,6 +62,7 @@ def test_bad_options_are_refused(words):
 
 
 def test_connecting_and_warming_are_not_timed():
+    need_linux("/proc, from which a benchmark reads its memory")
     measure, calls = Unattended(Task("produce", "", "t", "", 1, seconds=0, warm_seconds=0)), []
     assert call_one_by_one(measure, lambda: calls.append(1)) == len(calls) == 3
     assert (measure.warm_records, measure.records, measure.latency.total) == (2, 1, 1)

@@ -11,6 +11,7 @@ from bench.publish import publish_part
 from bench.steady.__main__ import arguments_of, plan_of
 from bench.steady.cells import Cell
 from bench.task import Task
+from tests.support.needs import need_linux
 from tests.unit.bench.pages import DETAILS, copy_pages
 
 #: Three first records, 10 to warm up with and 20 that count, all due at once.
@@ -29,6 +30,7 @@ class Unattended(Measure):
 
 @pytest.fixture
 def measure():
+    need_linux("/proc, from which a benchmark reads its memory")
     return Unattended(TASK)
 
 

@@ -15,6 +15,7 @@ from logd_proto.v1 import log_pb2
 from logd_wire.errors import NetworkError, TimeoutError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from tests.support.needs import need_linux
 from tests.unit.client import test_http2 as wire
 from tests.unit.client.idle_loop import on_idle_loop
 from tests.unit.client.test_grpc_transport import server
@@ -101,6 +102,7 @@ async def test_a_late_call_gives_its_stream_back():
 
 
 async def test_unacknowledged_bytes_are_given_up_as_soon_as_a_ping():
+    need_linux("TCP_USER_TIMEOUT")
     async with peer(lambda *_: None, keepalive=KeepaliveTimeouts(ping_s=7)) as channel:
         connected = (await channel._dialer.connection())._socket
         assert connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 7_000

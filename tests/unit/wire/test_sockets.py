@@ -11,7 +11,9 @@ from logd_wire import sockets
 @pytest.mark.parametrize("twin", ["pure_", ""], ids=["pure", "in use"])
 def test_bytes_limits_and_ends(twin):
     receive, receive_into, send = (getattr(sockets, twin + name) for name in sockets.__all__)
-    near, far = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    near, far = socket.socketpair()
+    near.setblocking(False)
+    far.setblocking(False)
     with near, far:
         with pytest.raises(BlockingIOError):
             receive(far.fileno(), 1)
