@@ -17,11 +17,11 @@ def _from_proc(pid: int) -> int:
 
 
 def _from_psutil(pid: int) -> int:
-    with contextlib.suppress(ImportError, OSError):
+    # Besides its own errors, psutil may be missing, or fail at its import on an unusual system.
+    with contextlib.suppress(Exception):
         import psutil  # noqa: PLC0415 - Linux does without it
 
-        with contextlib.suppress(psutil.Error):
-            return int(psutil.Process(pid).memory_info().rss)
+        return int(psutil.Process(pid).memory_info().rss)
     return 0
 
 
