@@ -2,20 +2,19 @@
 
 import asyncio
 import contextlib
-import errno
 import os
 import re
-import selectors
 import signal
+import subprocess
 import threading
 from pathlib import Path
 
 import pytest
 from logd_client import JobFailedError, aio
 
-from logd.platform.processes import pidfd_open
 from tests.integration.jobs import test_processes
 from tests.integration.jobs.test_processes import WORKER, read_until
+from tests.support.quorum import wait_for
 
 node, app, queue, python = (
     getattr(test_processes, name) for name in ("node", "app", "queue", "python")
@@ -123,20 +122,18 @@ def failure(added):
     return caught.value
 
 
+def is_running(pid):
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    # A zombie has ended, unless only its main thread has.
+    state = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, check=False)
+    return not state.stdout.startswith(b"Z") or b"l" in state.stdout
+
+
 def have_ended(pids):
-    for pid in pids:
-        try:
-            descriptor = pidfd_open(pid)
-        except OSError as error:
-            # Older kernels say EINVAL or ENOENT while only the group of that number is left.
-            if error.errno not in (errno.ESRCH, errno.EINVAL, errno.ENOENT):
-                raise
-            continue
-        # `select.select` takes no descriptor above 1023.
-        with open(descriptor) as handle, selectors.PollSelector() as selector:
-            selector.register(handle, selectors.EVENT_READ)
-            if not selector.select(30):
-                return False
+    wait_for(f"the end of the processes {pids}", lambda: not any(map(is_running, pids)), 30)
     return True
 
 

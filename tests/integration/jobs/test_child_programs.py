@@ -2,19 +2,26 @@
 
 import os
 import signal
+import sys
 
 import pytest
 
 from tests.integration.jobs import test_processes
-from tests.integration.jobs.test_child_processes import failure, have_ended, numbers_after
+from tests.integration.jobs.test_child_processes import (
+    failure,
+    have_ended,
+    is_running,
+    numbers_after,
+)
 from tests.integration.jobs.test_processes import WORKER
+from tests.support.needs import need
 
 node, app, queue, python = (
     getattr(test_processes, name) for name in ("node", "app", "queue", "python")
 )
 
 PREFORK = r"""
-import asyncio, multiprocessing, os, signal, sqlite3, subprocess, threading, time
+import asyncio, multiprocessing, os, signal, sqlite3, subprocess, sys, threading, time
 from logd_client import App
 
 app = App()
@@ -29,8 +36,9 @@ async def note_loop():
     shared["loop"] = asyncio.get_running_loop()
 
 def daemon():
-    script = "setsid sleep 120 >/dev/null 2>&1 & echo $!"
-    return int(subprocess.run(["sh", "-c", script], stdout=subprocess.PIPE, env={}).stdout)
+    started = f"Popen(['sleep', '120'], start_new_session=True, **{QUIET})"
+    script = f"from subprocess import Popen; print({started}.pid)"
+    return int(subprocess.check_output([sys.executable, "-c", script], env={}))
 
 @task
 def scatter():
@@ -96,6 +104,7 @@ def worker(python, tmp_path):
 
 
 def test_no_descendant_outlives_a_stopped_run(worker, queue):
+    need(sys.platform == "linux", "only Linux lets a process adopt orphans")
     process = worker()
     for reason in ("time_limit", "cancelled", "attempts"):
         added = queue.add("scatter", time_limit=2 if reason == "time_limit" else None)
@@ -119,8 +128,7 @@ def test_a_detached_program_outlives_a_child_that_exits_in_order(worker, queue):
     try:
         process.terminate()
         assert (process.wait(30), have_ended([child])) == (0, True)
-        with open(f"/proc/{detached}/stat") as stat:
-            assert stat.read().split()[2] != "Z"
+        assert is_running(detached)
     finally:
         os.kill(detached, signal.SIGKILL)
 
