@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from tests.architecture.sources import ROOT
+from tests.support.needs import need_linux
 from tools import proof_jobs
 from tools.proof_rows import HOUR_S, Proof, of_seeds
 from tools.proof_table import PROOFS
@@ -47,6 +48,8 @@ def test_a_job_is_filled_by_recorded_times_and_else_by_limits():
     ],
 )
 def test_ci_runs_every_step_and_ends_with_a_failure(tmp_path, failing, last_line):
+    need_linux("apt and the bash that .ci/run is written for")
+
     def step(name, tests):
         closing = f"echo {'1 failed, ' * (name == failing)}{tests} passed in 1.00s; "
         return f"echo ran {name}; {closing * bool(tests)}exit {int(name == failing)}\n"

@@ -22,6 +22,7 @@ from tests.compat.kafka_clients.programs import running
 from tests.compat.kafka_clients.scenario import record
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.integration.node.test_amqp_listener import connect
+from tests.support.needs import need_linux
 from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
 
@@ -90,6 +91,7 @@ def test_a_foreign_profile_and_an_open_cluster_are_left_alone(dev):
 
 
 def command_lines():
+    need_linux("/proc, which shows command lines")
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             yield str(path), path.read_bytes()

@@ -95,6 +95,7 @@ def test_a_signal_ends_everything(
 
 
 def test_our_everyday_lanes_fill_their_rounds(shell: Shell, tmp_path: Path) -> None:
+    need_linux("/proc, from which a benchmark reads its memory")
     lanes = "logd-each logd-aio logd-bulk"
     arguments = f"bench --only everyday:1 --lane {lanes} --set seconds=1 --out ."
     said = python(shell, tmp_path, arguments).communicate()

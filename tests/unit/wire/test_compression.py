@@ -192,7 +192,8 @@ def test_bombs_take_little_memory_of_the_libraries_too() -> None:
         check=False,
     )
     assert run.returncode == 0, run.stderr
-    assert int(run.stdout) * 1024 < BOMB_BYTES_MAX
+    unit_bytes = 1 if sys.platform == "darwin" else 1024
+    assert int(run.stdout) * unit_bytes < BOMB_BYTES_MAX
 
 
 def test_windows_are_read_up_to_that_of_the_highest_level() -> None:
