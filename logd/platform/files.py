@@ -26,31 +26,29 @@ _ZEROS_BYTES: Final = 1 << 20
 
 def _full_sync() -> Callable[[int], None] | None:
     """Return the sync of macOS, whose `fsync` leaves the bytes in the drive's cache."""
-    if sys.platform == "win32":
-        return None
-    command = getattr(fcntl, "F_FULLFSYNC", None)
-    if command is None:
-        return None
+    if sys.platform != "win32" and (command := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
 
-    def sync(descriptor: int) -> None:
-        try:
-            fcntl.fcntl(descriptor, command)
-        except OSError as error:
-            # After any other error the bytes may be lost, and a second sync could hide that.
-            if error.errno not in _UNSUPPORTED:
-                raise
-            os.fsync(descriptor)
+        def sync(descriptor: int) -> None:
+            try:
+                fcntl.fcntl(descriptor, command)
+            except OSError as error:
+                # After any other error the bytes may be lost, and a second sync could hide that.
+                if error.errno not in _UNSUPPORTED:
+                    raise
+                os.fsync(descriptor)
 
-    return sync
+        return sync
+    return None
 
 
 def _write_zeros(descriptor: int, size: int) -> None:
     """Grow a file by writing, because `ftruncate` makes a hole, which takes no space."""
     if sys.platform == "win32":
         raise NotImplementedError("a node does not run on Windows")
-    end = os.fstat(descriptor).st_size
-    while end < size:
-        end += os.pwrite(descriptor, bytes(min(size - end, _ZEROS_BYTES)), end)
+    else:
+        end = os.fstat(descriptor).st_size
+        while end < size:
+            end += os.pwrite(descriptor, bytes(min(size - end, _ZEROS_BYTES)), end)
 
 
 _FULL_SYNC: Final = _full_sync()

@@ -10,6 +10,7 @@ from logd_wire.security_names import DOTTED, KEYWORDS, VARIABLES
 
 from logd.cli.input.profile_file import Scalar, config_path, load_profiles
 from logd.cli.options import Invocation
+from logd.platform.node_support import RUNS_NODES
 
 DEFAULT_BOOTSTRAP = "localhost:7171"
 _BOOTSTRAP_NAMES = ("bootstrap", "bootstrap_servers")
@@ -103,6 +104,8 @@ def _bootstrap(
 
 def _other_local_nodes(environ: Mapping[str, str]) -> list[str]:
     """Where `logd dev` runs nodes beside the one at the default address, which may be down."""
+    if not RUNS_NODES:
+        return []
     from logd.cli.local import cluster, layout
 
     try:
