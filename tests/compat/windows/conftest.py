@@ -22,7 +22,7 @@ class Windows:
     def run(self, *arguments, stdin=b"", timeout=TIMEOUT_S):
         """Run Python with these arguments to its end. Its outputs are bytes."""
         # Python under Wine takes pipes as its standard streams, but no files.
-        return subprocess.run(
+        done = subprocess.run(
             [*self.python, *arguments],
             input=stdin,
             capture_output=True,
@@ -31,6 +31,9 @@ class Windows:
             timeout=timeout,
             check=False,
         )
+        # Wine then ends the program with a code whose low byte is 0.
+        assert b"to unimplemented function" not in done.stderr, done.stderr
+        return done
 
     def program(self, source, *arguments):
         """Run a program that must succeed, and return the lines that it prints."""

@@ -3,6 +3,7 @@
 python -m tests.compat.windows.unit_tests [OPTIONS OF PYTEST]
 """
 
+import asyncio
 import os
 import sys
 
@@ -27,6 +28,8 @@ LEFT_OUT = {
 def main():
     # Windows has no compiled codec, so its tests skip there even in CI.
     os.environ.pop("CI", None)
+    # Tests run the transport on their own loop, in place of the I/O thread's selector loop.
+    asyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())
     options = []
     for name, reason in LEFT_OUT.items():
         print(f"left out: {name}: {reason}")
