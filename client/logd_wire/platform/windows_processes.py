@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _winapi
 import contextlib
 import ctypes
 import msvcrt
@@ -117,14 +118,15 @@ def lifeline_watch() -> Callable[[], None] | None:
     """In a TiedProcess: the function for a thread of its own."""
     if (handle := os.environ.pop(_LIFELINE, None)) is None:
         return None
-    lifeline = msvcrt.open_osfhandle(int(handle), os.O_RDONLY)
-    os.set_inheritable(lifeline, False)
+    os.set_handle_inheritable(lifeline := int(handle), False)
     # Ctrl-Break reaches every process of the console. The parent passes it on, and it counts once.
     signal.signal(signal.SIGBREAK, signal.SIG_IGN)
 
     def watch() -> None:
-        while os.read(lifeline, 1):
-            signal.raise_signal(signal.SIGTERM)
+        # `os.read` would hold a lock of the C library for as long as it waits.
+        with contextlib.suppress(BrokenPipeError):
+            while _winapi.ReadFile(lifeline, 1)[0]:
+                signal.raise_signal(signal.SIGTERM)
         signal.raise_signal(signal.SIGTERM)
 
     return watch
