@@ -2,6 +2,7 @@
 
 import json
 import re
+import subprocess
 
 import pytest
 from logd_client import Admin, Consumer, Producer
@@ -36,6 +37,27 @@ def test_the_streams_of_both_readmes(node, windows):
     assert "hello" in record
     (own,) = examples_of("client/README.md", node.address)
     assert "hello" in windows.program(own)[0]
+
+
+def test_the_job_of_the_readme(node, windows):
+    tasks, sender, _ = examples_of("README.md", node.address)
+    (windows.folder / "jobs.py").write_text(tasks)
+    with subprocess.Popen(
+        [*windows.python, "-m", "logd", "worker", "run", "jobs:app", "-c", "32"],
+        cwd=windows.folder,
+        env=windows.environ,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    ) as worker:
+        try:
+            # The example's time limit is not for a start under Wine.
+            first_line = worker.stdout.readline()
+            assert b"Traceback" not in first_line, worker.stdout.read()
+            result, _counts = windows.program(sender)
+        finally:
+            worker.kill()
+    assert result == "sent to ann@example.com"
 
 
 def test_records_of_every_size_and_compression_arrive_whole(node, windows):

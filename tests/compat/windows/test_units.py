@@ -21,7 +21,8 @@ def test_the_unit_tests_pass(windows, record_figure):
     printed = (done.stdout + done.stderr).decode(errors="replace")
     assert done.returncode == 0, printed
     skips = re.findall(r"^SKIPPED .*", printed, re.MULTILINE)
-    assert [each for each in skips if "the compiled codec is not built" not in each] == []
+    expected = re.compile("the compiled codec is not built|only Linux has")
+    assert [each for each in skips if not expected.search(each)] == []
     record_figure("unit tests passed", int(re.findall(r"(\d+) passed", printed)[-1]))
 
 
