@@ -24,12 +24,11 @@ def forget_pages(descriptor: int) -> None:
 
 
 if sys.platform != "win32":
+    import fcntl
 
     @contextlib.contextmanager
     def locked(folder: Path, *, exclusive: bool) -> Iterator[None]:
         """Hold a lock that ends with the process. Raises BlockingIOError if it is taken."""
-        import fcntl  # noqa: PLC0415
-
         descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
         try:
             fcntl.flock(descriptor, (fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB)

@@ -37,6 +37,8 @@ if sys.platform != "win32" and hasattr(os, "tcgetpgrp"):
             return None
 
 else:
+    if sys.platform == "win32":
+        import msvcrt
 
     class Keyboard:  # type: ignore[no-redef, unused-ignore]
         """The console of Windows, which gives single keys in any mode."""
@@ -51,10 +53,7 @@ else:
             pass
 
         def read(self, seconds: float) -> bytes | None:
-            if sys.platform == "win32":
-                import msvcrt  # noqa: PLC0415
-
-                if msvcrt.kbhit():
-                    return msvcrt.getch()
+            if sys.platform == "win32" and msvcrt.kbhit():
+                return msvcrt.getch()
             time.sleep(seconds)
             return None

@@ -13,7 +13,6 @@ from typing import Any, TextIO
 
 if sys.platform != "win32":
     END_OF_INPUT = "Ctrl-D"
-    EDITOR = "vi"
 
     def encoding_for(stream: object) -> str:
         """The encoding of text for the standard stream that replaces `stream`."""
@@ -38,18 +37,11 @@ if sys.platform != "win32":
         poll.register(descriptor, select.POLLOUT)
         return any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))
 
-    def command_words(command: str) -> list[str]:
-        """The program and the arguments of a command line in an environment variable."""
-        import shlex  # noqa: PLC0415
-
-        return shlex.split(command)
-
 else:
     import ctypes
     import msvcrt
 
     END_OF_INPUT = "Ctrl-Z and Enter"
-    EDITOR = "notepad"
     #: ENABLE_PROCESSED_OUTPUT and ENABLE_VIRTUAL_TERMINAL_PROCESSING
     _ESCAPE_CODES = 0x1 | 0x4
     #: FilePipeLocalInformation has ten numbers. The ninth is the state of the pipe.
@@ -101,11 +93,3 @@ else:
             _handle(descriptor), status, pipe, ctypes.sizeof(pipe), _PIPE_INFORMATION
         )
         return bool(not failure and pipe[_PIPE_STATE] == _PIPE_CLOSING)
-
-    def command_words(command: str) -> list[str]:
-        import shlex  # noqa: PLC0415
-        import shutil  # noqa: PLC0415
-
-        words = [word.strip('"') for word in shlex.split(command, posix=False)]
-        # Without a shell, Windows finds a program by its bare name only if it ends in `.exe`.
-        return [*(shutil.which(word) or word for word in words[:1]), *words[1:]]

@@ -23,12 +23,11 @@ else:
 
     def __getattr__(name: str) -> object:
         if name in _MODULES:
-            from logd.platform.node_support import RUNS_NODES, no_node  # noqa: PLC0415
-
-            if not RUNS_NODES and name != "ServedNode":
+            support = import_module("logd.platform.node_support")
+            if not support.RUNS_NODES and name != "ServedNode":
                 # The use fails and the import does not, so a suite's other tests still run.
                 def refuse(*_: object, **__: object) -> None:
-                    raise no_node(f"logd.testing.{name}")
+                    raise support.no_node(f"logd.testing.{name}")
 
                 return type(name, (), {"__init__": refuse})
             return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Generator, Iterator
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -59,10 +60,9 @@ def run_in_memory() -> object:
 
 
 def _require_node_support(fixture: str) -> None:
-    from logd.platform.node_support import RUNS_NODES, no_node  # noqa: PLC0415
-
-    if not RUNS_NODES:
-        pytest.fail(no_node(f"the fixture {fixture}").text, pytrace=False)
+    support = import_module("logd.platform.node_support")
+    if not support.RUNS_NODES:
+        pytest.fail(support.no_node(f"the fixture {fixture}").text, pytrace=False)
 
 
 # The older form of wrapper, because the plugin loads into whichever pytest is installed.

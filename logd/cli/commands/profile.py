@@ -24,7 +24,7 @@ from logd.cli.input.profile_file import (
 )
 from logd.cli.options import Command, Invocation, group, invocation_of
 from logd.cli.terminal.output import emit
-from logd.platform.streams import EDITOR, command_words
+from logd.platform.editors import EDITOR, command_words
 
 app = group(
     "Named sets of connection settings, in ~/.config/logd/config.toml.",

@@ -166,6 +166,11 @@ with Folder(Path("säfe")).locked():
     assert windows.program(PRELUDE + program) == ["False 0", "True 1"]
 
 
+def test_certificates_are_made(windows):
+    logd(windows, "tls", "init", "node1", "--out", "certs")
+    assert (windows.folder / "certs/node1.pem").read_bytes().startswith(b"-----BEGIN CERTIFICATE")
+
+
 def test_nul_is_no_terminal_so_nobody_is_asked(windows, node, topic):
     program = 'print(start("topic", "delete", sys.argv[1], stdin=subprocess.DEVNULL).wait(40))'
     assert windows.program(PRELUDE + program, topic)[-1] == "0"
