@@ -104,7 +104,7 @@ def test_one_version() -> None:
 
 def _floors_of(path: str) -> dict[str, tuple[int, ...]]:
     required = tomllib.loads((ROOT / path).read_text())["project"]["dependencies"]
-    pairs = (requirement.partition(",")[0].split(">=") for requirement in required)
+    pairs = (each.partition(";")[0].partition(",")[0].split(">=") for each in required)
     return {name: tuple(map(int, floor.split("."))) for name, floor in pairs}
 
 

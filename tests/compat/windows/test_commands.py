@@ -167,7 +167,7 @@ with Folder(Path("säfe")).locked():
 
 
 def test_certificates_are_made(windows):
-    logd(windows, "tls", "init", "node1", "--out", "certs")
+    logd(windows, "tls", "init", "--nodes", "node1", "--out", "certs")
     assert (windows.folder / "certs/node1.pem").read_bytes().startswith(b"-----BEGIN CERTIFICATE")
 
 
