@@ -19,6 +19,8 @@ ENTRIES += ["logd_client.sql", "logd_client.aio.sql"]
 ENTRIES += ["logd_client.otel", "logd_client.django.apps"]
 ENTRIES += ["logd_client.django.management.commands.logd_worker"]
 ENTRIES += ["logd_client.django.migrations.0001_initial"]
+#: A worker runs this file as a program.
+ENTRIES += ["logd_wire.platform.keeper"]
 
 
 def test_every_module_is_used() -> None:
