@@ -23,7 +23,7 @@ LONG_FILES: dict[str, Allowed] = {}
 LONG_FUNCTIONS: dict[str, Allowed] = {}
 
 #: Distributions that may be missing, so that importing them waits until they are asked for.
-OPTIONAL_DISTRIBUTIONS = frozenset({"uvloop", "lz4"})
+OPTIONAL_DISTRIBUTIONS = frozenset({"uvloop", "lz4", "psutil"})
 
 #: Modules that may open files by path; everything else goes through `logd.storage`.
 OPENS_FILES: dict[str, str] = {
