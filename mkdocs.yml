@@ -73,6 +73,7 @@ nav:
       - migrating/celery.md
       - migrating/bullmq.md
   - Operating:
+      - operating/platforms.md
       - operating/deploying.md
       - operating/upgrading.md
       - operating/securing.md
