@@ -2,7 +2,6 @@
 
 import os
 import signal
-import sys
 
 import pytest
 
@@ -14,7 +13,7 @@ from tests.integration.jobs.test_child_processes import (
     numbers_after,
 )
 from tests.integration.jobs.test_processes import WORKER
-from tests.support.needs import need
+from tests.support.needs import need_linux
 
 node, app, queue, python = (
     getattr(test_processes, name) for name in ("node", "app", "queue", "python")
@@ -104,7 +103,7 @@ def worker(python, tmp_path):
 
 
 def test_no_descendant_outlives_a_stopped_run(worker, queue):
-    need(sys.platform == "linux", "only Linux lets a process adopt orphans")
+    need_linux("only Linux lets a process adopt orphans")
     process = worker()
     for reason in ("time_limit", "cancelled", "attempts"):
         added = queue.add("scatter", time_limit=2 if reason == "time_limit" else None)
