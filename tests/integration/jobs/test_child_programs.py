@@ -103,7 +103,7 @@ def worker(python, tmp_path):
 
 
 def test_no_descendant_outlives_a_stopped_run(worker, queue):
-    need_linux("only Linux lets a process adopt orphans")
+    need_linux("processes that adopt orphans")
     process = worker()
     for reason in ("time_limit", "cancelled", "attempts"):
         added = queue.add("scatter", time_limit=2 if reason == "time_limit" else None)

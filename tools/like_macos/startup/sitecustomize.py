@@ -59,4 +59,6 @@ def _refuse(event: str, arguments: tuple[Any, ...]) -> None:
 
 if __name__ == "sitecustomize":
     _remove_names()
+    # The build of psutil for Linux needs those names and /proc, so it counts as not installed.
+    sys.modules["psutil"] = None  # type: ignore[assignment]
     sys.addaudithook(_refuse)
