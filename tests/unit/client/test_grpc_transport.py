@@ -6,7 +6,7 @@ import asyncio
 import random
 import socket
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from typing import Any
 
 import grpc
@@ -86,9 +86,10 @@ async def listener(answer: bytes) -> AsyncIterator[str]:
     """Something that listens and is no gRPC server."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.read(10)
-        writer.write(answer)
-        writer.close()
+        # The read fails if the client resets the connection, or if the test ends first.
+        with closing(writer):
+            await reader.read(10)
+            writer.write(answer)
 
     other = await asyncio.start_server(serve, "127.0.0.1", 0)
     port = other.sockets[0].getsockname()[1]
