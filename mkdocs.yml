@@ -103,6 +103,7 @@ nav:
       - reference/metrics.md
       - reference/limits.md
       - reference/security.md
+      - reference/schema-registry.md
       - reference/input-files.md
       - reference/on-disk-format.md
   - Internals:

@@ -58,6 +58,15 @@ def clients_of(
     return call
 
 
+def registry_answer(
+    engine: AdminEngine, method: str, target: str, body: bytes
+) -> Coroutine[Any, Any, tuple[int, bytes]]:
+    """Only this call pays for importing its module."""
+    module = import_module("logd_client._engine.admin.registry_call")
+    call: Coroutine[Any, Any, tuple[int, bytes]] = module.ask(engine.calls, method, target, body)
+    return call
+
+
 def transactions_of(engine: AdminEngine) -> TransactionAdmin:
     """Only the calls on transactions pay for importing them."""
     module = import_module("logd_client._engine.admin.transaction_admin")

@@ -14,6 +14,7 @@ from logd_client._administering import (
     exchanges_of,
     new_lifecycle,
     partition_count,
+    registry_answer,
     transactions_of,
     trim_points,
     verifiers_of,
@@ -316,6 +317,13 @@ class Admin:
         calls = exchanges_of(self._life.use())
         call = calls.publish(exchange, routing_key, body, headers, properties)
         return self._life.run(call, "publish")
+
+    def ask_registry(self, method: str, target: str, body: bytes = b"") -> tuple[int, bytes]:
+        """Send a request of the schema registry's REST API, and return its status and body.
+        `logd_client.schemas` builds on it. A missing right raises AuthError."""
+        return self._life.run(
+            registry_answer(self._life.use(), method, target, body), "ask_registry"
+        )
 
     def list_groups(self) -> list[GroupInfo]:
         """Every consumer group, by id."""

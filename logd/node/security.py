@@ -88,6 +88,10 @@ class SecurityService:
     def own_denials(self) -> tuple[Denial, ...]:
         return self._access.denials()
 
+    def require_login(self, caller: Caller) -> None:
+        """Authorize an answer that is the same for all who have logged in."""
+        self._access.check_login(caller)
+
     def require(
         self,
         caller: Caller,

@@ -28,6 +28,7 @@ from logd.rpc.plain import PlainHandlers
 from logd.rpc.produce import ProduceHandlers
 from logd.rpc.queue import QueueHandlers
 from logd.rpc.quorum import QuorumHandlers
+from logd.rpc.registry import RegistryHandlers
 from logd.rpc.transaction import TransactionHandlers
 
 LOG_SERVICE: Final = log_pb2.DESCRIPTOR.services_by_name["Log"].full_name
@@ -133,6 +134,7 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "PublishMessage": UnaryMethod(
             admin_pb2.MessageRequest, exchanges.publish_message, waits=True
         ),
+        "AskRegistry": UnaryMethod(admin_pb2.AskRegistryRequest, RegistryHandlers(edge).ask),
     }
 
 

@@ -100,6 +100,7 @@ GRPC = {
     "Admin/RouteMessage": needs("DESCRIBE topic amq.topic", exchange="amq.topic"),
     "Admin/PublishMessage": needs("WRITE topic amq.topic", exchange="amq.topic"),
     "Admin/PublishMessage default": needs("WRITE topic nowhere", routing_key="nowhere"),
+    "Admin/AskRegistry": needs(LOGIN, method="GET", target="/schemas/types"),
     "Admin/DescribeCluster": needs("DESCRIBE cluster"),
     "Admin/DescribeQuorum": needs("DESCRIBE cluster"),
     "Admin/DescribeConfig": needs("DESCRIBE_CONFIGS cluster"),

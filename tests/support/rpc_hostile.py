@@ -57,6 +57,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "DescribeExchange": admin_pb2.DescribeExchangeRequest,
     ADMIN + "RouteMessage": admin_pb2.MessageRequest,
     ADMIN + "PublishMessage": admin_pb2.MessageRequest,
+    ADMIN + "AskRegistry": admin_pb2.AskRegistryRequest,
     **GROUP_UNARY,
     **ACCESS_UNARY,
     **QUEUE_UNARY,

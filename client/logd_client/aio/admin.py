@@ -13,6 +13,7 @@ from logd_client._administering import (
     exchanges_of,
     new_lifecycle,
     partition_count,
+    registry_answer,
     transactions_of,
     trim_points,
     verifiers_of,
@@ -315,6 +316,11 @@ class Admin:
         calls = exchanges_of(self._life.use())
         call = calls.publish(exchange, routing_key, body, headers, properties)
         return await self._life.arun(call)
+
+    async def ask_registry(self, method: str, target: str, body: bytes = b"") -> tuple[int, bytes]:
+        """Send a request of the schema registry's REST API, and return its status and body.
+        `logd_client.schemas` builds on it. A missing right raises AuthError."""
+        return await self._life.arun(registry_answer(self._life.use(), method, target, body))
 
     async def list_groups(self) -> list[GroupInfo]:
         """Every consumer group, by id."""

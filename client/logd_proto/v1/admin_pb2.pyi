@@ -755,3 +755,21 @@ class ClientConnection(_message.Message):
     loop_share: float
     slowed: bool
     def __init__(self, address: _Optional[str] = ..., port: _Optional[str] = ..., user: _Optional[str] = ..., client_id: _Optional[str] = ..., age_ms: _Optional[int] = ..., requests_per_second: _Optional[float] = ..., bytes_in_per_second: _Optional[float] = ..., bytes_out_per_second: _Optional[float] = ..., loop_share: _Optional[float] = ..., slowed: bool = ...) -> None: ...
+
+class AskRegistryRequest(_message.Message):
+    __slots__ = ("method", "target", "body")
+    METHOD_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    method: str
+    target: str
+    body: bytes
+    def __init__(self, method: _Optional[str] = ..., target: _Optional[str] = ..., body: _Optional[bytes] = ...) -> None: ...
+
+class AskRegistryResponse(_message.Message):
+    __slots__ = ("status", "body")
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    status: int
+    body: bytes
+    def __init__(self, status: _Optional[int] = ..., body: _Optional[bytes] = ...) -> None: ...
