@@ -1,0 +1,52 @@
+"""Protobuf schemas, as `.proto` text or as a `FileDescriptorProto` in base64.
+
+`compiler` makes a descriptor of text, `printer` text of a descriptor, and `rules` compares two.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from typing import Final
+
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from google.protobuf.message import DecodeError
+
+from logd.model.schemas import Imports, Parsed, Resolved
+from logd.schemas.protobuf.compiler import compile_text, invalid, link
+from logd.schemas.protobuf.printer import print_file
+from logd.schemas.protobuf.rules import file_problems
+
+# No declaration of a `.proto` file can be written with these characters alone.
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/\r\n]+={0,2}")
+
+
+def parse(text: str, imports: Imports, *, normalize: bool) -> Parsed:
+    """Compiles a schema in either encoding. The text of the result is always `.proto` text."""
+    if not text.strip():
+        raise invalid("it is empty")
+    if _BASE64.fullmatch(text.strip()):
+        # Compiling the printed text proves that clients which ask for text can use it.
+        given = _decode(text)
+        text = print_file(given, link(given, imports).pool)
+        file = compile_text(text, imports, positions=False)
+    else:
+        file = compile_text(text, imports)
+    printed = print_file(file, link(file, imports).pool)
+    return Parsed(printed if normalize else text, file.SerializeToString(), printed.encode())
+
+
+def problems(reader: Resolved, writer: Resolved) -> list[str]:
+    """Why `reader` cannot read what was written with `writer`; empty if it can."""
+    reading, writing = (
+        link(FileDescriptorProto.FromString(side.schema.serialized), side.imports)
+        for side in (reader, writer)
+    )
+    return list(file_problems(reading, writing))
+
+
+def _decode(text: str) -> FileDescriptorProto:
+    try:
+        return FileDescriptorProto.FromString(base64.b64decode(text))
+    except (ValueError, DecodeError):
+        raise invalid("it is neither .proto text nor a FileDescriptorProto in base64") from None
