@@ -51,6 +51,7 @@ nav:
       - streams/producing.md
       - streams/consuming.md
       - streams/transactions.md
+      - streams/schemas.md
       - streams/command-line.md
       - streams/admin.md
       - streams/databases.md

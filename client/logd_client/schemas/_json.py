@@ -1,0 +1,73 @@
+"""The codec of JSON Schema."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import urljoin
+
+from logd_client.schemas._formats import library
+from logd_client.schemas._json_values import json_ready
+from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec
+from logd_client.schemas.values import Schema
+from logd_client.serializers import json_deserializer, json_serializer
+
+
+class FormatCodec(Codec):
+    """A codec that validates what it writes. Reading needs no library and validates nothing."""
+
+    def __init__(self, id: int, schema: Schema, imports: Mapping[str, Schema]) -> None:
+        super().__init__(id, schema)
+        self._schema = json.loads(schema.text)
+        self._imports = {name: json.loads(each.text) for name, each in imports.items()}
+        self._validator: Any = None
+
+    def _decode(self, data: bytes) -> Any:
+        value = json_deserializer(data[HEADER_BYTES:])
+        if data.count(b"[") + data.count(b"{") > DEPTH_MAX:
+            _check_depth(value)
+        return value
+
+    def _decode_json(self, data: bytes) -> Any:
+        return json_ready(self._decode(data))
+
+    def encode(self, value: Any, *, message: str | None = None) -> bytes:
+        if self._validator is None:
+            self._validator = _validator(self._schema, self._imports)
+        return super().encode(value, message=message)
+
+    def _encode(self, value: Any, message: str | None) -> bytes:
+        value = json_ready(value)
+        if errors := list(self._validator.iter_errors(value)):
+            error = library("jsonschema.exceptions").best_match(errors)
+            where = error.json_path.removeprefix("$").removeprefix(".")
+            raise ValueError(f"{where}: {error.message}" if where else error.message)
+        return json_serializer(value)
+
+
+def _validator(schema: Any, imports: Mapping[str, Any]) -> Any:
+    jsonschema, referencing = library("jsonschema"), library("referencing")
+    draft = library("referencing.jsonschema").DRAFT7
+    base = schema.get("$id", "") if isinstance(schema, dict) else ""
+    # Given a registry of its own, jsonschema fetches no `$ref`.
+    known = referencing.Registry().with_resources(
+        (uri, referencing.Resource.from_contents(each, default_specification=draft))
+        for name, each in imports.items()
+        for uri in (name, urljoin(base, name))
+    )
+    kind = jsonschema.validators.validator_for(schema, default=jsonschema.Draft7Validator)
+    return kind(schema, registry=known)
+
+
+def _check_depth(value: Any) -> None:
+    level = [value]
+    for _ in range(DEPTH_MAX + 1):
+        level = [
+            inner
+            for each in level
+            if isinstance(each, dict | list)
+            for inner in (each.values() if isinstance(each, dict) else each)
+        ]
+    if level:
+        raise RecursionError

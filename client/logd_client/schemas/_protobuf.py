@@ -1,0 +1,140 @@
+"""The codec of Protobuf. The message's position in its file stands before the payload."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib import import_module
+from typing import Any, Final
+
+from google.protobuf import descriptor_pool, json_format, message_factory
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from google.protobuf.message import Message
+
+from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec, read_long
+from logd_client.schemas.values import Schema
+
+#: Every registry knows these files, so schemas import them without a reference.
+BUILT_IN: Final = ("google/protobuf/", "google/type/", "confluent/")
+_IMPORTABLE: Final = re.compile(r"google/(protobuf|type)/\w+\.proto")
+
+
+class FormatCodec(Codec):
+    def __init__(self, id: int, schema: Schema, imports: Mapping[str, Schema]) -> None:
+        super().__init__(id, schema)
+        self._pool = descriptor_pool.DescriptorPool()
+        self._added: set[str] = set()
+        for name, each in imports.items():
+            self._add(name, base64.b64decode(each.text, validate=True))
+        self._file = self._add(f"schema-{id}", base64.b64decode(schema.text, validate=True))
+        self._classes: dict[tuple[int, ...], type[Message]] = {}
+
+    def _add(self, name: str, serialized: bytes) -> FileDescriptorProto:
+        file = FileDescriptorProto.FromString(serialized)
+        file.name = name
+        for needed in list(file.dependency):
+            if needed in self._added:
+                continue
+            if (built_in := _built_in(needed)) is not None:
+                self._add(needed, built_in)
+            else:
+                # The pool does without a file that only defines options, and names a missing type.
+                self._add(needed, b"")
+        if name not in self._added:
+            self._pool.Add(file)
+            self._added.add(name)
+        return file
+
+    def _class(self, indexes: tuple[int, ...]) -> type[Message]:
+        if (found := self._classes.get(indexes)) is None:
+            names, messages = [self._file.package], self._file.message_type
+            for index in indexes:
+                if not 0 <= index < len(messages):
+                    raise ValueError(f"it has no message at the indexes {list(indexes)}")
+                names.append(messages[index].name)
+                messages = messages[index].nested_type
+            descriptor = self._pool.FindMessageTypeByName(".".join(names).lstrip("."))
+            found = self._classes[indexes] = message_factory.GetMessageClass(descriptor)
+        return found
+
+    def _decode(self, data: bytes) -> Any:
+        indexes, at = read_indexes(data)
+        return self._class(indexes).FromString(data[at:])
+
+    def decode_into(self, data: bytes, kind: type[Message]) -> Message:
+        """The payload as a generated class, which must be the message that was written."""
+        try:
+            indexes, at = read_indexes(data)
+            written, wanted = self._class(indexes).DESCRIPTOR.full_name, kind.DESCRIPTOR.full_name
+            if written != wanted:
+                raise ValueError(f"they hold a {written}, not a {wanted}")
+            return kind.FromString(data[at:])
+        except Exception as problem:
+            raise self._damaged(problem) from problem
+
+    def _decode_json(self, data: bytes) -> Any:
+        return json_format.MessageToDict(
+            self._decode(data),
+            always_print_fields_with_no_presence=True,
+            preserving_proto_field_name=True,
+            descriptor_pool=self._pool,
+        )
+
+    def _encode(self, value: Any, message: str | None) -> bytes:
+        if isinstance(value, Message):
+            indexes = indexes_of(self._file, value.DESCRIPTOR.full_name)
+        else:
+            indexes = (0,) if message is None else indexes_of(self._file, message)
+            if not isinstance(value, dict):
+                raise TypeError(f"a message is an object, not {type(value).__name__}")
+            value = json_format.ParseDict(value, self._class(indexes)(), False, self._pool)
+        return write_indexes(indexes) + bytes(value.SerializeToString())
+
+
+def _built_in(name: str) -> bytes | None:
+    if _IMPORTABLE.fullmatch(name):
+        with suppress(ImportError):
+            import_module(name.removesuffix(".proto").replace("/", ".") + "_pb2")
+    if name.startswith(BUILT_IN):
+        with suppress(KeyError):
+            return bytes(descriptor_pool.Default().FindFileByName(name).serialized_pb)
+    return None
+
+
+def indexes_of(file: FileDescriptorProto, message: str) -> tuple[int, ...]:
+    """Where a message stands in its file. The name may lack the package."""
+    indexes, messages = [], file.message_type
+    for part in message.removeprefix(f"{file.package}.").split("."):
+        names = [each.name for each in messages]
+        if part not in names:
+            raise ValueError(f"it has no message {message}, but {', '.join(names) or 'none'}")
+        indexes.append(names.index(part))
+        messages = messages[indexes[-1]].nested_type
+    return tuple(indexes)
+
+
+def read_indexes(data: bytes) -> tuple[tuple[int, ...], int]:
+    """A count and that many indexes, as zigzag varints. The count 0 means the first message."""
+    count, at = read_long(data, HEADER_BYTES)
+    if not 0 <= count <= DEPTH_MAX:
+        raise ValueError(f"they declare {count} message indexes")
+    indexes = []
+    for _ in range(count):
+        index, at = read_long(data, at)
+        indexes.append(index)
+    return tuple(indexes) or (0,), at
+
+
+def write_indexes(indexes: tuple[int, ...]) -> bytes:
+    if indexes == (0,):
+        return b"\0"
+    written = bytearray()
+    for number in (len(indexes), *indexes):
+        rest = number << 1
+        while rest > 0x7F:
+            written.append(rest & 0x7F | 0x80)
+            rest >>= 7
+        written.append(rest)
+    return bytes(written)
