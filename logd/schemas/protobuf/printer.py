@@ -222,7 +222,9 @@ def _brackets(options: Iterable[str]) -> str:
 
 
 def _quoted(value: str | bytes) -> str:
-    return f'"{text_encoding.CEscape(value, as_utf8=isinstance(value, str))}"'
+    # The stubs allow only bytes, but CEscape also takes text and keeps its letters readable.
+    escaped = text_encoding.CEscape(value, as_utf8=isinstance(value, str))  # type: ignore[arg-type]
+    return f'"{escaped}"'
 
 
 def _span(first: int, last: int, highest: int = _FIELD_NUMBER_MAX) -> str:

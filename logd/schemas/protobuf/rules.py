@@ -8,6 +8,9 @@ from typing import Final
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescriptor
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
+_KINDS: Final[dict[int, str]] = {
+    number: name.removeprefix("TYPE_").lower() for name, number in FieldDescriptorProto.Type.items()
+}
 #: A type that is encoded like another, and that other.
 _ENCODED_LIKE: Final = {
     "int64": "int32",
@@ -125,7 +128,7 @@ def _is_map(field: FieldDescriptor) -> bool:
 
 
 def _kind(field: FieldDescriptor) -> str:
-    return FieldDescriptorProto.Type.Name(field.type).removeprefix("TYPE_").lower()
+    return _KINDS[field.type]
 
 
 def _type(field: FieldDescriptor) -> str:
