@@ -19,6 +19,14 @@ from logd_client.schemas.values import Schema
 #: Every registry knows these files, so schemas import them without a reference.
 BUILT_IN: Final = ("google/protobuf/", "google/type/", "confluent/")
 _IMPORTABLE: Final = re.compile(r"google/(protobuf|type)/\w+\.proto")
+#: The messages of Confluent's files, which no library of the extra has: name, and fields from 1 on.
+_CONFLUENT: Final = {
+    "confluent/type/decimal.proto": (
+        "Decimal",
+        {"value": "TYPE_BYTES", "precision": "TYPE_UINT32", "scale": "TYPE_INT32"},
+    ),
+    "confluent/type/variant.proto": ("Variant", {"metadata": "TYPE_BYTES", "value": "TYPE_BYTES"}),
+}
 
 
 class FormatCodec(Codec):
@@ -94,6 +102,13 @@ class FormatCodec(Codec):
 
 
 def _built_in(name: str) -> bytes | None:
+    if name in _CONFLUENT:
+        file = FileDescriptorProto(package="confluent.type", syntax="proto3")
+        message, fields = _CONFLUENT[name]
+        added = file.message_type.add(name=message)
+        for number, (field, kind) in enumerate(fields.items(), 1):
+            added.field.add(name=field, number=number, type=kind, label="LABEL_OPTIONAL")
+        return file.SerializeToString()
     if _IMPORTABLE.fullmatch(name):
         with suppress(ImportError):
             import_module(name.removesuffix(".proto").replace("/", ".") + "_pb2")

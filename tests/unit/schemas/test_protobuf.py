@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from google.protobuf import descriptor_pb2, struct_pb2, timestamp_pb2
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from logd_client.schemas import Schema as ClientSchema
+from logd_client.schemas._protobuf import FormatCodec
 from logd_proto.v1 import common_pb2
 
 from logd.model.schemas import RegistryCode, Resolved, Schema, SchemaError, SchemaType
@@ -266,3 +268,14 @@ def test_a_change_in_an_import_counts():
 
     (problem,) = problems(using("string a = 1;"), using("int32 a = 1;"))
     assert "field N.a" in problem
+
+
+def test_the_client_decodes_the_types_that_need_no_reference():
+    text = f"""{P3}
+        import "confluent/type/decimal.proto"; import "google/type/date.proto";
+        message M {{ confluent.type.Decimal price = 1; google.type.Date day = 2; }}"""
+    codec = FormatCodec(1, ClientSchema(encoded(stored(text).serialized), "PROTOBUF"), {})
+    assert codec.decode_json(bytes.fromhex("0000000001 00 0a07 0a017b 1003 1802 1202 1005")) == {
+        "price": {"value": "ew==", "precision": 3, "scale": 2},
+        "day": {"year": 0, "month": 5, "day": 0},
+    }
