@@ -8,6 +8,7 @@ partitions  `partitions`, `elections`, `reassignment`, `damage`, `ends`
 nodes       `nodes`, `voters`, `sessions`, `levels`
 security    `access`, `permissions`
 AMQP        `topology`, `topology_replay`, `queue_topics`
+schemas     `schemas`, `schema_image`, `schema_replay`
 retries     `requests`
 """
 

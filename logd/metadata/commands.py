@@ -78,6 +78,22 @@ class TopologyChange:
     changed: bool
 
 
+@dataclass(frozen=True, slots=True)
+class SchemaChange:
+    """What became of a command of the schema registry."""
+
+    changed: bool = False
+    schema_id: int = 0
+    #: The version that has the schema, or those that were deleted.
+    numbers: tuple[int, ...] = ()
+    #: The schema was checked against an outdated image: check it again.
+    stale: bool = False
+    #: The `RegistryCode` of a refusal, with its words; 0: none.
+    refusal: int = 0
+    message: str = ""
+    hint: str = ""
+
+
 Reply = (
     ClusterId
     | NodeImage
@@ -90,6 +106,7 @@ Reply = (
     | ClusterLevel
     | AccessChanges
     | TopologyChange
+    | SchemaChange
 )
 Reply_co = TypeVar("Reply_co", bound=Reply, covariant=True)
 

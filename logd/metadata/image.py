@@ -25,6 +25,7 @@ from logd.metadata.records import (
     TopicDeleted,
     VoterImage,
 )
+from logd.metadata.schema_image import SchemaImage
 from logd.model.access import NO_SECRET, Mode, Operation, Resource, Rule, Secret, User
 from logd.model.ids import (
     ClusterId,
@@ -172,6 +173,7 @@ class ClusterImage:
     group_configs: Mapping[str, GroupConfigured] = field(
         default_factory=lambda: MappingProxyType({})
     )
+    schemas: SchemaImage = field(default_factory=SchemaImage)
 
     @property
     def last_node_epoch(self) -> int:

@@ -6,7 +6,7 @@ loss of leadership `reset` drops what was not committed.
 
 The decisions themselves are functions of image, settings and command, by subject: `topics`,
 `nodes`, `voters`, `partitions`, `reassignment`,
-`damage`, `ends`, `levels`, `access`, `topology`.
+`damage`, `ends`, `levels`, `access`, `topology`, `schemas`.
 """
 
 from __future__ import annotations
@@ -70,6 +70,13 @@ from logd.metadata.records import (
 from logd.metadata.refusals import check_id
 from logd.metadata.replay import replay
 from logd.metadata.restore import Restore, restore
+from logd.metadata.schemas import (
+    ConfigureSubject,
+    DeleteSchemas,
+    RegisterSchema,
+    SchemaCommand,
+    change_schemas,
+)
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import alter_topic, create_topic, delete_topic
 from logd.metadata.topology import TopologyCommand, change_topology
@@ -108,6 +115,7 @@ AnyCommand = (
     | AccessCommand
     | TopologyCommand
     | Restore
+    | SchemaCommand
 )
 
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
@@ -193,6 +201,8 @@ class MetadataMachine:
                 outcome = restore(image, settings, command)
             case SetUser() | RemoveUser() | ChangeAcls() | SetMode():
                 outcome = change_access(image, command)
+            case RegisterSchema() | DeleteSchemas() | ConfigureSubject():
+                outcome = change_schemas(image, command)
             case _:
                 outcome = change_topology(image, settings, command)
         return within_level(image, outcome)

@@ -20,13 +20,16 @@ from logd_wire.deferred import dataclass
 from logd.model.access import Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
+from logd.model.schemas import Schema
 from logd.model.topology import Binding, Exchange
 from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 15
+METADATA_VERSION: Final = 16
+#: Adds the schema registry.
+SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
 #: the logs of queues.
 CONTROLS_VERSION: Final = 15
@@ -445,6 +448,78 @@ class GroupConfigured:
     overrides: Overrides
 
 
+@dataclass(frozen=True, slots=True)
+class SchemaAdded:
+    """A schema got an id."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    schema_id: int
+    schema: Schema
+
+
+@dataclass(frozen=True, slots=True)
+class SchemaVersionAdded:
+    """A subject got a version. Only a snapshot adds one that is soft-deleted."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    subject: str
+    number: int
+    schema_id: int
+    deleted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SchemaVersionsDeleted:
+    """Versions of a subject were deleted. An id is retired with the last version that holds it."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    subject: str
+    numbers: tuple[int, ...]
+    permanent: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SubjectConfigured:
+    """The settings of a subject, or with an empty name those of the registry, were replaced."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    subject: str
+    #: A `Compatibility` and a `RegistryMode`; empty: not set.
+    compatibility: str = ""
+    mode: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class SchemaIdRetired:
+    """An id belonged to a schema that is gone. Only a snapshot has this record."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    schema_id: int
+    fingerprint: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class SchemaIdsReserved:
+    """New schemas get ids above `last_id`."""
+
+    version: ClassVar[int] = SCHEMA_VERSION
+
+    last_id: int
+
+
+SchemaRecord = (
+    SchemaAdded
+    | SchemaVersionAdded
+    | SchemaVersionsDeleted
+    | SubjectConfigured
+    | SchemaIdRetired
+    | SchemaIdsReserved
+)
 TopologyRecord = (
     ExchangeDeclared
     | ExchangeDeleted
@@ -472,4 +547,5 @@ MetadataRecord = (
     | AccessRecord
     | TopologyRecord
     | GroupConfigured
+    | SchemaRecord
 )

@@ -7,10 +7,9 @@ the node must not go on.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
-from types import MappingProxyType
-from typing import Generic, TypeVar, assert_never
+from typing import assert_never
 
 from logd_wire.errors import StorageFailedError
 
@@ -32,6 +31,7 @@ from logd.metadata.records import (
     PartitionsAdded,
     ProducerIdsAllocated,
     RequestDone,
+    SchemaRecord,
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
@@ -40,13 +40,12 @@ from logd.metadata.records import (
     UserSet,
     VotersChanged,
 )
+from logd.metadata.schema_replay import SchemaDraft
+from logd.metadata.table import Table
 from logd.metadata.topology_replay import TopologyDraft
 from logd.model.access import Permission
 from logd.model.ids import NodeId, TopicId, format_id
 from logd.model.units import INT64_MAX
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class InconsistentLogError(StorageFailedError):
@@ -72,52 +71,28 @@ def replay(image: ClusterImage, records: Iterable[MetadataRecord]) -> ClusterIma
     return draft.freeze()
 
 
-class _Table(Generic[K, V]):
-    """A mapping of an image, copied before it is changed for the first time."""
-
-    __slots__ = ("_own", "now")
-
-    def __init__(self, mapping: Mapping[K, V]) -> None:
-        self.now = mapping
-        self._own: dict[K, V] | None = None
-
-    @property
-    def own(self) -> dict[K, V]:
-        """The copy, to be changed."""
-        if self._own is None:
-            now = self.now
-            # Every change to the cluster comes here: item by item is thirty times as slow.
-            self._own = now.copy() if isinstance(now, MappingProxyType) else dict(now)
-            self.now = MappingProxyType(self._own)
-        return self._own
-
-    def remember(self, key: K, value: V, most: int) -> None:
-        """Add the newest of `most` that are kept."""
-        own = self.own
-        own[key] = value
-        if len(own) > most:
-            del own[next(iter(own))]
-
-
 class _Draft:
     """An image that is being changed."""
 
     def __init__(self, image: ClusterImage) -> None:
         self._cluster_id = image.cluster_id
-        self._nodes = _Table(image.nodes)
-        self._topics = _Table(image.topics)
-        self._topic_ids = _Table(image.topic_ids)
+        self._nodes = Table(image.nodes)
+        self._topics = Table(image.topics)
+        self._topic_ids = Table(image.topic_ids)
         self._next_producer_id = image.next_producer_id
         self._voters = image.voters
-        self._removed = _Table(image.removed)
-        self._deleted = _Table(image.deleted)
-        self._requests = _Table(image.requests)
+        self._removed = Table(image.removed)
+        self._deleted = Table(image.deleted)
+        self._requests = Table(image.requests)
         self._level = image.level
         self._access = image.access
-        self._users = _Table(image.access.users)
-        self._rules = _Table(image.access.rules)
+        self._users = Table(image.access.users)
+        self._rules = Table(image.access.rules)
         self._topology = TopologyDraft(image.topology)
-        self._group_configs = _Table(image.group_configs)
+        self._group_configs = Table(image.group_configs)
+        self._schemas = image.schemas
+        #: None until a record is about schemas, so that other changes pay nothing for them.
+        self._schema_draft: SchemaDraft | None = None
         #: New states of partitions by number, until something asks for their topic: one entry may
         #: change thousands of one topic.
         self._changed: dict[TopicId, dict[int, PartitionImage]] = {}
@@ -139,6 +114,7 @@ class _Draft:
             self._access,
             self._topology.freeze(),
             self._group_configs.now,
+            self._schema_draft.freeze() if self._schema_draft else self._schemas,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -179,7 +155,7 @@ class _Draft:
             case UserSet() | UserRemoved() | AclsChanged() | AccessModeSet():
                 self._change_access(record)
             case _:
-                self._change_topology(record)
+                self._change_part(record)
 
     def _configure_group(self, record: GroupConfigured) -> None:
         if record.overrides:
@@ -187,9 +163,13 @@ class _Draft:
         else:
             self._group_configs.own.pop(record.group_id, None)
 
-    def _change_topology(self, record: TopologyRecord) -> None:
+    def _change_part(self, record: TopologyRecord | SchemaRecord) -> None:
         try:
-            self._topology.apply(record)
+            if isinstance(record, SchemaRecord):
+                self._schema_draft = self._schema_draft or SchemaDraft(self._schemas)
+                self._schema_draft.apply(record)
+            else:
+                self._topology.apply(record)
         except KeyError as error:
             kind = type(record).__name__
             raise InconsistentLogError(f"{kind}: {error} is missing or exists twice") from None

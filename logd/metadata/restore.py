@@ -29,12 +29,15 @@ from logd.metadata.topics import create_topic
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
 from logd.model.names import RESTORE_TOPIC
+from logd.model.schemas import NUMBER_MAX
 from logd.model.topology import BUILT_IN
 
 #: An older node would serve what is half restored.
 RESTORE_LEVEL: Final = 11
 #: Producer ids that the old cluster may have handed out after the backup.
 PRODUCER_IDS_SKIPPED: Final = 2**32
+#: Schema ids that the old cluster may have given out after the backup.
+SCHEMA_IDS_SKIPPED: Final = 1_000_000
 _DESCRIBING: Final = (Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS)
 _STRICTNESS: Final = (Mode.OPEN, Mode.REPORT, Mode.ENFORCED)
 #: Records about one cluster's nodes and history. A restore carries every other kind over.
@@ -155,11 +158,12 @@ def _obstacle(image: ClusterImage, source_id: bytes) -> str:
         "queue": [*image.topology.queues],
         "exchange": [name for name in image.topology.exchanges if name not in BUILT_IN],
         "a binding from": [*image.topology.outgoing],
+        "subject": [*image.schemas.subjects],
     }
     for what, names in found.items():
         if names:
             return f"it has {what} {names[0]!a}" + f" and {len(names) - 1} more" * (len(names) > 1)
-    return ""
+    return "it has given out schema ids" if image.schemas.last_id else ""
 
 
 def _adapted(image: ClusterImage, record: MetadataRecord) -> MetadataRecord | None:
@@ -175,6 +179,10 @@ def _adapted(image: ClusterImage, record: MetadataRecord) -> MetadataRecord | No
         case kinds.ProducerIdsAllocated():
             first_id = max(image.next_producer_id, record.first_id + record.count)
             return kinds.ProducerIdsAllocated(NO_NODE, first_id + PRODUCER_IDS_SKIPPED, 1)
+        case kinds.SchemaIdsReserved():
+            # Near the end of the range, half of the rest stays for the new cluster.
+            skipped = min(SCHEMA_IDS_SKIPPED, (NUMBER_MAX - record.last_id) // 2)
+            return kinds.SchemaIdsReserved(record.last_id + skipped)
         case _ if is_portable(record):
             return record
         case _:

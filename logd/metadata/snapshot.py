@@ -26,6 +26,7 @@ from logd.metadata.records import (
     UserSet,
     VotersChanged,
 )
+from logd.metadata.schema_replay import schema_records
 from logd.model.access import RULES_PER_CHANGE_MAX, Mode
 from logd.model.ids import NO_NODE
 from logd.model.topology import BUILT_IN, Topology
@@ -57,6 +58,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     yield from image.requests.values()
     yield from _of_access(image.access)
     yield from image.group_configs.values()
+    yield from schema_records(image.schemas)
     for topic in image.topics.values():
         yield from _of_topic(topic)
     yield from _of_topology(image.topology)

@@ -11,6 +11,16 @@ from logd_wire.limits import KIB
 
 #: Text and descriptor of one schema fit into an entry of the metadata log together.
 SCHEMA_BYTES_MAX: Final = 256 * KIB
+#: The longest name of a subject or a reference.
+SUBJECT_CHARACTERS_MAX: Final = 512
+#: The highest id and the highest version: clients read both as int32.
+NUMBER_MAX: Final = 2**31 - 1
+#: The version that stands for a subject's newest.
+LATEST: Final = -1
+#: The subject under which the settings of the whole registry are stored.
+GLOBAL: Final = ""
+#: What a reference counts besides its names.
+_REFERENCE_BYTES: Final = 16
 
 
 class SchemaType(StrEnum):
@@ -97,6 +107,22 @@ class Schema:
     #: SHA-256 of type, canonical form and references. Equal fingerprints share one id.
     fingerprint: bytes
 
+    @property
+    def size(self) -> int:
+        """The bytes of text, descriptor and references."""
+        names = sum(len((each.name + each.subject).encode()) for each in self.references)
+        references = names + _REFERENCE_BYTES * len(self.references)
+        return len(self.text.encode()) + len(self.serialized) + references
+
+
+class SubjectSchema(NamedTuple):
+    """A version of a subject, with its schema."""
+
+    subject: str
+    version: int
+    schema_id: int
+    schema: Schema
+
 
 class Parsed(NamedTuple):
     """What the parser of a format makes of a text."""
@@ -117,3 +143,34 @@ class Resolved(NamedTuple):
 
     schema: Schema
     imports: Imports
+
+
+def check_subject_name(subject: str) -> None:
+    if not _is_name(subject):
+        raise SchemaError(
+            RegistryCode.INVALID_SUBJECT,
+            f"The specified subject {subject[:64]!a} is not valid",
+            hint=f"use 1 to {SUBJECT_CHARACTERS_MAX} printable characters",
+        )
+
+
+def check_version(version: int) -> None:
+    if version != LATEST and not 1 <= version <= NUMBER_MAX:
+        raise SchemaError(
+            RegistryCode.INVALID_VERSION,
+            f"The specified version '{version}' is not a valid version id",
+            hint=f'use a number from 1 to {NUMBER_MAX}, or "latest"',
+        )
+
+
+def check_reference(reference: Reference) -> None:
+    if not _is_name(reference.name) or not _is_name(reference.subject):
+        raise SchemaError(
+            RegistryCode.INVALID_SCHEMA,
+            f"Invalid schema: reference {reference.name[:64]!a} needs a name and a subject of 1 to "
+            f"{SUBJECT_CHARACTERS_MAX} printable characters",
+        )
+
+
+def _is_name(name: str) -> bool:
+    return 0 < len(name) <= SUBJECT_CHARACTERS_MAX and name.isprintable()

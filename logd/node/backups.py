@@ -67,7 +67,7 @@ class BackupService:
         if (await self._broker.submit(command)).changed:
             what = {
                 RestoreStep.BEGIN: "began to restore",
-                RestoreStep.ADD: "added users, rules, exchanges or bindings of",
+                RestoreStep.ADD: "added users, rules, schemas, exchanges or bindings of",
                 RestoreStep.FINISH: "finished restoring",
             }[command.step]
             self._audit.changed(caller, f"{what} backup {format_id(command.backup_id)}")

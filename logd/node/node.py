@@ -460,6 +460,8 @@ class Node:
     async def _fall_silent(self) -> None:
         """No task, no connection, and nothing half written: the lock can be given back."""
         await self._spawn.cancel_all()
+        if hasattr(self, "services"):
+            await self.services.schemas.close()
         if self.ports.transport is not None:
             await self.ports.transport.close()
         await self.ports.metadata_disk.write(lambda: None)

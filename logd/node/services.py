@@ -13,6 +13,7 @@ from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
+from logd.node.schemas import SchemaService
 from logd.node.security import SecurityService
 from logd.node.shares import Shares
 from logd.node.topics import TopicService
@@ -47,5 +48,6 @@ class Services:
         self.queues = QueueService(broker, access)
         self.topology = TopologyService(broker, access, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
+        self.schemas = SchemaService(broker, access, audit)
         self.backups = BackupService(broker, access, audit)
         self.cluster = ClusterService(broker, access, clock, shares or Shares())

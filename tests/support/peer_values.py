@@ -58,6 +58,7 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
+from logd.model.schemas import Compatibility, SchemaType
 from logd.model.topology import Binding, Exchange
 from logd.model.transactions import (
     COORDINATOR_PARTITIONS,
@@ -314,6 +315,8 @@ def _additions(how: Drawing) -> Any_:
 
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     RestoreStep: lambda _: st.sampled_from(RestoreStep),
+    SchemaType: lambda _: st.sampled_from(SchemaType),
+    Compatibility: lambda _: st.sampled_from(Compatibility),
     MetadataRecord: lambda how: _dataclass(ExchangeDeleted, how),
     Command[Reply]: lambda how: _of(AnyCommand, "command", how),
     Submitted[Reply]: lambda how: st.builds(

@@ -349,7 +349,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group", "register_schema", "delete_schemas", "configure_subject")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -385,6 +385,9 @@ class Command(_message.Message):
     CHANGE_BINDING_FIELD_NUMBER: _ClassVar[int]
     RESTORE_FIELD_NUMBER: _ClassVar[int]
     CONFIGURE_GROUP_FIELD_NUMBER: _ClassVar[int]
+    REGISTER_SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    DELETE_SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    CONFIGURE_SUBJECT_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -420,10 +423,13 @@ class Command(_message.Message):
     change_binding: ChangeBindingCommand
     restore: RestoreCommand
     configure_group: ConfigureGroupCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ...) -> None: ...
+    register_schema: RegisterSchemaCommand
+    delete_schemas: DeleteSchemasCommand
+    configure_subject: ConfigureSubjectCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change")
+    __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change", "schema_change")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -435,6 +441,7 @@ class Reply(_message.Message):
     LEVEL_FIELD_NUMBER: _ClassVar[int]
     ACCESS_CHANGES_FIELD_NUMBER: _ClassVar[int]
     TOPOLOGY_CHANGE_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_CHANGE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     node: _record_pb2.NodeRegistered
     topic: TopicReply
@@ -446,7 +453,8 @@ class Reply(_message.Message):
     level: int
     access_changes: AccessChangesReply
     topology_change: TopologyChangeReply
-    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ..., level: _Optional[int] = ..., access_changes: _Optional[_Union[AccessChangesReply, _Mapping]] = ..., topology_change: _Optional[_Union[TopologyChangeReply, _Mapping]] = ...) -> None: ...
+    schema_change: SchemaChangeReply
+    def __init__(self, cluster_id: _Optional[bytes] = ..., node: _Optional[_Union[_record_pb2.NodeRegistered, _Mapping]] = ..., topic: _Optional[_Union[TopicReply, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIdsReply, _Mapping]] = ..., partition: _Optional[_Union[_record_pb2.PartitionState, _Mapping]] = ..., voters: _Optional[_Union[_record_pb2.VotersChanged, _Mapping]] = ..., node_removal: _Optional[_Union[NodeRemovalReply, _Mapping]] = ..., partition_changes: _Optional[_Union[PartitionChangesReply, _Mapping]] = ..., level: _Optional[int] = ..., access_changes: _Optional[_Union[AccessChangesReply, _Mapping]] = ..., topology_change: _Optional[_Union[TopologyChangeReply, _Mapping]] = ..., schema_change: _Optional[_Union[SchemaChangeReply, _Mapping]] = ...) -> None: ...
 
 class DeclareExchangeCommand(_message.Message):
     __slots__ = ("exchange", "request_id")
@@ -1202,3 +1210,65 @@ class ConfigureGroupCommand(_message.Message):
     delete_config: _containers.RepeatedScalarFieldContainer[str]
     request_id: bytes
     def __init__(self, group_id: _Optional[str] = ..., set_config: _Optional[_Mapping[str, str]] = ..., delete_config: _Optional[_Iterable[str]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class RegisterSchemaCommand(_message.Message):
+    __slots__ = ("subject", "schema", "compatibility", "compared", "referenced", "schema_id", "number")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
+    COMPARED_FIELD_NUMBER: _ClassVar[int]
+    REFERENCED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    schema: _record_pb2.StoredSchema
+    compatibility: str
+    compared: _containers.RepeatedScalarFieldContainer[int]
+    referenced: _containers.RepeatedScalarFieldContainer[int]
+    schema_id: int
+    number: int
+    def __init__(self, subject: _Optional[str] = ..., schema: _Optional[_Union[_record_pb2.StoredSchema, _Mapping]] = ..., compatibility: _Optional[str] = ..., compared: _Optional[_Iterable[int]] = ..., referenced: _Optional[_Iterable[int]] = ..., schema_id: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
+
+class DeleteSchemasCommand(_message.Message):
+    __slots__ = ("subject", "number", "permanent", "request_id")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PERMANENT_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    number: int
+    permanent: bool
+    request_id: bytes
+    def __init__(self, subject: _Optional[str] = ..., number: _Optional[int] = ..., permanent: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class ConfigureSubjectCommand(_message.Message):
+    __slots__ = ("subject", "is_mode", "value", "force", "request_id")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    IS_MODE_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    is_mode: bool
+    value: str
+    force: bool
+    request_id: bytes
+    def __init__(self, subject: _Optional[str] = ..., is_mode: bool = ..., value: _Optional[str] = ..., force: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SchemaChangeReply(_message.Message):
+    __slots__ = ("changed", "schema_id", "numbers", "stale", "refusal", "message", "hint")
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    STALE_FIELD_NUMBER: _ClassVar[int]
+    REFUSAL_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    HINT_FIELD_NUMBER: _ClassVar[int]
+    changed: bool
+    schema_id: int
+    numbers: _containers.RepeatedScalarFieldContainer[int]
+    stale: bool
+    refusal: int
+    message: str
+    hint: str
+    def __init__(self, changed: bool = ..., schema_id: _Optional[int] = ..., numbers: _Optional[_Iterable[int]] = ..., stale: bool = ..., refusal: _Optional[int] = ..., message: _Optional[str] = ..., hint: _Optional[str] = ...) -> None: ...

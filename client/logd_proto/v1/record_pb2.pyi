@@ -31,7 +31,7 @@ GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -58,6 +58,12 @@ class MetadataRecord(_message.Message):
     BINDING_ADDED_FIELD_NUMBER: _ClassVar[int]
     BINDING_REMOVED_FIELD_NUMBER: _ClassVar[int]
     GROUP_CONFIGURED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ADDED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_VERSION_ADDED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_VERSIONS_DELETED_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_CONFIGURED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ID_RETIRED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_IDS_RESERVED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -84,7 +90,13 @@ class MetadataRecord(_message.Message):
     binding_added: BindingAdded
     binding_removed: BindingRemoved
     group_configured: GroupConfigured
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ...) -> None: ...
+    schema_added: SchemaAdded
+    schema_version_added: SchemaVersionAdded
+    schema_versions_deleted: SchemaVersionsDeleted
+    subject_configured: SubjectConfigured
+    schema_id_retired: SchemaIdRetired
+    schema_ids_reserved: SchemaIdsReserved
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -565,3 +577,81 @@ class GroupConfigured(_message.Message):
     group_id: str
     config: _containers.ScalarMap[str, str]
     def __init__(self, group_id: _Optional[str] = ..., config: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class StoredReference(_message.Message):
+    __slots__ = ("name", "subject", "version")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    subject: str
+    version: int
+    def __init__(self, name: _Optional[str] = ..., subject: _Optional[str] = ..., version: _Optional[int] = ...) -> None: ...
+
+class StoredSchema(_message.Message):
+    __slots__ = ("type", "text", "references", "serialized", "fingerprint")
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    REFERENCES_FIELD_NUMBER: _ClassVar[int]
+    SERIALIZED_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    type: str
+    text: str
+    references: _containers.RepeatedCompositeFieldContainer[StoredReference]
+    serialized: bytes
+    fingerprint: bytes
+    def __init__(self, type: _Optional[str] = ..., text: _Optional[str] = ..., references: _Optional[_Iterable[_Union[StoredReference, _Mapping]]] = ..., serialized: _Optional[bytes] = ..., fingerprint: _Optional[bytes] = ...) -> None: ...
+
+class SchemaAdded(_message.Message):
+    __slots__ = ("schema_id", "schema")
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    schema_id: int
+    schema: StoredSchema
+    def __init__(self, schema_id: _Optional[int] = ..., schema: _Optional[_Union[StoredSchema, _Mapping]] = ...) -> None: ...
+
+class SchemaVersionAdded(_message.Message):
+    __slots__ = ("subject", "number", "schema_id", "deleted")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    number: int
+    schema_id: int
+    deleted: bool
+    def __init__(self, subject: _Optional[str] = ..., number: _Optional[int] = ..., schema_id: _Optional[int] = ..., deleted: bool = ...) -> None: ...
+
+class SchemaVersionsDeleted(_message.Message):
+    __slots__ = ("subject", "numbers", "permanent")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    PERMANENT_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    numbers: _containers.RepeatedScalarFieldContainer[int]
+    permanent: bool
+    def __init__(self, subject: _Optional[str] = ..., numbers: _Optional[_Iterable[int]] = ..., permanent: bool = ...) -> None: ...
+
+class SubjectConfigured(_message.Message):
+    __slots__ = ("subject", "compatibility", "mode")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    compatibility: str
+    mode: str
+    def __init__(self, subject: _Optional[str] = ..., compatibility: _Optional[str] = ..., mode: _Optional[str] = ...) -> None: ...
+
+class SchemaIdRetired(_message.Message):
+    __slots__ = ("schema_id", "fingerprint")
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    schema_id: int
+    fingerprint: bytes
+    def __init__(self, schema_id: _Optional[int] = ..., fingerprint: _Optional[bytes] = ...) -> None: ...
+
+class SchemaIdsReserved(_message.Message):
+    __slots__ = ("last_id",)
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    last_id: int
+    def __init__(self, last_id: _Optional[int] = ...) -> None: ...

@@ -33,6 +33,7 @@ from logd.metadata import (
     TopologyChange,
     VoterSet,
 )
+from logd.metadata.commands import SchemaChange
 from logd.metadata.restore import Restore
 from logd.metadata.topology import DeclareQueue
 from logd.model.access import Secret
@@ -53,6 +54,7 @@ from logd.runtime.by_type import (
 from logd.runtime.peers import UNKNOWN_COMMAND
 from logd.runtime.quorum.record_codec import (
     OVERRIDES,
+    SCHEMA_BYTES,
     decode_metadata_record,
     encode_metadata_record,
     last_known_leader,
@@ -107,6 +109,7 @@ _SCHEMA: Final = Schema(
         (PartitionImage, "loss_epoch"): scalar("loss_epoch"),
         (LogEnd, "last_epoch"): scalar("last_epoch"),
         (LogEnd, "end_offset"): scalar("end_offset"),
+        **SCHEMA_BYTES,
     },
 )
 _COMMANDS: Final = OneOf[Command[Reply]](_SCHEMA, snake_case_names(get_args(AnyCommand)))
@@ -123,6 +126,7 @@ _REPLIES: Final = OneOf[Reply](
         PartitionChanges: "partition_changes",
         AccessChanges: "access_changes",
         TopologyChange: "topology_change",
+        SchemaChange: "schema_change",
     },
 )
 

@@ -7,7 +7,8 @@ to run on another history than the one that was agreed on.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
 from typing import Final, get_args
 
 from google.protobuf.message import DecodeError
@@ -21,19 +22,25 @@ from logd.metadata.records import (
     MemoryQueueDeclared,
     MetadataRecord,
     PartitionImage,
+    SchemaIdRetired,
     TopicConfigured,
     TopicCreated,
 )
 from logd.metadata.replay import InconsistentLogError
+from logd.model import schemas
 from logd.model.access import Secret
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId
 from logd.model.topology import Arguments
-from logd.runtime.by_type import Converter, OneOf, Schema, snake_case_names, unchecked
+from logd.runtime.by_type import Converter, OneOf, Schema, scalar, snake_case_names, unchecked
 
 #: A topic's sorted configuration ⇄ the map `config`.
 OVERRIDES: Final = Converter(
     lambda message, overrides: message.config.update(overrides),
     lambda message: tuple(sorted(message.config.items())),
+)
+#: The bytes of a schema are no ids.
+SCHEMA_BYTES: Final[Mapping[tuple[type, str], Converter]] = MappingProxyType(
+    {(schemas.Schema, name): scalar(name) for name in ("serialized", "fingerprint")}
 )
 
 
@@ -65,6 +72,8 @@ _SCHEMA: Final = Schema(
         (TopicConfigured, "overrides"): OVERRIDES,
         (MemoryQueueDeclared, "overrides"): OVERRIDES,
         (PartitionImage, "last_known_leader"): last_known_leader(NodeId),
+        (SchemaIdRetired, "fingerprint"): scalar("fingerprint"),
+        **SCHEMA_BYTES,
     },
 )
 #: The message of `LevelRaised` is empty: the level is the record's version.

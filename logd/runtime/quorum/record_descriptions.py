@@ -35,6 +35,12 @@ from logd.metadata.records import (
     PartitionsAdded,
     ProducerIdsAllocated,
     RequestDone,
+    SchemaAdded,
+    SchemaIdRetired,
+    SchemaIdsReserved,
+    SchemaVersionAdded,
+    SchemaVersionsDeleted,
+    SubjectConfigured,
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
@@ -224,6 +230,33 @@ def _binding_changed(record: BindingAdded | BindingRemoved) -> str:
     return f"{kind} {destination} is {change} exchange {source} with key {key!r}"
 
 
+def _schema_added(record: SchemaAdded) -> str:
+    return f"schema {record.schema_id} is {record.schema.type} of {record.schema.size} bytes"
+
+
+def _schema_version_added(record: SchemaVersionAdded) -> str:
+    what = f"version {record.number} of subject {record.subject!a} is schema {record.schema_id}"
+    return what + ", soft-deleted" * record.deleted
+
+
+def _schema_versions_deleted(record: SchemaVersionsDeleted) -> str:
+    how = "permanently deleted" if record.permanent else "soft-deleted"
+    return f"versions {_ids(record.numbers)} of subject {record.subject!a} are {how}"
+
+
+def _subject_configured(record: SubjectConfigured) -> str:
+    whose = f"subject {record.subject!a}" if record.subject else "the schema registry"
+    return f"{whose} has level {record.compatibility or 'unset'}, mode {record.mode or 'unset'}"
+
+
+def _schema_id_retired(record: SchemaIdRetired) -> str:
+    return f"schema {record.schema_id} is gone, and no other gets its id"
+
+
+def _schema_ids_reserved(record: SchemaIdsReserved) -> str:
+    return f"new schemas get ids above {record.last_id}"
+
+
 def _partitions(partitions: tuple[PartitionImage, ...]) -> str:
     shown = "; ".join(_partition(state) for state in partitions[:_SHOWN_MAX])
     more = "; …" if len(partitions) > _SHOWN_MAX else ""
@@ -279,4 +312,10 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     MemoryQueueDeleted: _memory_queue_deleted,
     BindingAdded: _binding_changed,
     BindingRemoved: _binding_changed,
+    SchemaAdded: _schema_added,
+    SchemaVersionAdded: _schema_version_added,
+    SchemaVersionsDeleted: _schema_versions_deleted,
+    SubjectConfigured: _subject_configured,
+    SchemaIdRetired: _schema_id_retired,
+    SchemaIdsReserved: _schema_ids_reserved,
 }

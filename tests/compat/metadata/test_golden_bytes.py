@@ -59,6 +59,7 @@ from logd.model.access import (
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.topology import Binding, Exchange
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
+from tests.support.schema_values import SCHEMA_RECORDS
 
 HERE = Path(__file__).parent
 
@@ -208,6 +209,7 @@ V10: list[MetadataRecord] = [
     BindingRemoved(Binding("orders", "mail")),
 ]
 V14: list[MetadataRecord] = [GroupConfigured("g", (("consumer.session.timeout.ms", "55000"),))]
+V16: list[MetadataRecord] = SCHEMA_RECORDS
 
 
 def named(record: MetadataRecord) -> str:
@@ -222,14 +224,14 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V7 + V9 + V10 + V14] == kinds
-    golden = read_golden(14)
+    assert [named(record) for record in V7 + V9 + V10 + V14 + V16] == kinds
+    golden = read_golden(16)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V14:
+        for record in V16:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v14.txt"
+        path = HERE / "golden_v16.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
-    assert [*read_golden(7), *read_golden(9), *read_golden(10), *golden] == kinds
+    assert [*read_golden(7), *read_golden(9), *read_golden(10), *read_golden(14), *golden] == kinds
     assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
@@ -270,7 +272,7 @@ def test_golden_bytes(record: MetadataRecord) -> None:
     assert encode_metadata_record(record) == golden
 
 
-@pytest.mark.parametrize("record", V7 + V9 + V10 + V14, ids=named)
+@pytest.mark.parametrize("record", V7 + V9 + V10 + V14 + V16, ids=named)
 def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record

@@ -39,9 +39,12 @@ from logd.metadata import (
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic
 from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.restore import Restore, RestoreStep
+from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
+from logd.model.schemas import Compatibility
 from logd.model.topology import Binding, Exchange
+from tests.support.schema_values import stored
 from tests.unit.metadata.samples import (
     id_of,
     refused,
@@ -75,6 +78,9 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         BalanceLeaders(),
         RaiseLevel(7),
         ConfigureGroup("g", {}, (), id_of("r")),
+        RegisterSchema("s", stored("a"), Compatibility.NONE, (), ()),
+        DeleteSchemas("s", 1, False, id_of("r")),
+        ConfigureSubject("s", True, "", False, id_of("r")),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),

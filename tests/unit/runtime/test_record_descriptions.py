@@ -41,6 +41,7 @@ from logd.model.topology import Binding, Exchange
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from logd.runtime.quorum.record_descriptions import RecordDescription, describe_payload
 from tests.support.rights import PASSWORD, rule
+from tests.support.schema_values import SCHEMA_RECORDS
 
 ID = bytes(range(16))
 SHOWN = ID.hex()
@@ -135,6 +136,20 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         "exchange y is unbound from exchange x with key ''",
     ),
     (GroupConfigured("g", (("a", "1"),)), "group-configured", "group 'g', a=1"),
+    (SCHEMA_RECORDS[0], "schema-added", "schema 7 is PROTOBUF of 25 bytes"),
+    (
+        SCHEMA_RECORDS[1],
+        "schema-version-added",
+        "version 3 of subject 't-value' is schema 7, soft-deleted",
+    ),
+    (
+        SCHEMA_RECORDS[2],
+        "schema-versions-deleted",
+        "versions [1,3] of subject 't-value' are permanently deleted",
+    ),
+    (SCHEMA_RECORDS[3], "subject-configured", "subject 't-value' has level FULL, mode IMPORT"),
+    (SCHEMA_RECORDS[4], "schema-id-retired", "schema 6 is gone, and no other gets its id"),
+    (SCHEMA_RECORDS[5], "schema-ids-reserved", "new schemas get ids above 9"),
     (UserRemoved("ann"), "user-removed", "user ann is removed"),
     (
         AclsChanged((rule("READ topic t*"),), (rule("ALTER cluster"),)),

@@ -1,0 +1,70 @@
+"""Rights on subjects: a subject follows its topic. See docs/reference/schema-registry.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from logd.metadata.schema_image import SchemaImage, Version
+from logd.model.access import CLUSTER_NAME, Mode, Operation, Permission, Resource
+from logd.model.schemas import check_subject_name
+from logd.node.access import Access
+from logd.node.caller import Caller
+
+
+def topic_of(subject: str) -> str:
+    """The topic name whose rules count for a subject. No rule can name a slash."""
+    topic, _, suffix = subject.rpartition("-")
+    return (topic if topic and suffix in ("key", "value") else subject).replace("/", ".")
+
+
+class SchemaRights:
+    """A `check` raises AuthError as those of `Access` do; a `may` filters."""
+
+    def __init__(self, access: Access) -> None:
+        self._access = access
+
+    def check(self, caller: Caller, operation: Operation, subject: str) -> None:
+        """An invalid name raises SchemaError first."""
+        check_subject_name(subject)
+        if not self._is_shared(caller, operation, subject):
+            self._access.check(caller, operation, Resource.TOPIC, topic_of(subject))
+
+    def may_see(self, caller: Caller, subject: str) -> bool:
+        return (
+            self._access.mode is not Mode.ENFORCED
+            or self._access.may(caller, Operation.DESCRIBE, Resource.TOPIC, topic_of(subject))
+            or self._is_shared(caller, Operation.DESCRIBE, subject)
+        )
+
+    def may_read(self, caller: Caller, image: SchemaImage, versions: Iterable[Version]) -> bool:
+        """Whether the caller sees one of the versions, or a schema that needs one of them."""
+        met: set[Version] = set()
+        while fresh := set(versions) - met:
+            if any(self.may_see(caller, each.subject) for each in fresh):
+                return True
+            met |= fresh
+            versions = [user for each in fresh for user in image.referring(each, deleted=True)]
+        return False
+
+    def may_read_id(self, caller: Caller, image: SchemaImage, schema_id: int) -> bool:
+        places = image.holders.get(schema_id, ())
+        return any(self.may_see(caller, subject) for subject, _ in places) or self.may_read(
+            caller, image, image.versions_of(schema_id, deleted=True)
+        )
+
+    def _is_shared(self, caller: Caller, operation: Operation, subject: str) -> bool:
+        """Protobuf's serializers register each imported file under its path, for any topic.
+
+        So every user reads such a subject and every producer adds to it, unless a rule denies it.
+        A reference names a version, so a new version changes nobody's schema.
+        """
+        access = self._access
+        if not subject.endswith(".proto") or not access.is_logged_in(caller):
+            return False
+        rule = access.deciding_rule(caller.principal, operation, Resource.TOPIC, topic_of(subject))
+        if rule is not None and rule.permission is Permission.DENY:
+            return False
+        producing = (Operation.IDEMPOTENT_WRITE, Resource.CLUSTER, CLUSTER_NAME)
+        return operation is Operation.DESCRIBE or (
+            operation is Operation.WRITE and access.allows(caller.principal, *producing)
+        )
