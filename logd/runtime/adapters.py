@@ -21,6 +21,7 @@ from typing import Any, TypeVar
 from logd_wire.shield import shield
 
 from logd.platform.boot import BOOT_CLOCK, read_boot_id
+from logd.platform.children import child_environ
 from logd.runtime.ports import BootTime, WriteJob
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
 
@@ -221,7 +222,7 @@ class ChildCleaning:
         # has many threads. Now and then that crashed.
         try:
             child = subprocess.Popen(
-                self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_child_environ()
+                self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environ()
             )
         except OSError as error:
             raise CleaningError(f"the cleaner's process cannot be started: {error}") from error
@@ -240,16 +241,6 @@ class ChildCleaning:
             return CleaningResult.from_plain(answer["result"])
         except (ValueError, LookupError, TypeError, AttributeError) as error:
             raise CleaningError(f"the cleaner's process answered {line[:80]!r}") from error
-
-
-def _child_environ() -> dict[str, str]:
-    """Ours; after `python -m logd` in a source tree, with the path to that tree."""
-    environ = dict(os.environ)
-    tree = Path(__file__).parents[2]
-    if tree == Path(sys.path[0]):
-        paths = (str(tree), environ.get("PYTHONPATH"))
-        environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
-    return environ
 
 
 def _answer_of(child: subprocess.Popen[bytes], request: bytes) -> bytes:

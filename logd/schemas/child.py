@@ -1,0 +1,96 @@
+"""The checker's child process: it answers pickled questions on a socket, one at a time."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import os
+import pickle
+import signal
+import socket
+import sys
+import threading
+import warnings
+from importlib import import_module
+from typing import Any, Final
+
+from logd_wire.limits import MIB
+from logd_wire.platform.processes import lifeline_watch
+
+from logd.model.schemas import GivenSchema, Imports, Parsed, Schema, SchemaError, SchemaType
+from logd.platform.children import cap_memory
+from logd.schemas.checker import PROBLEMS_MAX, Answer
+
+_MODULES: Final = {
+    SchemaType.AVRO: "logd.schemas.avro",
+    SchemaType.JSON: "logd.schemas.json_schema",
+    SchemaType.PROTOBUF: "logd.schemas.protobuf",
+}
+_NICENESS: Final = 10
+#: The libraries need many frames for each level of a schema.
+_FRAMES: Final = 4000
+_MESSAGE_CHARACTERS: Final = 600
+
+
+def parse(module: Any, given: GivenSchema, imports: Imports, normalize: bool) -> Schema:
+    text = given.text.removeprefix("\ufeff").replace("\r\n", "\n")
+    parsed: Parsed = module.parse(text, imports, normalize=normalize)
+    references = given.references
+    if normalize:
+        references = tuple(sorted(references, key=lambda each: each.name))
+    named = sorted((each.name, each.subject, each.version) for each in references)
+    digest = hashlib.sha256(json.dumps([given.type, named]).encode() + parsed.canonical).digest()
+    return Schema(given.type, parsed.text, references, parsed.serialized, digest)
+
+
+def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> Answer:
+    verb, kind, *arguments = question
+    try:
+        module = import_module(_MODULES[kind])
+        # SIGPROF ends the process, also in the middle of a library's C code.
+        signal.setitimer(signal.ITIMER_PROF, cpu_s)
+        if verb == "parse":
+            return Answer(parse(module, *arguments))
+        return Answer([_short(each) for each in module.problems(*arguments)[:PROBLEMS_MAX]])
+    except ImportError as error:
+        return Answer(refusal=f"this node lacks {error.name}", hint="pip install 'logd[schemas]'")
+    except SchemaError as error:
+        reason = error.message.removeprefix("Invalid schema: ")
+        return Answer(refusal=_short(reason), hint=error.hint)
+    except RecursionError:
+        return Answer(refusal="too deep: its types refer to each other in too long a chain")
+    except MemoryError:
+        return Answer(refusal=f"it takes more than {memory_bytes // MIB} MiB to check")
+    except Exception as error:
+        # The libraries meet some malformed schemas with a TypeError or the like.
+        return Answer(refusal=_short(f"it is malformed ({type(error).__name__}: {error})"))
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+
+
+def _short(message: str) -> str:
+    """Cut out the middle: a library may quote a whole schema before it gives its reason."""
+    half = _MESSAGE_CHARACTERS // 2
+    if len(message) > _MESSAGE_CHARACTERS:
+        message = f"{message[:half]} … {message[-half:]}"
+    return message.encode(errors="replace").decode()
+
+
+def main(descriptor: int, cpu_s: float, memory_bytes: int) -> None:
+    if watch := lifeline_watch():
+        threading.Thread(target=watch, daemon=True).start()
+    os.nice(_NICENESS)
+    cap_memory(memory_bytes)
+    sys.setrecursionlimit(_FRAMES)
+    signal.signal(signal.SIGPROF, signal.SIG_DFL)
+    # A warning about a user's schema does not belong in the node's log.
+    warnings.simplefilter("ignore")
+    link = socket.socket(fileno=descriptor)
+    with contextlib.suppress(EOFError, ConnectionError), link, link.makefile("rb") as questions:
+        while True:
+            link.sendall(pickle.dumps(_answer(pickle.load(questions), cpu_s, memory_bytes)))
+
+
+if __name__ == "__main__":
+    main(int(sys.argv[1]), float(sys.argv[2]), int(sys.argv[3]))
