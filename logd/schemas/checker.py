@@ -96,6 +96,9 @@ class _Child:
             raise OverloadedError(message, hint="try again") from None
         except (OSError, EOFError, pickle.UnpicklingError):
             code = self.end()
+            if -code in (signal.SIGABRT, signal.SIGSEGV):
+                # That is how C code meets the cap on memory, or the end of its stack.
+                return Answer(refusal="it is too large or too deep for the parser")
             if code != -signal.SIGPROF:
                 message = f"the schema checker {described(code)}"
                 raise OverloadedError(message, hint="try again") from None
