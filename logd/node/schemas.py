@@ -60,10 +60,11 @@ class SchemaService:
     soft-deleted versions count too.
     """
 
-    def __init__(self, broker: Broker, access: Access, audit: Audit) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, *, has_threads: bool) -> None:
         self._broker = broker
         self._access = access
         self._audit = audit
+        self._has_threads = has_threads
         self._rights = SchemaRights(access)
         self._started: Checker | None = None
         #: One node's registrations of a subject take turns, or each would outdate the others.
@@ -351,7 +352,7 @@ class SchemaService:
         if self._started is None:
             from logd.schemas.checker import Checker  # noqa: PLC0415 - most nodes never need it
 
-            self._started = Checker()
+            self._started = Checker(blocking=not self._has_threads)
         return self._started
 
     async def _newest(self) -> SchemaImage:

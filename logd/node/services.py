@@ -48,6 +48,6 @@ class Services:
         self.queues = QueueService(broker, access)
         self.topology = TopologyService(broker, access, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
-        self.schemas = SchemaService(broker, access, audit)
+        self.schemas = SchemaService(broker, access, audit, has_threads=hashing is not None)
         self.backups = BackupService(broker, access, audit)
         self.cluster = ClusterService(broker, access, clock, shares or Shares())
