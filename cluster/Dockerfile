@@ -18,7 +18,7 @@ WORKDIR /source
 RUN python3 -m venv /opt/logd
 COPY . .
 RUN /opt/logd/bin/python -m pip install --no-cache-dir --disable-pip-version-check \
-        $PIP_OPTIONS -c constraints.txt '.[fast,tls]'
+        $PIP_OPTIONS -c constraints.txt '.[fast,tls,schemas]'
 
 FROM ${BASE}
 COPY --from=build /opt/logd /opt/logd
@@ -33,9 +33,9 @@ LABEL org.opencontainers.image.title="logd" \
       org.opencontainers.image.licenses="Apache-2.0"
 USER 65532:65532
 VOLUME /var/lib/logd
-# Clients, other nodes, clients from outside; where configured, Kafka inside and outside, and AMQP;
-# and `logd console`.
-EXPOSE 7171 7172 17171 9092 19092 5672 7188
+# Clients, other nodes, clients from outside; where configured, Kafka inside and outside, AMQP and
+# the schema registry; and `logd console`.
+EXPOSE 7171 7172 17171 9092 19092 5672 8081 7188
 STOPSIGNAL SIGTERM
 # The node answers, and so has found its cluster.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \

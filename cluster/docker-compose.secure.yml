@@ -41,6 +41,7 @@ x-environment: &environment
     2@${LOGD_HOST:-localhost}:${LOGD_PORT_2:-17172},\
     3@${LOGD_HOST:-localhost}:${LOGD_PORT_3:-17173}"
   LOGD__LISTENERS__AMQP: 0.0.0.0:5672
+  LOGD__LISTENERS__SCHEMA_REGISTRY: 0.0.0.0:8081
   LOGD__LISTENERS__KAFKA: 0.0.0.0:9092
   LOGD__LISTENERS__KAFKA_OUTSIDE: 0.0.0.0:19092
   LOGD__LISTENERS__KAFKA_OUTSIDE_ADVERTISED: "\
@@ -94,6 +95,7 @@ services:
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_PORT_1:-17171}:17171
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_KAFKA_PORT_1:-19092}:19092
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_AMQP_PORT_1:-}:5672
+      - ${LOGD_BIND:-127.0.0.1}:${LOGD_REGISTRY_PORT_1:-}:8081
 
   node2:
     <<: *node
@@ -107,6 +109,7 @@ services:
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_PORT_2:-17172}:17171
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_KAFKA_PORT_2:-19093}:19092
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_AMQP_PORT_2:-}:5672
+      - ${LOGD_BIND:-127.0.0.1}:${LOGD_REGISTRY_PORT_2:-}:8081
 
   node3:
     <<: *node
@@ -120,6 +123,7 @@ services:
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_PORT_3:-17173}:17171
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_KAFKA_PORT_3:-19094}:19092
       - ${LOGD_BIND:-127.0.0.1}:${LOGD_AMQP_PORT_3:-}:5672
+      - ${LOGD_BIND:-127.0.0.1}:${LOGD_REGISTRY_PORT_3:-}:8081
 
   # Ends once every node serves and the topic is there; an example for what depends on the cluster.
   init:

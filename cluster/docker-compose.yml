@@ -6,6 +6,7 @@
 # the network to node1:7171,node2:7171,node3:7171. Kafka clients use localhost:19092 to 19094, or
 # node1:9092 to node3:9092. AMQP clients use node1:5672 to node3:5672; on this machine, the ports
 # that LOGD_AMQP_PORT_1 to _3 choose, or free ones: `docker compose port node1 5672`.
+# The schema registry is at port 8081 of each node, published likewise by LOGD_REGISTRY_PORT_1 to _3.
 # The console is at http://localhost:17188.
 # The cluster is open, so its ports are published on loopback only.
 # docker-compose.secure.yml has TLS and logins.
@@ -37,6 +38,7 @@ x-environment: &environment
     2@localhost:${LOGD_PORT_2:-17172},\
     3@localhost:${LOGD_PORT_3:-17173}"
   LOGD__LISTENERS__AMQP: 0.0.0.0:5672
+  LOGD__LISTENERS__SCHEMA_REGISTRY: 0.0.0.0:8081
   LOGD__LISTENERS__KAFKA: 0.0.0.0:9092
   LOGD__LISTENERS__KAFKA_OUTSIDE: 0.0.0.0:19092
   LOGD__LISTENERS__KAFKA_OUTSIDE_ADVERTISED: "\
@@ -57,6 +59,7 @@ services:
       - 127.0.0.1:${LOGD_PORT_1:-17171}:17171
       - 127.0.0.1:${LOGD_KAFKA_PORT_1:-19092}:19092
       - 127.0.0.1:${LOGD_AMQP_PORT_1:-}:5672
+      - 127.0.0.1:${LOGD_REGISTRY_PORT_1:-}:8081
 
   node2:
     <<: *node
@@ -70,6 +73,7 @@ services:
       - 127.0.0.1:${LOGD_PORT_2:-17172}:17171
       - 127.0.0.1:${LOGD_KAFKA_PORT_2:-19093}:19092
       - 127.0.0.1:${LOGD_AMQP_PORT_2:-}:5672
+      - 127.0.0.1:${LOGD_REGISTRY_PORT_2:-}:8081
 
   node3:
     <<: *node
@@ -83,6 +87,7 @@ services:
       - 127.0.0.1:${LOGD_PORT_3:-17173}:17171
       - 127.0.0.1:${LOGD_KAFKA_PORT_3:-19094}:19092
       - 127.0.0.1:${LOGD_AMQP_PORT_3:-}:5672
+      - 127.0.0.1:${LOGD_REGISTRY_PORT_3:-}:8081
 
   # Ends once every node serves and the topic is there; an example for what depends on the cluster.
   init:

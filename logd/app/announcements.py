@@ -15,7 +15,7 @@ from logd.model.access import Mode
 from logd.model.addresses import host_of, is_loopback
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
-from logd.model.security_settings import exposed_listeners, how_to_secure
+from logd.model.security_settings import exposed_listeners, how_to_secure, schema_registry_url
 from logd.node.node import Node
 from logd.observe import Reason
 
@@ -33,7 +33,7 @@ def announce_to_clients(config: NodeConfig, *, taken: Mapping[str, str]) -> None
     at = config.listeners
     _logger.info("listening on %s; clients are told to connect to %s", at.grpc, at.advertised)
     _warn(at.grpc, at.advertised, "advertised", is_grpc=True)
-    for name, who in (("kafka", "Kafka"), ("amqp", "AMQP")):
+    for name, who in (("kafka", "Kafka"), ("amqp", "AMQP"), ("schema_registry", "registry")):
         if name in taken:
             _logger.warning(
                 "%s is taken, so %s clients must use %s; listeners.%s chooses another",
@@ -47,6 +47,8 @@ def announce_to_clients(config: NodeConfig, *, taken: Mapping[str, str]) -> None
         _warn(at.kafka, at.kafka_advertised, "kafka_advertised", is_grpc=False)
     if at.amqp:
         _logger.info("listening on %s for AMQP clients", at.amqp)
+    if url := schema_registry_url(at, config.tls):
+        _logger.info("the schema registry is at %s", url)
     for listen, who, advertised in (
         (at.outside, "clients", at.outside_advertised),
         (at.kafka_outside, "Kafka clients", at.kafka_outside_advertised),

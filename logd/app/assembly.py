@@ -11,7 +11,13 @@ from logd_wire.errors import ConfigError
 
 from logd import __version__
 from logd.app.announcements import warn_of_open_mode, warn_of_open_peer_port, warn_of_refused_writes
-from logd.app.listeners import admin_listener, client_listeners, file_shares, peer_listener
+from logd.app.listeners import (
+    admin_listener,
+    check_extras,
+    client_listeners,
+    file_shares,
+    peer_listener,
+)
 from logd.app.tls import NodeTls
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
@@ -47,6 +53,7 @@ async def running_on(
     """`running_node` for a caller that has reserved the ports."""
     share_heaps()
     config = reserved.config
+    check_extras(config)
     syncs = SyncTimes()
     tls = NodeTls(config.tls)
     network = PeerNetwork(tls.store) if config.listeners.peer else None

@@ -8,6 +8,7 @@ import resource
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from importlib import import_module
 
 from logd_wire.errors import ConfigError
 
@@ -51,8 +52,19 @@ def file_shares(config: NodeConfig) -> FileShares:
     """How this process divides its limit of open files."""
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     at = config.listeners
-    count = sum(map(bool, (at.grpc, at.outside, at.kafka, at.kafka_outside, at.amqp)))
-    return share_open_files(limit, listeners=count)
+    for_clients = at.grpc, at.outside, at.kafka, at.kafka_outside, at.amqp, at.schema_registry
+    return share_open_files(limit, listeners=sum(map(bool, for_clients)))
+
+
+def check_extras(config: NodeConfig) -> None:
+    """Raise ConfigError for a listener whose libraries are not installed."""
+    if not config.listeners.schema_registry:
+        return
+    if missing := import_module("logd.schemas.checker").missing_libraries():
+        raise ConfigError(
+            f"listeners.schema_registry needs {', '.join(missing)}",
+            hint="install the extra: pip install 'logd[schemas]'",
+        )
 
 
 @asynccontextmanager
@@ -74,6 +86,8 @@ async def client_listeners(
             servers.add_kafka("kafka_outside", kafka_outside, reserved)
         if at.amqp:
             servers.add_amqp(reserved)
+        if at.schema_registry:
+            servers.add_schema_registry(reserved)
         if at.local:
             await servers.add_local(at.local)
         announce_to_clients(node.config, taken=reserved.taken)
@@ -96,6 +110,7 @@ class _ClientServers:
         self.grpc: list[RpcServer] = []
         self.kafka: list[KafkaServer] = []
         self.amqp: list[AmqpServer] = []
+        self._http: list[HttpServer] = []
 
     async def add_grpc(
         self, setting: str, addresses: _Addresses, kafka_addresses: _Addresses
@@ -167,9 +182,26 @@ class _ClientServers:
         self.amqp.append(server)
         server.serve(reserved.listening("amqp"))
 
+    def add_schema_registry(self, reserved: Reserved) -> None:
+        """Its connections are its own, because an idle one gives way to a new one."""
+        node, setting = self._node, "schema_registry"
+        module = import_module("logd.http.registry")
+        endpoints = module.RegistryEndpoints(
+            node.services,
+            node.ports.clock,
+            node.meters.requests,
+            node.config,
+            closed=self._always_needs_login(setting),
+        )
+        limits = module.limits_within(file_shares(node.config).sockets)
+        server = HttpServer(endpoints, limits, tls=self._tls.contexts(setting), name=setting)
+        self._http.append(server)
+        server.serve(reserved.listening(setting))
+
     async def stop(self) -> None:
         grace_s = STOP_GRACE_S if self._node.failure is None else 0
-        servers: list[RpcServer | KafkaServer | AmqpServer] = [*self.grpc, *self.kafka, *self.amqp]
+        servers: list[RpcServer | KafkaServer | AmqpServer | HttpServer]
+        servers = [*self.grpc, *self.kafka, *self.amqp, *self._http]
         try:
             await asyncio.gather(*(server.stop(grace_s) for server in servers))
         finally:

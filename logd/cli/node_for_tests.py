@@ -16,6 +16,7 @@ from typing import Final
 from logd_wire.errors import ConfigError, InvalidConfigError
 
 from logd.model.node_config import load_node_config
+from logd.model.security_settings import schema_registry_url
 from logd.node.sockets import reserved_ports
 
 _DEFAULTS: Final = {
@@ -47,7 +48,11 @@ def main(folder: str, parent: int) -> None:
                 reserved,
                 entries,
                 lambda at: _report(
-                    kafka=at.kafka_advertised, grpc=at.advertised, admin=at.admin, amqp=at.amqp
+                    kafka=at.kafka_advertised,
+                    grpc=at.advertised,
+                    admin=at.admin,
+                    amqp=at.amqp,
+                    schema_registry=schema_registry_url(at, config.tls),
                 ),
             )
     except (ConfigError, InvalidConfigError) as error:

@@ -1,1 +1,1 @@
-"""The admin port: health and metrics of one node over HTTP/1.1, to be read and nothing else."""
+"""HTTP/1.1: the admin port with health and metrics, and the port of the schema registry."""

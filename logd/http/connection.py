@@ -1,10 +1,9 @@
 """One connection: requests in, answers out, until one side has had enough.
 
-    waiting --first byte--> receiving --whole head--> busy --answer written--> waiting
+    waiting --first byte--> receiving --whole request--> busy --answer written--> waiting
 
 The syntax is h11's. What bounds a connection is here: how long it may be silent, how long a head
-may take from its first byte, how long an answer may take to be taken, and how large a head is.
-Requests with a body are refused unread.
+or a body may take, how long an answer may take to be taken, and how large a head or a body is.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from email.utils import formatdate
 from http import HTTPStatus
@@ -31,6 +30,8 @@ _logger = logging.getLogger("logd.http")
 _READ_BYTES: Final = 4096
 #: What is left to flush after the last answer may take so long.
 _CLOSE_S: Final = 1.0
+#: A larger body needs one of `HttpLimits.large_bodies_max`.
+_SMALL_BODY_BYTES: Final = 32 * 1024
 
 Handler = Callable[[Request], Awaitable[Response]]
 
@@ -47,6 +48,12 @@ class HttpLimits:
     idle_s: float = 75.0
     #: Until the client has taken an answer.
     write_s: float = 10.0
+    #: 0: a request with a body is refused unread.
+    body_bytes_max: int = 0
+    #: From the end of a head to the end of its body.
+    body_s: float = 30.0
+    #: Large bodies in the port's memory at once; the others wait in their sockets.
+    large_bodies_max: int = 32
 
 
 class _Refused(Exception):
@@ -61,7 +68,14 @@ class _Refused(Exception):
 class HttpConnection:
     """Serves one accepted connection with `handler`; `run` it once, which closes it."""
 
-    def __init__(self, accepted: socket.socket, handler: Handler, limits: HttpLimits) -> None:
+    def __init__(
+        self,
+        accepted: socket.socket,
+        handler: Handler,
+        limits: HttpLimits,
+        large_bodies: asyncio.Semaphore,
+    ) -> None:
+        self._large_bodies = large_bodies
         self._accepted = accepted
         self._handler = handler
         self._limits = limits
@@ -104,10 +118,8 @@ class HttpConnection:
 
     async def _serve(self) -> None:
         try:
-            while not self._stopping and (request := await self._next_request()) is not None:
-                self.busy = True
-                await self._send(await self._handled(request), request.method)
-                self.busy = False
+            while not self._stopping and (head := await self._next_head()) is not None:
+                await self._answer(head)
                 if self._http.our_state is not h11.DONE:
                     return
                 self._http.start_next_cycle()
@@ -117,28 +129,62 @@ class HttpConnection:
             if self._http.our_state in (h11.IDLE, h11.SEND_RESPONSE):
                 await self._send(_refusal(error.error_status_hint), "GET")
 
-    async def _next_request(self) -> Request | None:
-        """Return the next request, None at the end. TimeoutError: it did not come in time."""
-        limits, received = self._limits, None
+    async def _answer(self, head: h11.Request) -> None:
+        async with AsyncExitStack() as held:
+            async with asyncio.timeout(self._limits.body_s):
+                request = _request_of(head, self._origin(), await self._body(head, held))
+            self.busy = True
+            response = await self._handled(request)
+            await self._send(response, request.method, last=request.body is None)
+            self.busy = False
+        if request.body is None and not self._stopping:
+            # Most clients read only after they have sent all, and a close would reset them.
+            async with asyncio.timeout(self._limits.write_s):
+                while await self._read():
+                    pass
+
+    async def _next_head(self) -> h11.Request | None:
+        """Return the next request's head, None at the end. TimeoutError: it came too late."""
+        limits = self._limits
         begun = bool(self._http.trailing_data[0])
         async with asyncio.timeout(limits.head_s if begun else limits.idle_s) as timer:
-            while True:
-                event = self._http.next_event()
-                if event is h11.NEED_DATA:
-                    data = await self._reader.read(_READ_BYTES)
-                    if not begun:
-                        begun = True
-                        timer.reschedule(asyncio.get_running_loop().time() + limits.head_s)
-                    self._http.receive_data(data)
-                elif isinstance(event, h11.Request):
-                    if status := self._unwanted(event):
-                        raise _Refused(_refusal(status), event.method.decode("ascii"))
-                    received = event
-                elif isinstance(event, h11.EndOfMessage):
-                    assert received is not None, "a message ends after it began"
-                    return _request_of(received, self._origin())
-                else:
-                    return None
+            while (event := self._http.next_event()) is h11.NEED_DATA:
+                self._http.receive_data(await self._read())
+                if not begun:
+                    begun = True
+                    timer.reschedule(asyncio.get_running_loop().time() + limits.head_s)
+        if not isinstance(event, h11.Request):
+            return None
+        if status := self._unwanted(event):
+            raise _Refused(_refusal(status), event.method.decode("ascii"))
+        return event
+
+    async def _body(self, head: h11.Request, held: AsyncExitStack) -> bytes | None:
+        """Return the body, None if it is too large. A large one adds its place to `held`."""
+        bytes_max = self._limits.body_bytes_max
+        if int(dict(head.headers).get(b"content-length", 0)) > bytes_max:
+            return None
+        if bytes_max and self._http.they_are_waiting_for_100_continue:
+            go_on = h11.InformationalResponse(status_code=100, headers=[], reason=b"Continue")
+            self._writer.write(self._http.send(go_on) or b"")
+        body = bytearray()
+        while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
+            if not isinstance(event, h11.Data):
+                self._http.receive_data(await self._read())
+                continue
+            if len(body) <= _SMALL_BODY_BYTES < len(body) + len(event.data):
+                await held.enter_async_context(self._large_bodies)
+            body += event.data
+            if len(body) > bytes_max:
+                return None
+        return bytes(body)
+
+    async def _read(self) -> bytes:
+        data = await self._reader.read(_READ_BYTES)
+        if len(data) == _READ_BYTES:
+            # The reader returns what it has buffered without letting the loop do other work.
+            await asyncio.sleep(0)
+        return data
 
     def _origin(self) -> Origin:
         info = self._writer.get_extra_info
@@ -153,6 +199,8 @@ class HttpConnection:
         size = len(event.target) + sum(len(name) + len(value) + 4 for name, value in event.headers)
         if size > self._limits.head_bytes_max:
             return 431
+        if self._limits.body_bytes_max:
+            return 0
         for name, value in event.headers:
             if name == b"transfer-encoding" or (name == b"content-length" and int(value) > 0):
                 return 413
@@ -162,10 +210,10 @@ class HttpConnection:
         try:
             return await self._handler(request)
         except Exception:
-            _logger.exception("a request to the admin port failed")
+            _logger.exception("an HTTP request failed")
             return text_response(500, "an error that nobody foresaw; the node's log has it")
 
-    async def _send(self, response: Response, method: str) -> None:
+    async def _send(self, response: Response, method: str, *, last: bool = False) -> None:
         headers = [
             ("Date", formatdate(usegmt=True)),
             ("Content-Type", response.content_type),
@@ -174,7 +222,7 @@ class HttpConnection:
             ("X-Content-Type-Options", "nosniff"),
             *response.headers,
         ]
-        if self._stopping:
+        if self._stopping or last:
             headers.append(("Connection", "close"))
         status = HTTPStatus(response.status)
         events: list[h11.Event] = [
@@ -196,7 +244,7 @@ class HttpConnection:
             self._writer.transport.abort()
 
 
-def _request_of(event: h11.Request, origin: Origin) -> Request:
+def _request_of(event: h11.Request, origin: Origin, body: bytes | None) -> Request:
     headers = {name: value.decode("latin-1") for name, value in event.headers}
     accept = b",".join(value for name, value in event.headers if name == b"accept")
     path, _, query = event.target.decode("ascii").partition("?")
@@ -208,6 +256,9 @@ def _request_of(event: h11.Request, origin: Origin) -> Request:
         headers.get(b"authorization"),
         origin,
         query,
+        body,
+        headers.get(b"content-type", ""),
+        b"origin" in headers,
     )
 
 

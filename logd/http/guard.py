@@ -17,7 +17,7 @@ from logd.model.access import Mode, Operation
 from logd.model.addresses import is_loopback
 
 _NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
-_CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="logd", charset="UTF-8"')
+CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="logd", charset="UTF-8"')
 
 
 class Guard:
@@ -56,7 +56,7 @@ class Guard:
             login = await services.logins.with_header(request.origin, request.authorization)
             services.security.require(login.caller, Operation.DESCRIBE)
         except AuthenticationError as error:
-            return text_response(401, str(error), _CHALLENGE)
+            return text_response(401, str(error), CHALLENGE)
         except AuthError as error:
             return text_response(403, str(error))
         except OverloadedError as error:

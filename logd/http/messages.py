@@ -13,7 +13,7 @@ JSON: Final = "application/json"
 
 
 class Request(NamedTuple):
-    """A request without a body. `path` is as it was sent, without its query; not to be echoed."""
+    """A whole request. `path` is as it was sent, without its query; not to be echoed."""
 
     method: str
     path: str
@@ -22,6 +22,11 @@ class Request(NamedTuple):
     authorization: str | None = None
     origin: Origin = Origin("")
     query: str = ""
+    #: None: it exceeds `HttpLimits.body_bytes_max`, and the connection ends after the answer.
+    body: bytes | None = b""
+    content_type: str = ""
+    #: It has the header `Origin`, which browsers add to the requests of web pages.
+    from_web_page: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,10 +1,11 @@
-"""The listener of the admin port: who may connect, and the end in good order."""
+"""An HTTP listener: who may connect, and the end in good order."""
 
 from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from ssl import SSLContext
 
 from logd.http.connection import Handler, HttpConnection, HttpLimits
@@ -26,12 +27,15 @@ class HttpServer:
         limits: HttpLimits | None = None,
         *,
         tls: Callable[[], SSLContext] | None = None,
+        name: str = "admin",
     ) -> None:
-        """`tls` returns the context for a new connection."""
+        """`tls` returns the context for a new connection. `name` is the listener's setting."""
+        self._name = name
         self._tls = tls
         self._handler = handler
         self._limits = limits or HttpLimits()
-        self._acceptor = Acceptor("admin", self._serve)
+        self._large_bodies = asyncio.Semaphore(self._limits.large_bodies_max)
+        self._acceptors: list[Acceptor] = []
         # A dict keeps the order in which they came.
         self._connections: dict[HttpConnection, asyncio.Task[None]] = {}
 
@@ -45,11 +49,21 @@ class HttpServer:
         `or_any_port`: take a free port of that host when the one named is taken. Raises
         ConfigError when the address cannot be had.
         """
-        return await self._acceptor.start(address, backlog=_BACKLOG, or_any_port=or_any_port)
+        acceptor = Acceptor(self._name, self._serve)
+        address = await acceptor.start(address, backlog=_BACKLOG, or_any_port=or_any_port)
+        self._acceptors.append(acceptor)
+        return address
+
+    def serve(self, sockets: Iterable[socket.socket]) -> None:
+        """In place of `start`: accept from sockets that listen already."""
+        for each in sockets:
+            self._acceptors.append(Acceptor(self._name, self._serve))
+            self._acceptors[-1].adopt(each)
 
     async def stop(self, grace_s: float) -> None:
         """Accept nobody, let answers under way be taken, and close; at most about `grace_s`."""
-        self._acceptor.close()
+        for acceptor in self._acceptors:
+            acceptor.close()
         tasks = list(self._connections.values())
         for connection in self._connections:
             connection.stop()
@@ -63,7 +77,9 @@ class HttpServer:
         if not self._has_room():
             accepted.close()
             return
-        connection = HttpConnection(accepted, self._handler, self._limits)
+        with suppress(OSError):
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connection = HttpConnection(accepted, self._handler, self._limits, self._large_bodies)
         task = asyncio.get_running_loop().create_task(
             connection.run(self._tls() if self._tls else None)
         )

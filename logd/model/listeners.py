@@ -13,6 +13,7 @@ from logd.model.settings import Kind, Setting
 
 DEV_KAFKA_ADDRESS: Final = "127.0.0.1:9092"
 DEV_AMQP_ADDRESS: Final = "127.0.0.1:5672"
+DEV_SCHEMA_REGISTRY_ADDRESS: Final = "127.0.0.1:8081"
 
 LISTENER_SETTINGS: Final = (
     Setting(
@@ -78,6 +79,14 @@ LISTENER_SETTINGS: Final = (
         "free port if that is taken.",
     ),
     Setting(
+        "listeners.schema_registry",
+        Kind.ADDRESS,
+        "",
+        "Address for the schema registry's REST API; empty: none. It needs `logd[schemas]`, and "
+        "beyond loopback TLS or `security.insecure`. With that extra, the default of "
+        f"`logd serve --dev` is `{DEV_SCHEMA_REGISTRY_ADDRESS}`, or a free port if that is taken.",
+    ),
+    Setting(
         "listeners.peer",
         Kind.ADDRESS,
         "",
@@ -124,6 +133,7 @@ class ListenersSection:
     kafka_outside: str
     kafka_outside_advertised: PeerAddresses
     amqp: str
+    schema_registry: str
     peer: str
     peer_advertised: str
     admin: str
@@ -133,6 +143,7 @@ class ListenersSection:
     admin_is_default: bool
     kafka_is_default: bool
     amqp_is_default: bool
+    schema_registry_is_default: bool
 
     @property
     def required(self) -> dict[str, str]:
@@ -144,6 +155,7 @@ class ListenersSection:
             "kafka": "" if self.kafka_is_default else self.kafka,
             "kafka_outside": self.kafka_outside,
             "amqp": "" if self.amqp_is_default else self.amqp,
+            "schema_registry": "" if self.schema_registry_is_default else self.schema_registry,
             "admin": "" if self.admin_is_default else self.admin,
         }
         return {name: address for name, address in addresses.items() if address}

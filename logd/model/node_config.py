@@ -302,6 +302,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
     chosen = {name for name, at in given.items() if at.source != "default"}
     listeners["admin_is_default"] = "listeners.admin" not in chosen
     listeners["amqp_is_default"] = "listeners.amqp" not in chosen
+    listeners["schema_registry_is_default"] = "listeners.schema_registry" not in chosen
     listeners["kafka_is_default"] = not chosen & {"listeners.kafka", "listeners.kafka_advertised"}
     if listeners["local"].startswith("DATA_DIR/"):
         listeners["local"] = listeners["local"].replace("DATA_DIR", sections["node"]["data_dir"], 1)

@@ -13,7 +13,16 @@ from logd.model.addresses import PeerAddresses, host_of, is_loopback
 from logd.model.listeners import ListenersSection
 from logd.model.settings import Kind, Setting
 
-_LISTENERS: Final = ("grpc", "outside", "peer", "admin", "kafka", "kafka_outside", "amqp")
+_LISTENERS: Final = (
+    "grpc",
+    "outside",
+    "peer",
+    "admin",
+    "kafka",
+    "kafka_outside",
+    "amqp",
+    "schema_registry",
+)
 #: Configurations of releases without TLS have these, and must keep working.
 _MAY_BE_EXPOSED: Final = ("grpc", "outside", "peer", "admin")
 _PEER_NAME: Final = r"(?i)[a-z0-9_*.-]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*"
@@ -76,8 +85,8 @@ SECURITY_SETTINGS: Final = (
         "security.insecure",
         Kind.BOOLEAN,
         "false",
-        "Allow Kafka and AMQP listeners beyond loopback without TLS and logins, and silence the "
-        "warnings about other listeners.",
+        "Allow the listeners for Kafka, AMQP and the schema registry beyond loopback without TLS "
+        "and logins, and silence the warnings about other listeners.",
     ),
     Setting(
         "security.admin_password_file",
@@ -173,6 +182,12 @@ def _chosen(setting: str, names: tuple[str, ...], every: tuple[str, ...]) -> tup
             hint="write all, none, or the names of listeners",
         )
     return tuple(each for each in _LISTENERS if each in names or ("all" in names and each in every))
+
+
+def schema_registry_url(at: ListenersSection, tls: TlsSection) -> str:
+    """Empty without that listener."""
+    scheme = "https" if "schema_registry" in tls.listeners else "http"
+    return at.schema_registry and f"{scheme}://{at.schema_registry}"
 
 
 def exposed_listeners(at: ListenersSection, tls: TlsSection) -> list[str]:

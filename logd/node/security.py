@@ -38,7 +38,15 @@ from logd.runtime.ports import Clock
 KEEP_OLD_MS_MAX: Final = 366 * 86_400_000
 _SECRET_BYTES: Final = 32
 _ASK_TIMEOUT_MS: Final = 2_000
-_LISTENERS: Final = ("grpc", "outside", "peer", "admin", "kafka", "kafka_outside")
+_LISTENERS: Final = (
+    "grpc",
+    "outside",
+    "peer",
+    "admin",
+    "kafka",
+    "kafka_outside",
+    "schema_registry",
+)
 
 
 class Listener(NamedTuple):

@@ -41,13 +41,14 @@ class Reserved:
             peer=peer,
             peer_advertised=peer if at.peer_advertised == at.peer else at.peer_advertised,
             amqp=amqp,
+            schema_registry=self._for_clients("schema_registry", at),
             kafka=kafka,
             kafka_advertised=kafka if at.kafka_advertised == at.kafka else at.kafka_advertised,
         )
         self.config = replace(config, listeners=listeners)
 
     def listening(self, setting: str) -> list[socket.socket]:
-        """The sockets of a Kafka or AMQP listener, ready to accept. Raises ConfigError."""
+        """The sockets of a listener that is not gRPC's, ready to accept. Raises ConfigError."""
         try:
             for each in self._sockets[setting]:
                 each.listen(_BACKLOG)

@@ -122,7 +122,8 @@ _TRAFFIC: Final = (
     _counter(
         "logd_requests_total",
         "Requests answered, by method and by error code (`NONE`: without an error). A batch on a"
-        " produce stream and a push on a fetch stream count as one request.",
+        " produce stream and a push on a fetch stream count as one request. The schema"
+        " registry's port counts as `registry.ROUTE`, with the `error_code` of its API.",
         "api",
         "code",
     ),

@@ -29,5 +29,5 @@ class RegistryHandlers:
     async def ask(
         self, request: admin_pb2.AskRegistryRequest, caller: Caller
     ) -> admin_pb2.AskRegistryResponse:
-        status, body = await self._api.answer(caller, request.method, request.target, request.body)
-        return admin_pb2.AskRegistryResponse(status=status, body=body)
+        answer = await self._api.answer(caller, request.method, request.target, request.body)
+        return admin_pb2.AskRegistryResponse(status=answer.status, body=answer.body)

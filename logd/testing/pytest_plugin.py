@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import AbstractContextManager
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -23,7 +24,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture(scope="session")
 def logd_settings() -> Settings:
-    """Settings of `logd_node` and `logd_own_node`; override this fixture in conftest.py."""
+    """Settings of `logd_node` and `logd_own_node`; override this fixture in conftest.py.
+
+    `"schema_registry": True` among them opens the registry, at `.schema_registry`.
+    """
     return {}
 
 
@@ -31,7 +35,7 @@ def logd_settings() -> Settings:
 def logd_node(logd_settings: Settings) -> Iterator[ServedNode]:
     """A real node for all tests of this process, at `.kafka`, `.amqp` and `.grpc`."""
     _require_node_support("logd_node")
-    with testing.serve(logd_settings) as node:
+    with _serve(logd_settings) as node:
         yield node
 
 
@@ -48,7 +52,7 @@ def logd_own_node(request: pytest.FixtureRequest, logd_settings: Settings) -> It
     settings = dict(logd_settings)
     for marker in reversed(list(request.node.iter_markers("logd"))):
         settings.update(*marker.args, **marker.kwargs.get("settings", marker.kwargs))
-    with testing.serve(settings) as node:
+    with _serve(settings) as node:
         yield node
 
 
@@ -57,6 +61,15 @@ def run_in_memory() -> object:
     """`logd.testing.run`: takes a scenario, and options of the cluster by name."""
     _require_node_support("run_in_memory")
     return testing.run
+
+
+def _serve(settings: Settings) -> AbstractContextManager[ServedNode]:
+    if not isinstance(settings, Mapping):
+        # `serve` has the error for this.
+        return testing.serve(settings)
+    of_node = dict(settings)
+    wanted = bool(of_node.pop("schema_registry", False))
+    return testing.serve(of_node, schema_registry=wanted)
 
 
 def _require_node_support(fixture: str) -> None:

@@ -49,6 +49,8 @@ class ServedNode:
     log_path: Path
     #: For RabbitMQ's clients: `f"amqp://{node.amqp}"`.
     amqp: str = ""
+    #: The URL for serializers; empty unless the registry was asked for.
+    schema_registry: str = ""
 
     def log(self) -> str:
         """The last lines that the node has logged."""
@@ -56,16 +58,21 @@ class ServedNode:
 
 
 @contextmanager
-def serve(settings: Settings | None = None, *, timeout_s: float = 60.0) -> Iterator[ServedNode]:
+def serve(
+    settings: Settings | None = None, *, timeout_s: float = 60.0, schema_registry: bool = False
+) -> Iterator[ServedNode]:
     """Run a node on free loopback ports and a temporary directory inside the block.
 
     `settings` are those of docs/reference/settings.md, such as `{"num.partitions": 3}`.
-    Topics are created on first use.
+    Topics are created on first use. `schema_registry` opens that port too; it needs
+    `logd[schemas]`.
 
     Raises ConfigError for a wrong setting, and LogdError with the node's log if it
     does not serve within `timeout_s` or ends before the block does.
     """
     texts = _texts({} if settings is None else settings)
+    if schema_registry:
+        texts.setdefault("listeners.schema_registry", "127.0.0.1:0")
     with tempfile.TemporaryDirectory(prefix="logd-test-", ignore_cleanup_errors=True) as folder:
         Path(folder, "settings.json").write_text(json.dumps(texts))
         log = Path(folder, "node.log")

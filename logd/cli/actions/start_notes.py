@@ -1,4 +1,4 @@
-"""What `logd serve` logs at its start about a machine on which it is slow or cannot write."""
+"""What `logd serve` logs at its start about a machine on which it is slow or lacks something."""
 
 from __future__ import annotations
 
@@ -26,6 +26,18 @@ def note_codec(environ: Mapping[str, str]) -> None:
             "using the slower pure Python codec: the compiled one is missing; install logd again "
             "with a C compiler and Python's headers present"
         )
+
+
+def has_schema_libraries() -> bool:
+    from logd.schemas.checker import missing_libraries
+
+    return not missing_libraries()
+
+
+def note_schemas() -> None:
+    """Say how a node for development gets its schema registry."""
+    if not has_schema_libraries():
+        _logger.info("for a schema registry: pip install 'logd[schemas]'")
 
 
 def note_system() -> None:

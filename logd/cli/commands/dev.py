@@ -33,8 +33,9 @@ The nodes go on in the background, with their data, their logs and their configu
 $XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). What was written is there again after a
 `down` and an `up`. Topics are created by producing to them. Clients find the nodes at ports from
 --base-port on, the nodes find each other at the ports after these, and health and metrics are at
-the ports after those. Kafka clients use the ports from 9092 on and AMQP clients those from 5672
-on, which move with --base-port and give way to other programs; logd dev status shows them.
+the ports after those. Kafka clients use the ports from 9092 on, AMQP clients those from 5672 on,
+and the schema registry, if its extra is installed, those from 8081 on. These move with --base-port
+and give way to other programs; logd dev status shows them.
 
 The web console is at port 7188, or at a free one, until the last node has ended.
 
@@ -274,6 +275,7 @@ def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
     url = console.url_of(existing) if existing is not None else None
     if url:
         invocation.say(f"the console is at {url}")
+    registries = [existing.registry_url(each.node) for each in found] if existing else []
     document = [
         {
             "id": each.node.id,
@@ -283,8 +285,9 @@ def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
             "state": each.state,
             "kafka_address": each.node.kafka_address,
             "amqp_address": each.node.amqp_address,
+            "schema_registry_url": registry,
         }
-        for each in found
+        for each, registry in zip(found, registries, strict=True)
     ]
     header = ["ID", "PID", "ADDRESS", "STATE", "DATA"]
     rows = [
@@ -293,6 +296,8 @@ def _emit(invocation: Invocation, existing: LocalCluster | None) -> None:
     ]
     add_terminal_column(header, rows, "KAFKA", [each.node.kafka_address for each in found])
     add_terminal_column(header, rows, "AMQP", [each.node.amqp_address for each in found])
+    if any(registries):
+        add_terminal_column(header, rows, "SCHEMA REGISTRY", registries)
     emit(
         invocation,
         document={"nodes": document} | ({"console": url} if url else {}),

@@ -60,7 +60,8 @@ def serve(
             "--dev",
             help="For development: a temporary folder unless --data-dir is given, topics are "
             "created by producing to them, Kafka clients are served at 127.0.0.1:9092, AMQP "
-            "clients at 127.0.0.1:5672, and the web console at http://127.0.0.1:7188.",
+            "clients at 127.0.0.1:5672, the schema registry at http://127.0.0.1:8081 if its extra "
+            "is installed, and the web console at http://127.0.0.1:7188.",
         ),
     ] = False,
     port: Annotated[
@@ -130,8 +131,13 @@ def _load(
     dev: bool,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """The configuration in force. Raises UsageProblem, which names the file where that is wrong."""
+    from logd.cli.actions.start_notes import has_schema_libraries
     from logd.cli.local.memory_limit import fitting_budgets
-    from logd.model.listeners import DEV_AMQP_ADDRESS, DEV_KAFKA_ADDRESS
+    from logd.model.listeners import (
+        DEV_AMQP_ADDRESS,
+        DEV_KAFKA_ADDRESS,
+        DEV_SCHEMA_REGISTRY_ADDRESS,
+    )
     from logd.model.node_config import load_node_config
 
     for_dev = {
@@ -139,6 +145,8 @@ def _load(
         "listeners.kafka": DEV_KAFKA_ADDRESS,
         "listeners.amqp": DEV_AMQP_ADDRESS,
     }
+    if dev and has_schema_libraries():
+        for_dev["listeners.schema_registry"] = DEV_SCHEMA_REGISTRY_ADDRESS
     defaults = for_dev if dev else {}
     load = partial(load_node_config, file_text=text, environ=environ, flags=flags)
     # A configuration that needs the built-in budgets keeps them.
@@ -188,12 +196,14 @@ def _run(
     *,
     dev: bool,
 ) -> None:
-    from logd.cli.actions.start_notes import note_codec, note_free_space, note_system
+    from logd.cli.actions.start_notes import note_codec, note_free_space, note_schemas, note_system
     from logd.cli.terminal.log_format import log_to_stderr
     from logd.node.sockets import reserved_ports
 
     def ready(listeners: ListenersSection) -> None:
         note_free_space(config)
+        if dev:
+            note_schemas()
         if console_port is not None:
             _offer_console(stack, config, listeners.advertised, console_port)
         _print_address(listeners.advertised)

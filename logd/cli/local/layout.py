@@ -20,6 +20,7 @@ BASE_PORT_DEFAULT = 7171
 #: Kafka ports keep this distance from client ports: 9092 beside 7171, 19092 beside 17171.
 KAFKA_PORT_DISTANCE = 9092 - BASE_PORT_DEFAULT
 AMQP_PORT_DISTANCE = 5672 - BASE_PORT_DEFAULT
+REGISTRY_PORT_DISTANCE = 8081 - BASE_PORT_DEFAULT
 NODES_DEFAULT = 3
 NODES_MAX = 9
 PORT_MAX = 65535
@@ -40,6 +41,12 @@ class LocalNode:
     #: 0: an earlier release started it, without that listener.
     kafka_port: int = 0
     amqp_port: int = 0
+    #: Also 0 without the extra `schemas`.
+    registry_port: int = 0
+
+    @property
+    def registry_address(self) -> str:
+        return f"{HOST}:{self.registry_port}" if self.registry_port else ""
 
     @property
     def amqp_address(self) -> str:
@@ -95,6 +102,7 @@ class LocalCluster:
     amqp_ports: tuple[int, ...] = ()
     #: With TLS and logins.
     secure: bool = False
+    registry_ports: tuple[int, ...] = ()
 
     @property
     def ca(self) -> Path:
@@ -113,11 +121,16 @@ class LocalCluster:
                 peer_port=self.base_port + self.count + number - 1,
                 admin_port=self.base_port + 2 * self.count + number - 1,
                 folder=self.folder,
-                kafka_port=self.kafka_ports[number - 1] if number <= len(self.kafka_ports) else 0,
-                amqp_port=self.amqp_ports[number - 1] if number <= len(self.amqp_ports) else 0,
+                kafka_port=_port_of(number, self.kafka_ports),
+                amqp_port=_port_of(number, self.amqp_ports),
+                registry_port=_port_of(number, self.registry_ports),
             )
             for number in range(1, self.count + 1)
         ]
+
+    def registry_url(self, node: LocalNode) -> str:
+        scheme = "https" if self.secure else "http"
+        return node.registry_address and f"{scheme}://{node.registry_address}"
 
     def node(self, number: int) -> LocalNode:
         """Raises ConfigError that lists the numbers there are."""
@@ -136,6 +149,10 @@ class LocalCluster:
         return 3 * self.count
 
 
+def _port_of(number: int, ports: tuple[int, ...]) -> int:
+    return ports[number - 1] if number <= len(ports) else 0
+
+
 def state_folder(environ: Mapping[str, str]) -> Path:
     """`$XDG_STATE_HOME/logd/dev`, else `~/.local/state/logd/dev`."""
     base = environ.get("XDG_STATE_HOME") or os.path.join(
@@ -152,6 +169,7 @@ def load(folder: Path) -> LocalCluster | None:
         version, base, count = (document[key] for key in ("version", "base_port", "nodes"))
         kafka_ports = tuple(map(int, document.get("kafka_ports", ())))
         amqp_ports = tuple(map(int, document.get("amqp_ports", ())))
+        registry_ports = tuple(map(int, document.get("registry_ports", ())))
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError) as error:
@@ -160,7 +178,7 @@ def load(folder: Path) -> LocalCluster | None:
     if not known or not isinstance(base, int) or not isinstance(count, int):
         raise ConfigError(f"{path} was written by another version of logd", hint=_DELETE)
     return LocalCluster(
-        folder, base, count, kafka_ports, amqp_ports, secure=version == _VERSION_SECURE
+        folder, base, count, kafka_ports, amqp_ports, version == _VERSION_SECURE, registry_ports
     )
 
 
@@ -178,6 +196,7 @@ def save(cluster: LocalCluster) -> None:
         "nodes": cluster.count,
         "kafka_ports": cluster.kafka_ports,
         "amqp_ports": cluster.amqp_ports,
+        "registry_ports": cluster.registry_ports,
     }
     path = _path(cluster.folder)
     temporary = path.with_suffix(".tmp")
@@ -202,6 +221,7 @@ data_dir = {_quoted(node.data_dir)}
 grpc = "{node.address}"
 kafka = "{node.kafka_address}"
 amqp = "{node.amqp_address}"
+schema_registry = "{node.registry_address}"
 peer = "{node.peer_address}"
 admin = "{node.admin_address}"
 

@@ -267,7 +267,7 @@ async def test_without_a_file_descriptor_one_more_is_taken_later(
 ) -> None:
     monkeypatch.setattr("logd.node.accepting._ACCEPT_PAUSE_S", 0.05)
     async with web() as served:
-        real = served.server._acceptor._listening
+        real = served.server._acceptors[0]._listening
 
         class Exhausted:
             """Refuses the first accept, as a process without free descriptors does."""
@@ -283,7 +283,7 @@ async def test_without_a_file_descriptor_one_more_is_taken_later(
             def __getattr__(self, name: str) -> object:
                 return getattr(real, name)
 
-        monkeypatch.setattr(served.server._acceptor, "_listening", Exhausted())
+        monkeypatch.setattr(served.server._acceptors[0], "_listening", Exhausted())
         assert (await served.ask(GET)).status == 200
     assert "Too many open files" in caplog.text
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from logd_proto.v1 import admin_pb2
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, InvalidRequestError
+from logd_wire.limits import MIB
 
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport.methods import ASK_REGISTRY
@@ -18,6 +19,11 @@ async def ask(calls: RetryingCalls, method: str, target: str, body: bytes) -> tu
             f"the request cannot be sent: {error}",
             hint="pass the method and the percent-encoded target as text, and the body as bytes",
         ) from None
+    if (size := request.ByteSize()) > MIB:
+        raise InvalidRequestError(
+            f"the request is too large: it has {size} bytes, more than {MIB}",
+            hint="divide the schema into several that refer to each other",
+        )
     if method == "GET":
         answer = await calls.read(ASK_REGISTRY, request)
     elif method == "DELETE":
