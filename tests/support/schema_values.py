@@ -1,7 +1,8 @@
-"""Schemas and records of the registry for tests that need no parser."""
+"""Schemas and records of the registry for tests."""
 
 from __future__ import annotations
 
+import json
 from hashlib import sha256
 
 from logd.metadata.records import (
@@ -12,7 +13,7 @@ from logd.metadata.records import (
     SchemaVersionsDeleted,
     SubjectConfigured,
 )
-from logd.model.schemas import Reference, Schema, SchemaType
+from logd.model.schemas import GivenSchema, Reference, Schema, SchemaType
 
 
 def stored(text, *references):
@@ -34,3 +35,10 @@ SCHEMA_RECORDS = [
     SchemaIdRetired(6, _FINGERPRINT),
     SchemaIdsReserved(9),
 ]
+
+
+def avro(name="Order", *, references=(), **fields):
+    """A record as a client sends it, with the type of each field."""
+    listed = [{"name": field, "type": kind} for field, kind in fields.items()]
+    text = json.dumps({"type": "record", "name": name, "fields": listed})
+    return GivenSchema(SchemaType.AVRO, text, references)
