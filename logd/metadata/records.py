@@ -460,7 +460,7 @@ class SchemaAdded:
 
 @dataclass(frozen=True, slots=True)
 class SchemaVersionAdded:
-    """A subject got a version. Only a snapshot adds one that is soft-deleted."""
+    """A subject got a version. Only a snapshot or a restore adds one that is soft-deleted."""
 
     version: ClassVar[int] = SCHEMA_VERSION
 
@@ -495,7 +495,7 @@ class SubjectConfigured:
 
 @dataclass(frozen=True, slots=True)
 class SchemaIdRetired:
-    """An id belonged to a schema that is gone. Only a snapshot has this record."""
+    """An id belonged to a schema that is gone. Snapshots and restores have this record."""
 
     version: ClassVar[int] = SCHEMA_VERSION
 
