@@ -127,7 +127,10 @@ class Call:
         value = next(filter(None, map(self._fields.get, names)), default)
         if isinstance(value, str) and value.upper() in kind.__members__:
             return kind[value.upper()]
-        raise SchemaError(code, f"the field {names[0]} has to be one of {', '.join(kind)}")
+        # Clients match the first words of Confluent's message about a level.
+        what = "compatibility level" if code is RegistryCode.INVALID_LEVEL else names[0]
+        message = f"Invalid {what}: the field {names[0]} has to be one of {', '.join(kind)}"
+        raise SchemaError(code, message)
 
 
 def _check_size(text: str) -> None:

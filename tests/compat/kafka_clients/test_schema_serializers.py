@@ -66,3 +66,8 @@ def test_protobuf_registers_its_imports_and_is_the_same_schema_as_text(clients, 
     assert "logd/v1/common.proto" in [each["name"] for each in as_text["references"]]
     assert rest("POST /subjects/protobuf-value/versions", as_text)["id"] == id
     assert rest("GET /subjects/protobuf-value/versions") == [1]
+
+
+def test_an_unknown_level_is_refused_in_the_words_that_clients_match(clients):
+    with pytest.raises(confluent("error").SchemaRegistryError, match="Invalid compatibility level"):
+        clients[0].set_compatibility(level="SIDEWAYS")
