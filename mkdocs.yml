@@ -95,6 +95,7 @@ nav:
           - Jobs: reference/python-jobs.md
           - Administration: reference/python-admin.md
           - Databases: reference/python-sql.md
+          - Schemas: reference/python-schemas.md
           - asyncio: reference/python-asyncio.md
           - Integrations: reference/python-integrations.md
           - Types in signatures: reference/python-types.md

@@ -11,10 +11,11 @@ from tests.architecture.sources import Source, product_files, python_files, repo
 #: What users import. `logd.testing` is for their tests as well as for ours.
 PUBLIC = ["logd_client", "logd_client.aio", "logd_wire", "logd.testing"]
 PUBLIC += ["logd_client.sql", "logd_client.aio.sql", "logd_client.migrations"]
+PUBLIC += ["logd_client.schemas"]
 
 #: Where loading starts; every module must be reached from here.
 ENTRIES = ["logd", "logd.__main__", "logd_client", "logd_client.aio", "logd_wire", "logd_proto"]
-ENTRIES += ["logd_client.sql", "logd_client.aio.sql"]
+ENTRIES += ["logd_client.sql", "logd_client.aio.sql", "logd_client.schemas"]
 #: Django and OpenTelemetry load these by name.
 ENTRIES += ["logd_client.otel", "logd_client.django.apps"]
 ENTRIES += ["logd_client.django.management.commands.logd_worker"]

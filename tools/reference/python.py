@@ -22,6 +22,7 @@ _PAGES: Final = {
     "jobs": ("Python: jobs", "[Background jobs](../jobs/queues.md) shows these names in use."),
     "admin": ("Python: administration", "`Admin`, and the values that it takes and returns."),
     "sql": ("Python: databases", "[Databases](../streams/databases.md) shows these names in use."),
+    "schemas": ("Python: schemas", "[Schemas](../streams/schemas.md) shows these names in use."),
     "asyncio": (
         "Python: asyncio",
         "A method that differs from its synchronous twin only by `async` links to that twin.",
@@ -42,6 +43,7 @@ MODULES: Final = {
     "logd_client.on_error": "streams",
     "logd_client.sql": "sql",
     "logd_client.migrations": "sql",
+    "logd_client.schemas": "schemas",
     "logd_client.aio": "asyncio",
     "logd_client.aio.sql": "asyncio",
     "logd_client.django": "integrations",
@@ -58,7 +60,7 @@ _OF_STREAMS: Final = re.compile(
 #: Classes whose objects only logd makes, so that their constructors are not shown.
 _RETURNED: Final = re.compile(
     r"Queue|QueueAdmin|Task|Job|Message|Added|StoredJob|Batch|.*Delivery|EventStream|Transaction"
-    r"|Cursor|Backend|Console|ServedNode"
+    r"|Codec|Cursor|Backend|Console|ServedNode"
 )
 _INTRODUCTION: Final = """Every public name, by the module to import it from. Exceptions are on the
 page of [errors](errors.md). Type aliases and groups of options, such as `Duration` and

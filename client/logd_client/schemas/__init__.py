@@ -5,8 +5,16 @@ Avro, and writing with JSON Schema, need the extra `schemas`.
 
 from __future__ import annotations
 
+from logd_client.schemas._derived import avro_schema, json_schema
 from logd_client.schemas.codec import Codec, is_framed, schema_id
 from logd_client.schemas.registry import SchemaRegistry
+from logd_client.schemas.serializers import (
+    AvroSerializer,
+    JsonSchemaSerializer,
+    ProtobufSerializer,
+    SchemaDeserializer,
+    SchemaSerializer,
+)
 from logd_client.schemas.values import (
     IncompatibleSchemaError,
     InvalidSchemaError,
@@ -19,16 +27,23 @@ from logd_client.schemas.values import (
 )
 
 __all__ = [
+    "AvroSerializer",
     "Codec",
     "IncompatibleSchemaError",
     "InvalidSchemaError",
+    "JsonSchemaSerializer",
+    "ProtobufSerializer",
     "Reference",
     "RegistryError",
     "Schema",
+    "SchemaDeserializer",
     "SchemaNotFoundError",
     "SchemaRegistry",
+    "SchemaSerializer",
     "SchemaType",
     "SchemaVersion",
+    "avro_schema",
     "is_framed",
+    "json_schema",
     "schema_id",
 ]

@@ -11,11 +11,12 @@ from fastavro import parse_schema, schemaless_reader, schemaless_writer
 
 from logd_client.schemas._avro_guard import Guard
 from logd_client.schemas._avro_values import Names, fitted
-from logd_client.schemas._json_values import json_ready
+from logd_client.schemas._json_values import json_float, json_ready
 from logd_client.schemas.codec import HEADER_BYTES, Codec
 from logd_client.schemas.values import Schema
 
 _AS_IN_JSON: Final = ("null", "boolean", "int", "long", "string", "enum")
+_FLOATS: Final = ("float", "double")
 
 
 class FormatCodec(Codec):
@@ -31,17 +32,29 @@ class FormatCodec(Codec):
             self._guard.check(data, HEADER_BYTES)
         stream = BytesIO(data)
         stream.seek(HEADER_BYTES)
-        value = schemaless_reader(stream, self._schema, reader)
+        value = schemaless_reader(stream, self._schema, reader, reader is not None)
         if left := len(data) - stream.tell():
             raise ValueError(f"{left} bytes are left after the value")
         return value
 
-    def resolve(self, data: bytes, reader: Any) -> Any:
-        """The value as the parsed schema `reader` sees it, by Avro's rules of resolution."""
-        try:
-            return self._decode(data, reader)
-        except Exception as problem:
-            raise self._damaged(problem) from problem
+    def resolver(self, reader: Schema) -> Callable[[bytes], Any]:
+        """A decoder that gives values as the record `reader` sees them, by Avro's resolution.
+
+        A record in a union comes as a pair of its name and its fields.
+        """
+        record = json.loads(reader.text)
+        # The application has chosen the class, so its name need not be the writer's.
+        if isinstance(self._schema, dict) and "name" in self._schema:
+            record["aliases"] = [self._schema["name"]]
+        wanted = parse_schema(record)
+
+        def resolve(data: bytes) -> Any:
+            try:
+                return self._decode(data, wanted)
+            except Exception as problem:
+                raise self._damaged(problem) from problem
+
+        return resolve
 
     def _decode_json(self, data: bytes) -> Any:
         value = self._decode(data)
@@ -88,12 +101,15 @@ def _inlined(schema: Any, names: Names, defined: set[str]) -> Any:
 def _converter(schema: Any) -> Callable[[Any], Any] | None:
     """What makes a decoded value ready for JSON; None if it is ready. It visits few fields."""
     if isinstance(schema, list):
-        return json_ready if any(map(_converter, schema)) else None
+        return _union_converter(schema)
     if isinstance(schema, str):
-        return None if schema in _AS_IN_JSON else json_ready
-    if schema["type"] in ("array", "map"):
-        inner = schema["items" if schema["type"] == "array" else "values"]
-        return json_ready if _converter(inner) else None
+        return None if schema in _AS_IN_JSON else json_float if schema in _FLOATS else json_ready
+    if schema["type"] == "array":
+        item = _converter(schema["items"])
+        return item and (lambda items: list(map(item, items)))
+    if schema["type"] == "map":
+        each = _converter(schema["values"])
+        return each and (lambda pairs: {key: each(value) for key, value in pairs.items()})
     if schema["type"] != "record":
         return None if schema["type"] in _AS_IN_JSON and "logicalType" not in schema else json_ready
     fields = [(f["name"], to) for f in schema["fields"] if (to := _converter(f["type"]))]
@@ -104,3 +120,10 @@ def _converter(schema: Any) -> Callable[[Any], Any] | None:
         return record
 
     return convert if fields else None
+
+
+def _union_converter(union: list[Any]) -> Callable[[Any], Any] | None:
+    converters = [_converter(each) for each in union if each != "null"]
+    if len(converters) == 1 and (only := converters[0]):
+        return lambda value: None if value is None else only(value)
+    return json_ready if any(converters) else None

@@ -30,6 +30,12 @@ _TIMES: Final[dict[str, type[date | time]]] = {
 }
 
 
+class NamedRecord(dict[str, Any]):
+    """The fields of a model, with the name that picks its branch of a union."""
+
+    name = ""
+
+
 class MisfitError(ValueError):
     """A value that its schema does not allow."""
 
@@ -100,8 +106,9 @@ def _branch(union: list[Any], value: Any, names: Names, path: tuple[str, ...]) -
     branches = [kind_of(each, names) for each in union]
     # Text stays text, and a number keeps its precision, wherever the union allows it.
     exact = {str: ("string", "enum"), float: ("double",), int: ("int", "long")}.get(type(value), ())
-    if len(branches) > 1:
-        branches.sort(key=lambda branch: branch[0] not in exact)
+    branches.sort(key=lambda branch: branch[0] not in exact)
+    if isinstance(value, NamedRecord):
+        branches.sort(key=lambda branch: _label(*branch).rpartition(".")[2] != value.name)
     deepest: MisfitError | None = None
     for kind, schema in branches:
         try:

@@ -58,7 +58,8 @@ def schema_of(answer: Any) -> Schema:
         Reference(str(each["name"]), str(each["subject"]), int(each["version"]))
         for each in answer.get("references") or ()
     )
-    text, kind = answer["schema"], answer.get("schemaType") or "AVRO"
+    text = answer["schema"]
+    kind: Any = answer.get("schemaType") or "AVRO"
     if not isinstance(text, str) or kind not in ("AVRO", "JSON", "PROTOBUF"):
         raise ValueError(kind)
     return Schema(text, kind, references)

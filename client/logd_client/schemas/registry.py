@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from logd_wire.errors import ConfigError
 
 from logd_client._administering import registry_answer
+from logd_client._io_thread import io_thread
 from logd_client.schemas import _rest
 from logd_client.schemas._formats import new_codec
 from logd_client.schemas._rest import target
@@ -89,7 +90,7 @@ class SchemaRegistry:
         """The schema with this id, from a cache after the first call."""
         if (schema := self._schemas.get(id)) is None:
             schema = self._call("GET", target("schemas", "ids", id), _rest.schema_of)
-            _keep(self._schemas, id, schema)
+            keep(self._schemas, id, schema)
         return schema
 
     def lookup(self, subject: str, schema: Schema, *, normalize: bool = False) -> SchemaVersion:
@@ -177,7 +178,7 @@ class SchemaRegistry:
             path = target("schemas", "ids", id, format="serialized")
             schema = self._call("GET", path, _rest.schema_of)
             codec = new_codec(id, schema, self.imports(schema.references))
-            _keep(self._codecs, id, codec)
+            keep(self._codecs, id, codec)
         return codec
 
     def decode_json(self, data: bytes) -> Any:
@@ -226,12 +227,18 @@ def _through(admin: Admin | aio.Admin) -> Callable[[str, str, bytes], tuple[int,
 
     def send(method: str, path: str, body: bytes) -> tuple[int, bytes]:
         life = admin._life
+        if io_thread().runs_this():
+            raise ConfigError(
+                "the schema registry cannot be asked on the client's I/O thread",
+                hint="call the serializer's prepare() before a delivery callback uses it",
+            )
         return life.run(registry_answer(life.use(), method, path, body), "a registry call")
 
     return send
 
 
-def _keep(cache: dict[int, T], id: int, value: T) -> None:
+def keep(cache: dict[int, T], id: int, value: T) -> None:
+    """Add to a cache of bounded size."""
     if len(cache) >= _CACHED_MAX:
         for oldest in list(cache)[: _CACHED_MAX // 10]:
             cache.pop(oldest, None)

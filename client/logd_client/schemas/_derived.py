@@ -1,0 +1,216 @@
+"""The Avro schema and the JSON Schema of a Pydantic model or a dataclass."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Context, Decimal
+from types import NoneType
+from typing import Any, Final, Literal, Union
+from uuid import UUID
+
+from logd_wire.errors import ConfigError
+
+from logd_client.schemas._json_values import json_ready
+from logd_client.schemas._models import (
+    AVRO_NAME,
+    NO_DEFAULT,
+    Field,
+    Hint,
+    fields_of,
+    hint_of,
+    is_enum,
+    is_model,
+    plain,
+    symbols_of,
+)
+from logd_client.schemas.values import Schema
+
+#: Each type in Avro and in JSON Schema.
+_SCALARS: Final[dict[object, tuple[Any, dict[str, str]]]] = {
+    NoneType: ("null", {"type": "null"}),
+    bool: ("boolean", {"type": "boolean"}),
+    int: ("long", {"type": "integer"}),
+    float: ("double", {"type": "number"}),
+    str: ("string", {"type": "string"}),
+    bytes: ("bytes", {"type": "string", "contentEncoding": "base64"}),
+    Decimal: ({"type": "bytes", "logicalType": "decimal"}, {"type": "string"}),
+    UUID: ({"type": "string", "logicalType": "uuid"}, {"type": "string", "format": "uuid"}),
+    date: ({"type": "int", "logicalType": "date"}, {"type": "string", "format": "date"}),
+    time: ({"type": "long", "logicalType": "time-micros"}, {"type": "string", "format": "time"}),
+    datetime: (
+        {"type": "long", "logicalType": "timestamp-micros"},
+        {"type": "string", "format": "date-time"},
+    ),
+}
+
+
+def avro_schema(model: type) -> Schema:
+    """The Avro schema of a Pydantic model or a dataclass. The record has the class's name."""
+    return Schema(json.dumps(_avro(_root(model), {})))
+
+
+def json_schema(model: type) -> Schema:
+    """The JSON Schema of a Pydantic model or a dataclass.
+
+    Its objects allow no other properties, so that a later version can add optional ones.
+    """
+    draft = {"$schema": "http://json-schema.org/draft-07/schema#"}
+    walk = _JsonWalk(model)
+    root = draft | walk.object(_root(model).kind)
+    if walk.definitions:
+        root["definitions"] = walk.definitions
+    return Schema(json.dumps(root), "JSON")
+
+
+def _root(model: type) -> Hint:
+    if not is_model(model):
+        raise ConfigError(f"{model!r} is neither a Pydantic model nor a dataclass")
+    return hint_of(model)
+
+
+def _each_field(model: Any, make: Callable[[Field], Any]) -> dict[str, Any]:
+    made, where = {}, model.__name__
+    try:
+        for field in fields_of(model):
+            where = f"{model.__name__}.{field.attribute}"
+            made[field.name] = make(field)
+    except (TypeError, NameError, ArithmeticError) as problem:
+        raise ConfigError(
+            f"{where} has no schema: {problem}",
+            hint="use a type that docs/streams/schemas.md lists, or give the schema as text",
+        ) from problem
+    return made
+
+
+def _items(hint: Hint) -> Hint | None:
+    """The type in a collection of one type, or of the values of a dict with text keys."""
+    if hint.kind is dict and hint.parts and hint.parts[0].kind is str:
+        values: Hint = hint.parts[1]
+        return values
+    is_list = hint.kind in (list, set, frozenset) or (hint.kind is tuple and ... in hint.parts)
+    return hint.parts[0] if is_list and hint.parts else None
+
+
+def _is_new(kind: Any, defined: dict[str, Any]) -> bool:
+    is_new = kind.__name__ not in defined
+    if defined.setdefault(kind.__name__, kind) is not kind:
+        raise TypeError(f"two classes have the name {kind.__name__}")
+    return is_new
+
+
+def _unknown(hint: Hint) -> TypeError:
+    return TypeError(f"this {getattr(hint.kind, '__name__', hint.kind)} is not supported")
+
+
+def _avro(hint: Hint, defined: dict[str, Any]) -> Any:
+    kind = hint.kind
+    if kind is Decimal:
+        return _SCALARS[kind][0] | {"precision": hint.digits[0], "scale": hint.digits[1]}
+    if kind in _SCALARS:
+        return _SCALARS[kind][0]
+    if kind is Literal and len({type(each) for each in hint.parts}) == 1:
+        return _avro(hint_of(type(hint.parts[0])), defined)
+    if kind is Union:
+        branches = [_avro(each, defined) for each in hint.parts]
+        return [each for at, each in enumerate(branches) if each not in branches[:at]]
+    if items := _items(hint):
+        inner = _avro(items, defined)
+        return (
+            {"type": "map", "values": inner} if kind is dict else {"type": "array", "items": inner}
+        )
+    if not (is_enum(kind) or is_model(kind)):
+        raise _unknown(hint)
+    if not _is_new(kind, defined):
+        return kind.__name__
+    if is_enum(kind):
+        return {"type": "enum", "name": kind.__name__, "symbols": list(symbols_of(kind).values())}
+    fields = _each_field(kind, lambda field: _avro_field(field, defined))
+    return {"type": "record", "name": kind.__name__, "fields": list(fields.values())}
+
+
+def _avro_field(field: Field, defined: dict[str, Any]) -> dict[str, Any]:
+    if not AVRO_NAME.fullmatch(field.name):
+        raise TypeError(f"Avro does not allow the name {field.name!r}")
+    if field.default is NO_DEFAULT:
+        return {"name": field.name, "type": _avro(field.hint, defined)}
+    hint = _led_by(field.hint, field.default)
+    default = _avro_default(hint, field.default)
+    return {"name": field.name, "type": _avro(hint, defined), "default": default}
+
+
+def _led_by(hint: Hint, value: Any) -> Hint:
+    """Avro takes the default of a union as a value of its first branch."""
+    if hint.kind is not Union:
+        return hint
+    members = sorted(hint.parts, key=lambda it: (it.kind is not type(value), it.kind is NoneType))
+    return hint._replace(parts=tuple(members))
+
+
+def _avro_default(hint: Hint, value: Any) -> Any:
+    if hint.kind is Union:
+        return _avro_default(_led_by(hint, value).parts[0], value)
+    if hint.kind is Decimal:
+        unscaled = int(Decimal(str(value)).scaleb(hint.digits[1], Context(hint.digits[0])))
+        value = unscaled.to_bytes(unscaled.bit_length() // 8 + 1, signed=True)
+    if items := _items(hint):
+        if isinstance(value, dict):
+            return {key: _avro_default(items, each) for key, each in value.items()}
+        return [_avro_default(items, each) for each in value]
+    if is_model(type(value)):
+        fields = fields_of(value.__class__)
+        return {f.name: _avro_default(f.hint, getattr(value, f.attribute)) for f in fields}
+    if isinstance(value, time):
+        value = datetime.combine(date(1970, 1, 1), value, UTC)
+    if isinstance(value, datetime):
+        since = value.replace(tzinfo=value.tzinfo or UTC) - datetime(1970, 1, 1, tzinfo=UTC)
+        return since // timedelta(microseconds=1)
+    if isinstance(value, date):
+        return (value - date(1970, 1, 1)).days
+    return (
+        value.decode("latin-1") if isinstance(value, bytes) else json_ready(plain(value, avro=True))
+    )
+
+
+class _JsonWalk:
+    def __init__(self, root: type) -> None:
+        self._root = root
+        self._classes: dict[str, Any] = {}
+        self.definitions: dict[str, Any] = {}
+
+    def object(self, model: Any) -> dict[str, Any]:
+        return {
+            "title": model.__name__,
+            "type": "object",
+            "properties": _each_field(model, self._property),
+            "required": [each.name for each in fields_of(model) if each.default is NO_DEFAULT],
+            "additionalProperties": False,
+        }
+
+    def _property(self, field: Field) -> dict[str, Any]:
+        if field.default is NO_DEFAULT:
+            return self._type(field.hint)
+        return self._type(field.hint) | {"default": json_ready(plain(field.default, avro=False))}
+
+    def _type(self, hint: Hint) -> dict[str, Any]:
+        kind = hint.kind
+        if kind is Any:
+            return {}
+        if kind in _SCALARS:
+            return _SCALARS[kind][1]
+        if kind is Union:
+            return {"anyOf": [self._type(each) for each in hint.parts]}
+        if kind is Literal or is_enum(kind):
+            return {"enum": plain(hint.parts or list(kind), avro=False)}
+        if items := _items(hint):
+            if kind is dict:
+                return {"type": "object", "additionalProperties": self._type(items)}
+            return {"type": "array", "items": self._type(items)}
+        if not is_model(kind):
+            raise _unknown(hint)
+        if kind is self._root:
+            return {"$ref": "#"}
+        if _is_new(kind, self._classes):
+            self.definitions[kind.__name__] = self.object(kind)
+        return {"$ref": f"#/definitions/{kind.__name__}"}
