@@ -361,6 +361,12 @@ PROOFS: tuple[Proof, ...] = (
         "test_amqp_kills.py",
     ),
     of_nodes(
+        "schemas",
+        "20 clients register schemas at three nodes under 20 kills of the controller: every "
+        "answered id resolves to its schema on every node, and no incompatible version gets in",
+        "test_schemas.py",
+    ),
+    of_nodes(
         "large-messages",
         "20 clients send and read 16 MiB each within the budgets, on every port; one byte too many "
         "is refused; 64 MiB pass three nodes without an election, and survive their kill",

@@ -1,4 +1,5 @@
 """Three releases of one class: the registry takes the second, and refuses the third."""
+
 from __future__ import annotations
 
 import sys
