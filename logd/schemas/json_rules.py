@@ -284,7 +284,7 @@ def _exactly(value: Any) -> tuple[str, Node]:
         return "null" if value is None else "boolean", ANYTHING
     if isinstance(value, int | float):
         return _NUMBERS[isinstance(value, float)], Node({"minimum": value, "maximum": value})
-    kind = {str: "string", list: "array", dict: "object"}[type(value)]
+    kind = "string" if isinstance(value, str) else "array" if isinstance(value, list) else "object"
     rules: dict[str, Any] = {f"min{_SIZES[kind]}": len(value), f"max{_SIZES[kind]}": len(value)}
     if kind == "array":
         rules["prefixItems"] = list(map(only, value))

@@ -10,7 +10,14 @@ import pytest
 from logd_wire.errors import OverloadedError, ShuttingDownError
 from logd_wire.limits import MIB
 
-from logd.model.schemas import Compatibility, GivenSchema, Resolved, SchemaError, SchemaType
+from logd.model.schemas import (
+    Compatibility,
+    GivenSchema,
+    Reference,
+    Resolved,
+    SchemaError,
+    SchemaType,
+)
 from logd.schemas.checker import Checker, Limits, missing_libraries
 from logd.testing.loop import VirtualLoop
 from tools import like_macos
@@ -65,6 +72,14 @@ async def test_layout_bom_and_crlf_make_no_difference(make):
     checker, document = make(), {"type": "array", "items": "int"}
     untidy = "\ufeff" + json.dumps(document, indent=2).replace("\n", "\r\n")
     assert await parse(checker, untidy) == await parse(checker, document)
+
+
+async def test_references_count_in_the_fingerprint(make):
+    checker, a, b = make(), Reference("a", "s", 1), Reference("a", "s", 2)
+    text = '{"items":"int","type":"array"}'
+    given = [GivenSchema(AVRO, text, references) for references in ((), (a,), (b,))]
+    parsed = [await checker.parse(each, (), normalize=False) for each in given]
+    assert len({each.fingerprint for each in parsed}) == 3
 
 
 async def test_each_level_compares_in_its_directions(make):
