@@ -110,6 +110,7 @@ bench: $(DEV) ## this project beside its peers, which it installs for itself, in
 	$(BIN)/python -m bench.links
 	$(BIN)/python -m bench.transactions
 	$(BIN)/python -m bench.console
+	$(BIN)/python -m bench.schemas
 
 bench-full: $(DEV) ## the same with every setting, for about four hours, and what grows with size
 	$(BIN)/python -m bench --full
@@ -123,6 +124,7 @@ bench-full: $(DEV) ## the same with every setting, for about four hours, and wha
 	$(BIN)/python -m bench.links
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
+	$(BIN)/python -m bench.schemas --seconds 5
 	$(BIN)/python -m bench.growth
 
 docs: $(DEV) ## build the manual as a site with search, in build/site

@@ -1,0 +1,42 @@
+"""The schema registry of one node, in ratios within one run.
+
+    python -m bench.schemas [--only PART ...]
+
+It takes about two minutes, and keeps its data in TMPDIR. The exit code is 1 if a goal is missed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from bench.console.figure import table_of
+from bench.runner import at_least, parser_of
+from bench.schemas import lookups, refusals
+from tools.interrupts import run_interruptibly
+
+#: The title of each part's table, and the function from the options to its figures.
+_PARTS: Final = {
+    "lookup": ("A lookup by id", lookups.measure),
+    "refusal": ("Bad schemas beside a producer", refusals.measure),
+}
+
+
+def main() -> None:
+    parser = parser_of("bench.schemas", __doc__, rounds=7, out=False)
+    add, count = parser.add_argument, at_least(1)
+    add("--only", nargs="+", choices=_PARTS, default=_PARTS)
+    add("--schemas", type=at_least(10), default=10_000, help="the other node has a tenth")
+    add("--seconds", type=count, default=2, help="of each turn")
+    options = parser.parse_args()
+    missed = []
+    for part in options.only:
+        title, measure = _PARTS[part]
+        figures = list(measure(options))
+        print(table_of(title, figures), end="\n\n", flush=True)
+        missed += [part] * any(each.missed for each in figures)
+    if missed:
+        raise SystemExit(f"goals are missed in: {', '.join(missed)}")
+
+
+if __name__ == "__main__":
+    run_interruptibly(main)
