@@ -28,6 +28,8 @@ from logd.node.tls_transport import connect_accepted
 _logger = logging.getLogger("logd.http")
 
 _READ_BYTES: Final = 4096
+#: For bytes that need no parsing, unlike heads and chunks.
+_BULK_READ_BYTES: Final = 64 * 1024
 #: What is left to flush after the last answer may take so long.
 _CLOSE_S: Final = 1.0
 #: A larger body needs one of `HttpLimits.large_bodies_max`.
@@ -140,7 +142,7 @@ class HttpConnection:
         if request.body is None and not self._stopping:
             # Most clients read only after they have sent all, and a close would reset them.
             async with asyncio.timeout(self._limits.write_s):
-                while await self._read():
+                while await self._read(_BULK_READ_BYTES):
                     pass
 
     async def _next_head(self) -> h11.Request | None:
@@ -161,16 +163,17 @@ class HttpConnection:
 
     async def _body(self, head: h11.Request, held: AsyncExitStack) -> bytes | None:
         """Return the body, None if it is too large. A large one adds its place to `held`."""
-        bytes_max = self._limits.body_bytes_max
-        if int(dict(head.headers).get(b"content-length", 0)) > bytes_max:
+        bytes_max, headers = self._limits.body_bytes_max, dict(head.headers)
+        if int(headers.get(b"content-length", 0)) > bytes_max:
             return None
+        read_bytes = _READ_BYTES if b"transfer-encoding" in headers else _BULK_READ_BYTES
         if bytes_max and self._http.they_are_waiting_for_100_continue:
             go_on = h11.InformationalResponse(status_code=100, headers=[], reason=b"Continue")
             self._writer.write(self._http.send(go_on) or b"")
         body = bytearray()
         while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
             if not isinstance(event, h11.Data):
-                self._http.receive_data(await self._read())
+                self._http.receive_data(await self._read(read_bytes))
                 continue
             if len(body) <= _SMALL_BODY_BYTES < len(body) + len(event.data):
                 await held.enter_async_context(self._large_bodies)
@@ -179,9 +182,9 @@ class HttpConnection:
                 return None
         return bytes(body)
 
-    async def _read(self) -> bytes:
-        data = await self._reader.read(_READ_BYTES)
-        if len(data) == _READ_BYTES:
+    async def _read(self, bytes_max: int = _READ_BYTES) -> bytes:
+        data = await self._reader.read(bytes_max)
+        if len(data) == bytes_max:
             # The reader returns what it has buffered without letting the loop do other work.
             await asyncio.sleep(0)
         return data
