@@ -47,7 +47,7 @@ def _send_bad(url: str, seconds: float) -> dict[str, list[float]]:
     return waits
 
 
-def _produce_ms(producer: Producer, seconds: float) -> tuple[float, float]:
+def _produce_ms(producer: Producer[bytes, bytes], seconds: float) -> tuple[float, float]:
     """The median and the 99th percentile of the waits for one record at a time."""
     waits: list[float] = []
     end = time.perf_counter() + seconds

@@ -64,12 +64,11 @@ def run_in_memory() -> object:
 
 
 def _serve(settings: Settings) -> AbstractContextManager[ServedNode]:
-    if not isinstance(settings, Mapping):
-        # `serve` has the error for this.
-        return testing.serve(settings)
-    of_node = dict(settings)
-    wanted = bool(of_node.pop("schema_registry", False))
-    return testing.serve(of_node, schema_registry=wanted)
+    if isinstance(settings, Mapping) and "schema_registry" in settings:
+        of_node = dict(settings)
+        wanted = bool(of_node.pop("schema_registry"))
+        return testing.serve(of_node, schema_registry=wanted)
+    return testing.serve(settings)
 
 
 def _require_node_support(fixture: str) -> None:

@@ -24,6 +24,8 @@ PACKAGES = [
     "logd/http",
     "logd/kafka",
     "logd/amqp",
+    "logd/schemas",
+    "logd/registry",
     "logd/node/logins",
     "logd/runtime/cluster",
     "logd/runtime/groups",

@@ -28,15 +28,11 @@ def note_codec(environ: Mapping[str, str]) -> None:
         )
 
 
-def has_schema_libraries() -> bool:
-    from logd.schemas.checker import missing_libraries
-
-    return not missing_libraries()
-
-
 def note_schemas() -> None:
     """Say how a node for development gets its schema registry."""
-    if not has_schema_libraries():
+    from logd.schemas.checker import missing_libraries
+
+    if missing_libraries():
         _logger.info("for a schema registry: pip install 'logd[schemas]'")
 
 

@@ -131,7 +131,6 @@ def _load(
     dev: bool,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """The configuration in force. Raises UsageProblem, which names the file where that is wrong."""
-    from logd.cli.actions.start_notes import has_schema_libraries
     from logd.cli.local.memory_limit import fitting_budgets
     from logd.model.listeners import (
         DEV_AMQP_ADDRESS,
@@ -139,13 +138,14 @@ def _load(
         DEV_SCHEMA_REGISTRY_ADDRESS,
     )
     from logd.model.node_config import load_node_config
+    from logd.schemas.checker import missing_libraries
 
     for_dev = {
         "auto.create.topics.enable": "true",
         "listeners.kafka": DEV_KAFKA_ADDRESS,
         "listeners.amqp": DEV_AMQP_ADDRESS,
     }
-    if dev and has_schema_libraries():
+    if dev and not missing_libraries():
         for_dev["listeners.schema_registry"] = DEV_SCHEMA_REGISTRY_ADDRESS
     defaults = for_dev if dev else {}
     load = partial(load_node_config, file_text=text, environ=environ, flags=flags)

@@ -179,7 +179,7 @@ def _check_ports(cluster: LocalCluster, idle: Sequence[LocalNode]) -> None:
 def _with_ports(cluster: LocalCluster, idle: Sequence[LocalNode], say: Say) -> LocalCluster:
     """Give each idle node its usual ports for Kafka, AMQP and the schema registry, or the next
     free ones that are not another node's."""
-    from logd.cli.actions.start_notes import has_schema_libraries
+    from logd.schemas.checker import missing_libraries
 
     def chosen(protocol: str, distance: int, ports: list[int]) -> tuple[int, ...]:
         lowest, highest = cluster.base_port + distance, cluster.last_port + distance
@@ -203,7 +203,7 @@ def _with_ports(cluster: LocalCluster, idle: Sequence[LocalNode], say: Say) -> L
     kafka = chosen("Kafka", layout.KAFKA_PORT_DISTANCE, [node.kafka_port for node in cluster.nodes])
     amqp = chosen("AMQP", layout.AMQP_PORT_DISTANCE, [node.amqp_port for node in cluster.nodes])
     registry: tuple[int, ...] = ()
-    if has_schema_libraries():
+    if not missing_libraries():
         ports = [node.registry_port for node in cluster.nodes]
         registry = chosen("schema registry", layout.REGISTRY_PORT_DISTANCE, ports)
     return LocalCluster(

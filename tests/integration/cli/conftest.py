@@ -80,6 +80,7 @@ def start_node(
     if "--dev" in arguments:
         environ = {"LOGD__LISTENERS__KAFKA": "127.0.0.1:0", **(environ or {})}
         environ.setdefault("LOGD__LISTENERS__AMQP", "127.0.0.1:0")
+        environ.setdefault("LOGD__LISTENERS__SCHEMA_REGISTRY", "127.0.0.1:0")
     process = shell.start(
         "serve", "--port", "0", *arguments, stdin=subprocess.DEVNULL, environ=environ
     )

@@ -20,6 +20,7 @@ from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.needs import IS_LINUX, need_linux
 from tests.support.nodes import free_ports
 from tests.support.quorum import wait_for
+from tests.support.registry_http import Rest, record
 
 Said = subprocess.CompletedProcess[bytes]
 
@@ -84,6 +85,12 @@ def test_up_kill_start_down_and_up_again(dev: Shell, tmp_path: Path) -> None:
     made = up(dev, "--base-port", str(base))
     assert [set(node) for node in made] == [
         {"id", "pid", "address", "data_dir", "state", "kafka_address", "amqp_address"}
+        | {"schema_registry_url"}
+    ] * 3
+    registries = [Rest(node["schema_registry_url"]) for node in made]
+    number = registries[0]("POST /subjects/kept-value/versions", record("a"))["id"]
+    assert [each("GET /subjects/kept-value/versions/1")["id"] for each in registries] == [
+        number
     ] * 3
     assert [node["address"] for node in made] == [f"127.0.0.1:{base + n}" for n in range(3)]
     assert dev.out("topic", "create", "kept", "-p", "3") is not None
