@@ -185,8 +185,9 @@ def test_whether_a_connection_is_refused() -> None:
         return await PeerNetwork().is_refused(address, timeout_ms=5_000)
 
     async def main() -> None:
-        async with listener(b"") as address:
-            assert not await ask(address)
+        # A server of asyncio 3.12 leaks a connection that it accepts just before its close.
+        with socket.create_server(("127.0.0.1", 0)) as listening:
+            assert not await ask(f"127.0.0.1:{listening.getsockname()[1]}")
         # The port stays taken, and nothing listens there.
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", 0))
