@@ -1,6 +1,7 @@
 """SchemaRegistry over HTTP, against servers on loopback that give scripted answers."""
 
 import socket
+import ssl
 import threading
 import traceback
 from contextlib import ExitStack
@@ -9,6 +10,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from logd_client import AuthenticationError, ConfigError, NetworkError, TimeoutError
 from logd_client.schemas import RegistryError, Schema, SchemaRegistry
+from logd_wire.errors import TlsError
+
+from tests.support.certificates import Authority
 
 
 class Scripted(BaseHTTPRequestHandler):
@@ -31,8 +35,10 @@ class Scripted(BaseHTTPRequestHandler):
 def answering():
     with ExitStack() as stack:
 
-        def start(*answers):
+        def start(*answers, tls=None):
             server = stack.enter_context(HTTPServer(("127.0.0.1", 0), Scripted))
+            if tls:
+                server.socket = tls.wrap_socket(server.socket, server_side=True)
             server.answers, server.seen = list(answers), []
             server.address = f"127.0.0.1:{server.server_port}"
             thread = threading.Thread(target=server.serve_forever, args=(0.005,))
@@ -115,3 +121,13 @@ def test_a_foreign_answer_is_a_typed_error(answering, answer, error, words):
 def test_a_missing_ca_file_is_named(tmp_path):
     with pytest.raises(ConfigError, match=r"ca\.pem"):
         SchemaRegistry("https://127.0.0.1", ca_file=tmp_path / "ca.pem")
+
+
+def test_tls_needs_the_authority_of_the_server(answering, tmp_path):
+    pair = Authority(tmp_path).node()
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(pair.cert, pair.key)
+    url = f"https://{answering((200, b'[]'), tls=tls).address}"
+    with pytest.raises(TlsError, match="ca_file"):
+        SchemaRegistry(url).subjects()
+    assert SchemaRegistry(url, ca_file=pair.ca).subjects() == []
