@@ -166,6 +166,8 @@ def test_json_is_validated_with_its_references():
         codec.encode({"n": "x"})
 
 
+# jsonschema warns when it fetches, and that warning must not be what stops it.
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_json_fetches_no_ref(tmp_path):
     (tmp_path / "any.json").write_text("{}")
     with pytest.raises(SerializationError, match="Unresolvable"):
