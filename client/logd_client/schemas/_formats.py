@@ -12,7 +12,11 @@ from logd_wire.errors import ConfigError
 from logd_client.schemas.codec import Codec
 from logd_client.schemas.values import InvalidSchemaError, Schema, SchemaType
 
-_MODULES: Final = {"AVRO": "_avro", "JSON": "_json", "PROTOBUF": "_protobuf"}
+_MODULES: Final = {
+    "AVRO": "logd_client.schemas._avro",
+    "JSON": "logd_client.schemas._json",
+    "PROTOBUF": "logd_client.schemas._protobuf",
+}
 
 
 def library(name: str) -> ModuleType:
@@ -26,7 +30,7 @@ def library(name: str) -> ModuleType:
 
 
 def format_of(kind: SchemaType) -> ModuleType:
-    return library(f"logd_client.schemas.{_MODULES[kind]}")
+    return library(_MODULES[kind])
 
 
 def new_codec(id: int, schema: Schema, imports: Mapping[str, Schema]) -> Codec:

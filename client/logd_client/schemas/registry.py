@@ -13,6 +13,7 @@ from logd_client._administering import registry_answer
 from logd_client._io_thread import io_thread
 from logd_client.schemas import _rest
 from logd_client.schemas._formats import new_codec
+from logd_client.schemas._http import HttpTransport
 from logd_client.schemas._rest import target
 from logd_client.schemas.codec import Codec, schema_id
 from logd_client.schemas.values import (
@@ -55,8 +56,6 @@ class SchemaRegistry:
     ) -> None:
         self._send: Callable[[str, str, bytes], tuple[int, bytes]]
         if isinstance(source, Sequence):
-            from logd_client.schemas._http import HttpTransport  # noqa: PLC0415
-
             if not request_timeout_ms > 0:
                 raise ConfigError(f"request_timeout_ms is {request_timeout_ms}, not above 0")
             login = None if username is None else (username, password or "")
