@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from importlib import import_module
 from typing import TYPE_CHECKING, Final
 from weakref import WeakValueDictionary
 
@@ -350,9 +351,9 @@ class SchemaService:
     def _checker(self) -> Checker:
         self._broker.check_running()
         if self._started is None:
-            from logd.schemas.checker import Checker  # noqa: PLC0415 - most nodes never need it
-
-            self._started = Checker(blocking=not self._has_threads)
+            # Most nodes never check a schema, and start faster without the module.
+            module = import_module("logd.schemas.checker")
+            self._started = module.Checker(blocking=not self._has_threads)
         return self._started
 
     async def _newest(self) -> SchemaImage:

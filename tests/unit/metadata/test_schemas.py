@@ -197,20 +197,24 @@ def test_read_only_refuses_changes_and_answers_what_is_there(registry):
 
 
 @pytest.mark.parametrize(
-    ("bound", "subject", "words"),
+    ("count", "place", "size", "words"),
     [
-        (("SUBJECTS_MAX", 1), "t", "has 1 subjects"),
-        (("VERSIONS_MAX", 1), "s", "has 1 versions"),
-        (("REGISTRY_BYTES_MAX", 250), "t", "is full: it holds 130 of 250 bytes"),
+        (schemas.SUBJECTS_MAX, lambda n: (f"s{n}", 1), 1, "has 20000 subjects"),
+        (schemas.VERSIONS_MAX, lambda n: ("s", n), 1, "has 10000 versions"),
+        (127, lambda n: ("s", n), 256 * 1024, r"is full: it holds \d+ of 33554432 bytes"),
     ],
+    ids=["subjects", "versions", "bytes"],
 )
-def test_a_permanent_delete_makes_room(registry, monkeypatch, bound, subject, words):
-    monkeypatch.setattr(schemas, *bound)
-    registry.add("s", "a")
+def test_a_permanent_delete_makes_room(registry, count, place, size, words):
+    records = []
+    for number in range(1, count + 1):
+        records.append(SchemaAdded(number, stored(str(number).ljust(size))))
+        records.append(SchemaVersionAdded(*place(number), number))
+    registry.machine.replay(*records)
     with pytest.raises(SchemaError, match=words):
-        registry.add(subject, "b")
-    registry.purge("s")
-    assert registry.add(subject, "b") == 2
+        registry.add("s", "x" * size)
+    registry.purge(*place(1))
+    assert registry.add("s", "x" * size) == count + 1
 
 
 def test_names_and_sizes_are_bounded(registry):
