@@ -61,7 +61,8 @@ _BY_CLASS: tuple[tuple[type[LogdError], ExitCode], ...] = (
     (TimeoutError, ExitCode.TIMED_OUT),
     (ConfigError, ExitCode.USAGE),
 )
-
+#: The registry's codes for a subject, a version or a schema that is missing or deleted already.
+_MISSING_IN_REGISTRY = frozenset({40401, 40402, 40403, 40404, 40406})
 
 #: What the client calls bootstrap_servers has other names on the command line.
 _NOBODY_THERE = (
@@ -88,6 +89,9 @@ class UsageProblem(Exception):
 def exit_code_for(error: BaseException) -> ExitCode:
     """The exit code that stands for `error`."""
     if isinstance(error, LogdError):
+        # Importing the registry's errors would slow the start of every command.
+        if getattr(error, "registry_code", 0) in _MISSING_IN_REGISTRY:
+            return ExitCode.NOT_FOUND_OR_EXISTS
         for error_class, code in _BY_CLASS:
             if isinstance(error, error_class):
                 return code

@@ -27,6 +27,7 @@ _PLACES: Final = {
     "topic": "logd.cli.commands.topic:app",
     "group": "logd.cli.commands.group:app",
     "transaction": "logd.cli.commands.transaction:app",
+    "schema": "logd.cli.commands.schema:app",
     "queue": "logd.cli.commands.queue:app",
     "exchange": "logd.cli.commands.exchange:app",
     "worker": "logd.cli.commands.worker:app",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import sys
 import time
@@ -13,7 +14,7 @@ import typer
 from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.exits import UsageProblem
+from logd.cli.exits import ExitCode, UsageProblem
 from logd.cli.input.arguments import parse_partitions
 from logd.cli.options import Format, Invocation, command, invocation_of
 from logd.cli.terminal.completion import group_ids, topic_names
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
     from logd.cli.actions.range_reader import Range
+    from logd.cli.views.decoded_view import Decoder
     from logd.cli.views.record_view import Render
     from logd.reports.places import Bound, Selection
 
@@ -52,11 +54,16 @@ says where the group begins in partitions of which it has committed nothing. Ctr
 finish the write in progress first; if that fails or takes over 2 s, its records come again.
 
 \b
+--decode: keys and values that were written with a schema become JSON, also for -f, -J and --grep.
+All else is printed as stored. A value that cannot be decoded is named on stderr: exit code 1.
+
+\b
 Examples:
   logd consume orders                        everything, and what comes
   logd consume orders -o -10 -e              the last 10 of each partition
   logd consume orders -o @-1h:end -J         the last hour, as JSON
   logd consume orders -g mailers             as a member of the group mailers
+  logd consume orders --decode               Avro, Protobuf or JSON Schema as JSON
   logd consume orders -p 0 -o 100:200 -f '%t[%p]@%o %k=%v\\n'
 """
 
@@ -102,6 +109,9 @@ _GroupOption = Annotated[
         autocompletion=group_ids,
     ),
 ]
+_DecodeOption = Annotated[
+    bool, typer.Option("--decode", help="Print keys and values that have a schema as JSON.")
+]
 
 
 @command("consume", HELP)
@@ -142,16 +152,45 @@ def consume(
     ] = False,
     group: _GroupOption = None,
     isolation: _IsolationOption = None,
+    decode: _DecodeOption = False,
 ) -> None:
     """Read records and print them."""
+    invocation = invocation_of(ctx)
+    level = None if isolation is None else isolation.value
+    with _decoder(invocation) if decode else contextlib.nullcontext() as decoder:
+        render = _renderer(
+            invocation, template, decoder, json_lines=json_lines, pretty=pretty, meta=meta_only
+        )
+        reading = _Reading(topics, render, _filter(grep, decoder), number, exit_at_end, level)
+        _consume(invocation, reading, parse_partitions(partitions), group, offset)
+
+
+@contextlib.contextmanager
+def _decoder(invocation: Invocation) -> Iterator[Decoder]:
+    from logd_client.schemas import SchemaRegistry
+
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.views.decoded_view import Decoder
+
+    with open_admin(invocation) as admin:
+        decoder = Decoder(invocation, SchemaRegistry(admin))
+        try:
+            yield decoder
+        finally:
+            is_whole = decoder.finish()
+    if not is_whole:
+        raise typer.Exit(ExitCode.FAILED)
+
+
+def _consume(
+    invocation: Invocation,
+    reading: _Reading,
+    numbers: list[int] | None,
+    group: str | None,
+    offset: str,
+) -> None:
     from logd.reports.places import parse_selection
 
-    invocation = invocation_of(ctx)
-    render = _renderer(invocation, template, json_lines=json_lines, pretty=pretty, meta=meta_only)
-    wanted = _filter(grep)
-    numbers = parse_partitions(partitions)
-    level = None if isolation is None else isolation.value
-    reading = _Reading(topics, render, wanted, number, exit_at_end, level)
     if group is not None:
         if numbers is not None:
             raise UsageProblem("-p with -g: the group says which partitions are read")
@@ -161,7 +200,7 @@ def consume(
         selection = parse_selection(offset, int(time.time() * 1000))
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
-    if number != 0:
+    if reading.number != 0:
         _consume_alone(invocation, reading, numbers, selection)
 
 
@@ -246,9 +285,16 @@ def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, of
 
 
 def _renderer(
-    invocation: Invocation, template: str | None, *, json_lines: bool, pretty: bool, meta: bool
+    invocation: Invocation,
+    template: str | None,
+    decoder: Decoder | None,
+    *,
+    json_lines: bool,
+    pretty: bool,
+    meta: bool,
 ) -> Render:
     from logd.cli.views.record_view import as_json, by_template, raw, timestamp_types
+    from logd.reports.records import envelope
 
     refuse_list_formats(invocation, "consume prints values, -J or -f FORMAT")
     as_documents = json_lines or pretty or meta or invocation.format is Format.JSON
@@ -260,21 +306,26 @@ def _renderer(
             if template.lower() in _FORMAT_NAMES:
                 raise UsageProblem(problem)
             invocation.say(problem)
-        return by_template(template)
+        return decoder.by_template(template) if decoder else by_template(template)
     if as_documents:
         return as_json(
-            indent=2 if pretty else None, with_value=not meta, tstype=timestamp_types(invocation)
+            indent=2 if pretty else None,
+            with_value=not meta,
+            tstype=timestamp_types(invocation),
+            document_of=decoder.envelope if decoder else envelope,
         )
-    return raw
+    return decoder.value if decoder else raw
 
 
-def _filter(grep: str | None) -> Callable[[Any], bool] | None:
+def _filter(grep: str | None, decoder: Decoder | None) -> Callable[[Any], bool] | None:
     if grep is None:
         return None
     try:
         search = re.compile(grep.encode("utf-8", "surrogateescape")).search
     except re.error as error:
         raise UsageProblem(f"--grep: {grep!r} is not a regular expression: {error}") from None
+    if decoder is not None:
+        return decoder.matching(search)
     return lambda record: search(record.value or b"") is not None
 
 

@@ -15,7 +15,7 @@ import typer
 
 from logd.cli.exits import TimeLimitPassed, UsageProblem, complain, one_line
 from logd.cli.options import Invocation, command, invocation_of
-from logd.cli.terminal.completion import topic_names
+from logd.cli.terminal.completion import subject_names, topic_names
 from logd.cli.terminal.output import refuse_list_formats
 from logd.platform.streams import END_OF_INPUT
 
@@ -31,8 +31,8 @@ HELP = """Append records read from standard input, one a line.
 Each line's bytes become a record's value unchanged, without the newline. The summary goes to
 stderr; -F json prints it to stdout instead.
 
--K, -f and -J read text: a byte-order mark, CRLF, UTF-16 and empty lines make no difference.
-A line that cannot be read ends the command, after the lines before it have been sent.
+-K, -f, -J and --schema read text: a byte-order mark, CRLF, UTF-16 and empty lines make no
+difference. A line that cannot be read ends the command, after the lines before it have been sent.
 
 \b
 Examples:
@@ -43,6 +43,7 @@ Examples:
   logd produce orders -K , --skip 1 -l export.csv  # without the header line
   printf 'a\\0b\\0' | logd produce blobs -D '\\0'     any delimiter
   logd produce orders -J < orders.json             what consume -J has printed
+  logd produce orders --schema orders-value < orders.jsonl
 """
 
 
@@ -83,6 +84,11 @@ Delimiter = Annotated[
     ),
 ]
 
+Headers = Annotated[
+    list[str] | None,
+    typer.Option("--header", "-H", metavar="K=V", help="Header of every record; repeatable."),
+]
+
 Raw = Annotated[
     bool,
     typer.Option("--raw", help="Keep every byte: byte-order mark, CR, UTF-16 and empty lines."),
@@ -111,6 +117,33 @@ JsonLines = Annotated[
     ),
 ]
 
+ValueSchema = Annotated[
+    str | None,
+    typer.Option(
+        "--schema",
+        metavar="SUBJECT",
+        help="Values are JSON; write them with this subject's latest schema.",
+        autocompletion=subject_names,
+    ),
+]
+
+KeySchema = Annotated[
+    str | None,
+    typer.Option(
+        "--key-schema",
+        metavar="SUBJECT",
+        help="The same for keys.",
+        autocompletion=subject_names,
+    ),
+]
+
+Message = Annotated[
+    str | None,
+    typer.Option(
+        "--message", metavar="NAME", help="The Protobuf message of --schema; default: the first."
+    ),
+]
+
 
 @command("produce", HELP)
 def produce(
@@ -122,10 +155,7 @@ def produce(
         str | None, typer.Option("--key", "-k", metavar="KEY", help="The key of every record.")
     ] = None,
     key_delimiter: KeyDelimiter = None,
-    headers: Annotated[
-        list[str] | None,
-        typer.Option("--header", "-H", metavar="K=V", help="Header of every record; repeatable."),
-    ] = None,
+    headers: Headers = None,
     partition: Annotated[
         int | None,
         typer.Option("--partition", "-p", min=0, metavar="N", help="Default: by key, else spread."),
@@ -162,11 +192,15 @@ def produce(
         float, typer.Option("--rate", min=0, metavar="N", help="Records a second; 0: no limit.")
     ] = 0,
     transactional_id: TransactionalId = None,
+    schema: ValueSchema = None,
+    key_schema: KeySchema = None,
+    message: Message = None,
 ) -> None:
     """Append records read from standard input, one a line."""
     invocation = invocation_of(ctx)
     refuse_list_formats(invocation, "produce knows -F json")
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
+    recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
     parser = _parser(invocation, recipe, delimiter, raw, skip)
     options = {
         "compression_type": codec.value if codec else None,
@@ -216,6 +250,31 @@ def _recipe(
         empty_is_null=empty_is_null,
         envelopes=json_lines,
     )
+
+
+def _with_schemas(
+    invocation: Invocation, recipe: Recipe, value: str | None, key: str | None, message: str | None
+) -> Recipe:
+    if message is not None and value is None:
+        raise UsageProblem("--message needs --schema: it names a message of that schema")
+    if key is not None and recipe.key is None and not recipe.parses:
+        raise UsageProblem("--key-schema needs keys: give -k, -K, -f or -J")
+    if value is None and key is None:
+        return recipe
+    from dataclasses import replace
+
+    from logd_client.schemas import SchemaRegistry
+
+    from logd.cli.connection.connect import open_admin
+    from logd.cli.input.json_values import encoder
+
+    with open_admin(invocation) as admin:
+        registry = SchemaRegistry(admin)
+        return replace(
+            recipe,
+            encode_key=None if key is None else encoder(registry, key, "key"),
+            encode_value=None if value is None else encoder(registry, value, "value", message),
+        )
 
 
 def _bytes_of(option: str, text: str) -> bytes:

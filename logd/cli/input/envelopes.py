@@ -18,11 +18,16 @@ _ENVELOPE_FIELDS = frozenset(
 
 
 def read_envelope(
-    line: bytes, on_unknown: Callable[[str], None]
+    line: bytes,
+    on_unknown: Callable[[str], None],
+    *,
+    json_key: bool = False,
+    json_value: bool = False,
 ) -> tuple[bytes | None, bytes | None, Headers, Any]:
     """Value, key, headers and timestamp of a line that `consume -J` made. Raises ValueError.
 
-    `on_unknown` is called with the name of each field that envelopes do not have.
+    `on_unknown` is called with the name of each field that envelopes do not have. With
+    `json_key` or `json_value` that part is any JSON value, as `consume --decode -J` prints it.
     """
     try:
         document = json.loads(line)
@@ -39,6 +44,10 @@ def read_envelope(
             "it is no JSON object with a payload, as consume -J prints them; "
             f"{split}leave -J out to send each line as it is"
         )
+    if json_key:
+        _as_text(document, "key", "key")
+    if json_value:
+        _as_text(document, "payload", "value")
     if not _ENVELOPE_FIELDS.issuperset(document):
         for name in sorted(document.keys() - _ENVELOPE_FIELDS):
             on_unknown(name)
@@ -52,6 +61,13 @@ def read_envelope(
         for at in range(0, len(items), 2)
     ]
     return value, key, tuple(headers), document.get("ts")
+
+
+def _as_text(document: dict[str, Any], name: str, part: str) -> None:
+    # With the id of a schema, null is a value of that schema rather than a tombstone.
+    has_schema = document.pop(f"{part}_schema_id", None) is not None
+    if has_schema or document.get(name) is not None:
+        document[name] = json.dumps(document.get(name))
 
 
 def _bytes_in(document: dict[str, Any], name: str) -> bytes | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import compress
 from typing import NamedTuple
 
@@ -43,11 +43,20 @@ class Recipe:
     empty_is_null: bool = False
     #: Each line is a JSON document, as `logd consume -J` prints it.
     envelopes: bool = False
+    #: What writes the JSON of a key or a value with its schema. It raises ValueError.
+    encode_key: Callable[[bytes], bytes] | None = None
+    encode_value: Callable[[bytes], bytes] | None = None
+
+    @property
+    def encodes(self) -> bool:
+        """Whether keys or values are JSON that is written with a schema."""
+        return self.encode_key is not None or self.encode_value is not None
 
     @property
     def parses(self) -> bool:
         """Whether a line has fields."""
-        return self.envelopes or self.template is not None or self.key_delimiter is not None
+        is_split = self.template is not None or self.key_delimiter is not None
+        return self.envelopes or self.encodes or is_split
 
 
 class Chunk(NamedTuple):
@@ -136,7 +145,8 @@ class Parser:
         records: list[Record] = []
         problem = None
         try:
-            records.extend(self._records(lines))
+            found = self._records(lines)
+            records.extend(map(self._encoded, found) if self._recipe.encodes else found)
         except ValueError as error:
             problem = str(error)
         if count := len(records):
@@ -170,7 +180,15 @@ class Parser:
             return False
         if recipe.template is not None:
             return recipe.template.fits(line)
-        return not line or (recipe.key_delimiter or b"") in line
+        return not line or (recipe.key_delimiter is not None and recipe.key_delimiter in line)
+
+    def _encoded(self, record: Record) -> Record:
+        recipe, key, value = self._recipe, record.key, record.value
+        if key is not None and recipe.encode_key is not None:
+            key = recipe.encode_key(key)
+        if value is not None and recipe.encode_value is not None:
+            value = recipe.encode_value(value)
+        return ProducerRecord(value, key, record.headers, record.partition, record.timestamp)
 
     def _records(self, lines: list[bytes]) -> Iterator[Record]:
         recipe = self._recipe
@@ -178,7 +196,12 @@ class Parser:
         empty = None if recipe.empty_is_null else b""
         if recipe.envelopes:
             for line in lines:
-                value, own_key, own_headers, timestamp = read_envelope(line, self._unknown_field)
+                value, own_key, own_headers, timestamp = read_envelope(
+                    line,
+                    self._unknown_field,
+                    json_key=recipe.encode_key is not None,
+                    json_value=recipe.encode_value is not None,
+                )
                 chosen = key if own_key is None else own_key
                 yield ProducerRecord(value, chosen, own_headers + headers, partition, timestamp)
         elif recipe.template is not None:
@@ -214,7 +237,7 @@ class Parser:
         if self._keyless and not self._first_keyless:
             delimiter = self._recipe.key_delimiter or b""
             self._first_keyless = named([delimiter in line for line in lines].index(False))
-        if not self._is_text:
+        if not self._is_text or self._recipe.encodes:
             return
         last = len(records) - 1
         for at in (*range(min(last, _SAMPLE_LINES - self._parsed_lines)), last):

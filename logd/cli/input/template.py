@@ -102,6 +102,11 @@ def compile_output(text: str) -> Callable[[Shown, Headers, int], bytes]:
     return render
 
 
+def output_tokens(text: str) -> set[str]:
+    """The letters of the fields that a template of `compile_output` shows."""
+    return {piece for piece in parse_template(text, _TOKENS_OUT).pieces if isinstance(piece, str)}
+
+
 def _maker(piece: bytes | str) -> Callable[[Shown, Headers, int], bytes]:
     if isinstance(piece, bytes):
         literal = piece

@@ -89,6 +89,14 @@ def transactional_ids(ctx: typer.Context, incomplete: str) -> list[str]:
     return _from_cluster(ctx, incomplete, names)
 
 
+def subject_names(ctx: typer.Context, incomplete: str) -> list[str]:
+    """Subjects of the schema registry, without those that a shell would interpret."""
+    from logd_client.schemas import SchemaRegistry
+
+    names = _from_cluster(ctx, incomplete, lambda admin: SchemaRegistry(admin).subjects())
+    return [name for name in names if re.fullmatch(r"\w[\w.:@/-]*", name)]
+
+
 def possible_queues(admin: Admin) -> list[str]:
     """Queues, and topics whose settings the caller may not see."""
     return [topic.shown_name for topic in queue_topics(admin)]

@@ -49,14 +49,19 @@ def timestamp_types(invocation: Invocation) -> Callable[[str], str]:
 
 
 def as_json(
-    *, indent: int | None, with_value: bool, tstype: Callable[[str], str] | None = None
+    *,
+    indent: int | None,
+    with_value: bool,
+    tstype: Callable[[str], str] | None = None,
+    document_of: Callable[..., dict[str, Any]] = envelope,
 ) -> Render:
     """One JSON document a record: kcat's keys, and `…_base64` where bytes are not UTF-8."""
 
     def render(record: Any) -> bytes:
-        document = envelope(record, with_value=with_value)
+        document = document_of(record, with_value=with_value)
         if tstype is not None:
             document["tstype"] = tstype(record.topic)
-        return json.dumps(document, indent=indent, ensure_ascii=False).encode() + b"\n"
+        text = json.dumps(document, indent=indent, ensure_ascii=False)
+        return text.encode("utf-8", "backslashreplace") + b"\n"
 
     return render

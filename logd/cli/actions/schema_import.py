@@ -1,0 +1,168 @@
+"""Copying another schema registry with its ids, for `logd schema import`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import field
+from graphlib import CycleError, TopologicalSorter
+
+from logd_client.schemas import RegistryError, SchemaNotFoundError, SchemaRegistry, SchemaVersion
+from logd_wire.deferred import dataclass
+from logd_wire.errors import LogdError
+
+from logd.cli.exits import complain
+from logd.cli.process.signals import deferred, ended_in_order
+
+#: A subject and a version.
+Place = tuple[str, int]
+Progress = Callable[[str], None]
+
+
+@dataclass()
+class Contents:
+    """The versions that a registry has, and which of them are soft-deleted."""
+
+    versions: dict[Place, SchemaVersion] = field(default_factory=dict)
+    deleted: set[Place] = field(default_factory=set)
+
+
+@dataclass()
+class Imported:
+    """What an import has changed, and the versions that it could not copy, with the reasons."""
+
+    copied: int = 0
+    present: int = 0
+    deleted: int = 0
+    levels: int = 0
+    conflicts: dict[Place, tuple[int, str]] = field(default_factory=dict)
+
+
+def import_registry(source: SchemaRegistry, target: SchemaRegistry, tell: Progress) -> Imported:
+    """Give `target` what it lacks of `source`. Each step looks first, so a second run resumes."""
+    here = set(target.subjects(deleted=True))
+    subjects = source.subjects(deleted=True)
+    theirs = _read(source, subjects, lambda text: tell(f"reading the source: {text}"))
+    shared = [subject for subject in subjects if subject in here]
+    ours = _read(target, shared, lambda text: tell(f"comparing: {text}"))
+    order = _in_order_of_use(theirs)
+    missing = [place for place in order if ours.versions.get(place) != theirs.versions[place]]
+    done = Imported(present=len(order) - len(missing))
+    if missing:
+        with _import_mode(target):
+            for count, place in enumerate(missing):
+                tell(f"copying: {count} of {len(missing)} versions")
+                _copy(target, theirs.versions[place], ours.versions.get(place), done)
+    # A version can be deleted only after those that refer to it.
+    for place in reversed(order):
+        if place in theirs.deleted and place not in ours.deleted and place not in done.conflicts:
+            tell(f"deleting what the source has deleted: {done.deleted} versions")
+            with _noting_conflict(theirs.versions[place], done):
+                target.delete(*place)
+                done.deleted += 1
+    disputed = {subject for subject, _ in done.conflicts}
+    for count, subject in enumerate([None, *subjects]):
+        tell(f"copying levels: {count} of {len(subjects)} subjects")
+        level = None if subject in disputed else source.compatibility(subject, inherited=False)
+        if level is not None and level != target.compatibility(subject, inherited=False):
+            target.set_compatibility(level, subject)
+            done.levels += 1
+    return done
+
+
+def _read(registry: SchemaRegistry, subjects: list[str], tell: Progress) -> Contents:
+    found = Contents()
+    for count, subject in enumerate(subjects):
+        tell(f"{count} of {len(subjects)} subjects")
+        # In this order, a version that is added meanwhile is not taken for a deleted one.
+        every = _versions(registry, subject, deleted=True)
+        live = set(_versions(registry, subject, deleted=False))
+        for version in every:
+            found.versions[subject, version] = registry.get(subject, version, deleted=True)
+            if version not in live:
+                found.deleted.add((subject, version))
+    return found
+
+
+def _versions(registry: SchemaRegistry, subject: str, *, deleted: bool) -> list[int]:
+    try:
+        return registry.versions(subject, deleted=deleted)
+    except SchemaNotFoundError:
+        return []
+
+
+def _references(version: SchemaVersion) -> list[Place]:
+    return [(each.subject, each.version) for each in version.schema.references]
+
+
+def _in_order_of_use(contents: Contents) -> list[Place]:
+    """Each version after those that it refers to. Ids need not be in that order."""
+    graph = {place: _references(version) for place, version in contents.versions.items()}
+    try:
+        return [place for place in TopologicalSorter(graph).static_order() if place in graph]
+    except CycleError as error:
+        circle = ", ".join(f"{subject} version {version}" for subject, version in error.args[1])
+        raise RegistryError(
+            f"the source's references form a circle: {circle}", hint="delete one of them there"
+        ) from None
+
+
+def _copy(
+    target: SchemaRegistry, wanted: SchemaVersion, there: SchemaVersion | None, done: Imported
+) -> None:
+    with _noting_conflict(wanted, done):
+        if there is not None and there.id != wanted.id:
+            raise RegistryError(f"this version has the id {there.id} here")
+        for subject, version in _references(wanted):
+            if (subject, version) in done.conflicts:
+                raise RegistryError(
+                    f"it refers to {subject} version {version}, which is not copied"
+                )
+        # Only the registry can tell whether two texts under one id are the same schema.
+        given = target.register(wanted.subject, wanted.schema, id=wanted.id, version=wanted.version)
+        if given != wanted.id:
+            raise RegistryError(f"its schema has the id {given} here")
+        if there is None:
+            done.copied += 1
+        else:
+            done.present += 1
+
+
+@contextlib.contextmanager
+def _noting_conflict(version: SchemaVersion, done: Imported) -> Iterator[None]:
+    try:
+        yield
+    except RegistryError as error:
+        done.conflicts[version.subject, version.version] = (version.id, error.message)
+
+
+@contextlib.contextmanager
+def _import_mode(target: SchemaRegistry) -> Iterator[None]:
+    """The whole registry is in the mode, so that no producer takes an id that is yet to come."""
+    before = target.mode()
+    if before == "READONLY":
+        raise RegistryError(
+            "this registry is read-only", hint="`logd schema mode --set READWRITE` allows changes"
+        )
+    with ended_in_order():
+        try:
+            target.set_mode("IMPORT", force=True)
+            yield
+        finally:
+            _restore(target, before)
+
+
+def _restore(target: SchemaRegistry, mode: str | None) -> None:
+    is_restored = False
+    try:
+        with deferred():
+            target.set_mode(mode, force=True)
+            is_restored = True
+    except LogdError:
+        # Without the right to change the mode, the import has not changed it either.
+        with contextlib.suppress(LogdError):
+            is_restored = target.mode() == mode
+        raise
+    finally:
+        if not is_restored:
+            complain(f"the mode may still be IMPORT; end it with `logd schema mode --set {mode}`")

@@ -1,0 +1,136 @@
+"""How records look with `--decode`: keys and values that have a schema become JSON."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, Final
+
+from logd_client.schemas import Codec, RegistryError, SchemaRegistry, is_framed, schema_id
+from logd_wire.errors import AuthError, SerializationError
+from logd_wire.words import counted
+
+from logd.cli.exits import complain, one_line
+from logd.cli.input.template import output_tokens
+from logd.cli.options import Invocation
+from logd.cli.views.record_view import Render, by_template
+from logd.reports.records import envelope
+
+_FAILURES_SHOWN: Final = 5
+#: The registry is asked again for a schema that it has refused after so long: an import may run.
+_REFUSED_SECONDS: Final = 5.0
+_REFUSED_MAX: Final = 1000
+_compact: Final = json.JSONEncoder(
+    ensure_ascii=False, check_circular=False, separators=(",", ":")
+).encode
+
+
+class Decoder:
+    """The renderer of records with schemas. What it cannot decode it passes on, and reports."""
+
+    def __init__(self, invocation: Invocation, registry: SchemaRegistry) -> None:
+        self._invocation = invocation
+        self._registry = registry
+        self._refused: dict[int, tuple[float, str]] = {}
+        self._failures: Counter[str] = Counter()
+
+    def value(self, record: Any) -> bytes:
+        """The value, and a newline."""
+        return (self._text(record, "value", record.value) or b"") + b"\n"
+
+    def by_template(self, text: str) -> Render:
+        """What `-f` makes of a record. Only what the template shows is decoded."""
+        render, tokens = by_template(text), output_tokens(text)
+        with_key, with_value = bool(tokens & set("kK")), bool(tokens & set("vsS"))
+        return lambda record: render(
+            record._replace(
+                key=self._text(record, "key", record.key) if with_key else None,
+                value=self._text(record, "value", record.value) if with_value else None,
+            )
+        )
+
+    def envelope(self, record: Any, *, with_value: bool) -> dict[str, Any]:
+        """The document of `-J`, with JSON values and the ids of their schemas, as kcat has them."""
+        document = envelope(record, with_value=with_value)
+        parts = [("key", "key", record.key), ("value", "payload", record.value)]
+        for part, field, data in parts if with_value else parts[:1]:
+            if not is_framed(data):
+                self._note_plain(record, part, data)
+                continue
+            try:
+                document[field] = self._decoded(data)
+            except SerializationError as error:
+                document[f"{part}_error"] = self._report(record, part, error)
+            else:
+                document.pop(f"{field}_base64", None)
+                document[f"{part}_schema_id"] = schema_id(data)
+        return document
+
+    def matching(self, search: Callable[[bytes], object]) -> Callable[[Any], bool]:
+        """The filter of `--grep`, which searches a value as it is printed."""
+
+        def wanted(record: Any) -> bool:
+            data = record.value or b""
+            try:
+                return bool(search(_json(self._decoded(data)) if is_framed(data) else data))
+            except SerializationError as error:
+                # A record that matches is reported when it is printed.
+                if not (matches := bool(search(data))):
+                    self._report(record, "value", error)
+                return matches
+
+        return wanted
+
+    def finish(self) -> bool:
+        """Say how much could not be decoded. False if a value is among it.
+
+        Keys do not count, because a key that is a plain number also begins with byte 0.
+        """
+        for part, count in sorted(self._failures.items()):
+            complain(f"{counted(count, part)} could not be decoded, and stayed as stored")
+        return not self._failures["value"]
+
+    def _text(self, record: Any, part: str, data: bytes | None) -> bytes | None:
+        if data is None or not is_framed(data):
+            self._note_plain(record, part, data)
+            return data
+        try:
+            return _json(self._decoded(data))
+        except SerializationError as error:
+            self._report(record, part, error)
+            return data
+
+    def _decoded(self, data: bytes) -> Any:
+        return self._codec(schema_id(data)).decode_json(data)
+
+    def _codec(self, id: int) -> Codec:
+        if id in self._refused and time.monotonic() < self._refused[id][0]:
+            raise SerializationError(self._refused[id][1])
+        try:
+            return self._registry.codec(id)
+        except (RegistryError, AuthError) as error:
+            if len(self._refused) >= _REFUSED_MAX:
+                self._refused.clear()
+            self._refused[id] = (time.monotonic() + _REFUSED_SECONDS, error.text)
+            raise SerializationError(error.text) from None
+
+    def _note_plain(self, record: Any, part: str, data: bytes | None) -> None:
+        if data is not None and part == "value":
+            self._invocation.say_once(
+                f"{record.topic} has values without a schema; they are printed as stored"
+            )
+
+    def _report(self, record: Any, part: str, error: SerializationError) -> str:
+        self._failures[part] += 1
+        reason = one_line(error)
+        if self._failures[part] <= _FAILURES_SHOWN:
+            place = f"{record.topic}[{record.partition}]@{record.offset}"
+            complain(f"{place}: cannot decode the {part}: {reason}")
+        return reason
+
+
+def _json(value: Any) -> bytes:
+    # JSON may hold half of a surrogate pair, which only an escape can spell.
+    return _compact(value).encode("utf-8", "backslashreplace")
