@@ -391,6 +391,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/compat/kafka_clients"),
     ),
     Proof(
+        "schema-import",
+        "Avro, Protobuf and JSON records that MirrorMaker has copied from Kafka 4.3.1 decode after "
+        "`logd schema import`; the source registry is a second logd node",
+        tests("tests/compat/test_schema_move.py"),
+    ),
+    Proof(
         "celery",
         "Celery with retries, countdowns, rpc:// results and remote control, on classic and "
         "quorum queues, while each of three nodes is killed in turn",

@@ -133,13 +133,15 @@ def test_a_read_only_registry_stays_as_it_is(shell, source, target):
 
 def test_the_source_s_password_comes_from_a_file_or_a_pipe(shell, target, tmp_path):
     address = f"127.0.0.1:{free_port()}"
-    settings = {"LOGD__LISTENERS__SCHEMA_REGISTRY": address, "LOGD__AUTH__REQUIRED": "true"}
     (file := tmp_path / "password").write_text("open sesame 42\n")
+    settings = {
+        "LOGD__LISTENERS__SCHEMA_REGISTRY": address,
+        "LOGD__SECURITY__ADMIN_PASSWORD_FILE": str(file),
+    }
     with RealNode(tmp_path / "source", settings=settings) as node:
         local = ("--local", str(node.data_dir))
-        shell.out("user", "add", "ann", "--super", "--password-file", str(file), *local)
         shell.out("schema", "add", "guarded", "-", "--type", "avro", *local, stdin=b'"int"')
-        command = ("schema", "import", f"http://{address}", "--username", "ann")
+        command = ("schema", "import", f"http://{address}", "--username", "admin")
         refused = shell.run(*command, stdin=b"not the word\n")
         assert refused.returncode == 5 and b"not the word" not in refused.stderr
         shell.out(*command, "--password-file", str(file))

@@ -88,7 +88,9 @@ def test_a_reference_names_a_version_or_takes_the_latest(node):
 
 
 @pytest.mark.parametrize(
-    ("suffix", "text"), [("avsc", avro(ID, NOTE)), ("proto", PROTO), ("json", JSON_SCHEMA)]
+    ("suffix", "text"),
+    [("avsc", avro(ID, NOTE)), ("proto", PROTO), ("json", JSON_SCHEMA)],
+    ids=["avro", "protobuf", "json"],
 )
 def test_files_from_windows_register_as_the_clean_one(node, tmp_path, suffix, text):
     file, ids, crlf = tmp_path / f"order.{suffix}", set(), text.replace("\n", "\r\n")
