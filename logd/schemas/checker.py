@@ -40,6 +40,7 @@ _ANSWERS_KEPT: Final = 128
 _LIBRARIES: Final = {
     "avro": "avro",
     "fastavro": "fastavro",
+    "google.type": "googleapis-common-protos",
     "grpc_tools": "grpcio-tools",
     "jsonschema": "jsonschema",
 }
