@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import pickle
+import shutil
 import signal
 import socket
 import subprocess
+import tempfile
 from collections.abc import Sequence
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import OverloadedError, ShuttingDownError
@@ -70,6 +73,11 @@ class Answer(NamedTuple):
 def missing_libraries() -> list[str]:
     """Return the packages of `logd[schemas]` that are not installed."""
     return [package for module, package in _LIBRARIES.items() if find_spec(module) is None]
+
+
+def scratch_prefix(pid: int) -> str:
+    """How a child's temporary folders begin, so that the node can remove those of a killed one."""
+    return f"logd-schemas-{pid}-"
 
 
 class _Child:
@@ -133,7 +141,10 @@ class _Child:
         if running is None:
             return 0
         running[1].close()
-        return running[0].close()
+        code = running[0].close()
+        for folder in Path(tempfile.gettempdir()).glob(f"{scratch_prefix(running[0].pid)}*"):
+            shutil.rmtree(folder, ignore_errors=True)
+        return code
 
 
 class Checker:

@@ -21,6 +21,7 @@ from google.protobuf.descriptor_pool import DescriptorPool
 from grpc_tools import protoc
 
 from logd.model.schemas import Imports, RegistryCode, SchemaError
+from logd.schemas.checker import scratch_prefix
 
 #: A stored schema has no file name of its own: each importer names it in its reference.
 _NAME: Final = "default"
@@ -58,7 +59,7 @@ def invalid(reason: str, *, hint: str = "") -> SchemaError:
 
 def compile_text(text: str, imports: Imports, *, positions: bool = True) -> FileDescriptorProto:
     """The descriptor of `.proto` text. `positions` puts line and column into an error."""
-    with tempfile.TemporaryDirectory(prefix="logd-protoc-") as name:
+    with tempfile.TemporaryDirectory(prefix=scratch_prefix(os.getpid())) as name:
         folder = Path(name)
         sources, known = folder / "sources", folder / "imports"
         sources.mkdir()
@@ -124,7 +125,7 @@ def _well_known() -> Sequence[FileDescriptorProto]:
     for entry in resources.files("google.type").iterdir():
         if entry.name.endswith(".proto"):
             texts[f"google/type/{entry.name}"] = entry.read_bytes()
-    with tempfile.TemporaryDirectory(prefix="logd-protoc-") as folder:
+    with tempfile.TemporaryDirectory(prefix=scratch_prefix(os.getpid())) as folder:
         for name, text in texts.items():
             Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
             Path(folder, name).write_bytes(text)

@@ -46,26 +46,24 @@ class _Scope:
 
     def __init__(self, name: str, messages: Sequence[DescriptorProto]) -> None:
         self.name = name
-        self._left = {f"{name}.{message.name}": message for message in messages}
+        self._messages = messages
+        self._places = {f"{name}.{each.name}": place for place, each in enumerate(messages)}
+        self._next = 0
 
     def declared_by(self, field: Field, *, groups: bool) -> DescriptorProto | None:
-        message = self._left.get(field.type_name) or self._left.get(
-            f"{self.name}.{field.type_name}"
-        )
-        if message and (message.options.map_entry or (groups and field.type == Field.TYPE_GROUP)):
-            return message
+        for name in (field.type_name, f"{self.name}.{field.type_name}"):
+            if name in self._places:
+                message = self._messages[self._places[name]]
+                if message.options.map_entry or (groups and field.type == Field.TYPE_GROUP):
+                    return message
         return None
 
-    def take_before(self, last: DescriptorProto | None) -> Iterator[DescriptorProto]:
-        """The written-out messages before `last`, or all that are left."""
-        for name, message in list(self._left.items()):
-            if message is last:
-                return
-            if not message.options.map_entry:
-                yield self._left.pop(name)
-
-    def drop(self, message: DescriptorProto) -> None:
-        del self._left[f"{self.name}.{message.name}"]
+    def take_before(self, declared: DescriptorProto | None) -> list[DescriptorProto]:
+        """The messages to write out before a field declares one, or all that are left."""
+        end = self._places[f"{self.name}.{declared.name}"] if declared else len(self._messages)
+        taken = self._messages[self._next : end]
+        self._next = max(self._next, end + 1)
+        return [message for message in taken if not message.options.map_entry]
 
 
 class _Printer:
@@ -135,7 +133,6 @@ class _Printer:
             declared = scope.declared_by(field, groups=self._syntax == "proto2")
             if declared:
                 yield from self._messages(scope, declared)
-                scope.drop(declared)
             body += self._field(field, declared, scope)
         yield from _block(head, body) if head else body
 

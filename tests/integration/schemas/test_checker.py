@@ -206,3 +206,14 @@ def test_a_blocking_checker_works_on_a_virtual_loop():
     finally:
         loop.run(checker.close())
         loop.finish()
+
+
+async def test_a_child_that_dies_in_protoc_leaves_no_folder(make, monkeypatch, tmp_path):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", None)
+    head = """syntax = "proto3"; import "google/protobuf/descriptor.proto";
+        message N { N n = 1; } extend google.protobuf.FileOptions { N deep = 5000; }"""
+    text = head + "option (deep) = {" + "n{" * 80_000 + "}" * 80_000 + "};"
+    with pytest.raises(SchemaError, match="too deep for the parser"):
+        await parse(make(), text, SchemaType.PROTOBUF)
+    assert list(tmp_path.iterdir()) == []

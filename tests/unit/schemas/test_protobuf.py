@@ -101,7 +101,7 @@ def refusal(text, imports=()):
     with pytest.raises(SchemaError) as caught:
         parse(text, imports, normalize=False)
     assert caught.value.registry_code is RegistryCode.INVALID_SCHEMA
-    assert tempfile.gettempdir() + "/logd-protoc" not in str(caught.value)
+    assert "logd-schemas-" not in str(caught.value)
     return str(caught.value)
 
 
