@@ -180,7 +180,7 @@ def test_no_name_of_an_import_or_a_reference_reaches_a_file(tmp_path, monkeypatc
     file = tmp_path / "near.proto"
     file.write_text(P3)
     for name in (str(file), "../../near.proto", "near.proto", "../imports"):
-        assert "not found" in refusal(f'{P3} import "{name}";')
+        assert f'Import "{name}" was not found' in refusal(f'{P3} import "{name}";')
         parse(P3, ((name, stored(P3 + "message M {}")),), normalize=False)
     assert list(tmp_path.iterdir()) == [file]
     assert file.read_text() == P3
