@@ -39,6 +39,7 @@ OPENS_FILES: dict[str, str] = {
     "logd/platform/hardware.py": "the kernel shows the processor's name in a file",
     "logd/platform/streams.py": "a console of Windows is written through a file of its own kind",
     "logd/platform/processes.py": "the kernel shows processes as files, or a locked file names one",
+    "logd/schemas/protobuf/compiler.py": "protoc reads and writes only files",
     "logd/tls/folder.py": "it writes the files of `logd tls`",
     "logd/tls/pem.py": "certificates and keys are outside the data directory",
     "logd/storage/real_files.py": "the adapter that everything else uses",

@@ -1,6 +1,7 @@
 """Protobuf schemas: both encodings, imports, errors and the rules of compatibility."""
 
 import base64
+import os
 import tempfile
 from pathlib import Path
 
@@ -175,11 +176,11 @@ def test_a_bad_descriptor_is_refused(fields, said):
 
 
 def test_no_name_of_an_import_or_a_reference_reaches_a_file(tmp_path, monkeypatch):
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     file = tmp_path / "near.proto"
     file.write_text(P3)
-    for name in (str(file), "../../near.proto", "near.proto", "../imports"):
+    climbing = f"../../{os.path.relpath(file, tempfile.gettempdir())}"
+    for name in (str(file), climbing, "near.proto", "../imports"):
         assert f'Import "{name}" was not found' in refusal(f'{P3} import "{name}";')
         parse(P3, ((name, stored(P3 + "message M {}")),), normalize=False)
     assert list(tmp_path.iterdir()) == [file]
