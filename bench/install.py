@@ -170,6 +170,7 @@ def install_rabbitmq(folder: Path) -> None:
 _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
     "clients": (partial(install_packages, ("-r", str(_REQUIREMENTS))), "clients"),
     **{name: (partial(install_packages, each), name) for name, each in _JOB_LIBRARIES.items()},
+    "confluent-avro": (partial(install_packages, ("confluent-kafka[avro]",)), "confluent-avro"),
     "kafka": (install_kafka, f"kafka-{KAFKA_VERSION}"),
     "kcat": (install_kcat, "debian"),
     "nats": (install_nats, "nats"),

@@ -2,7 +2,7 @@
 
     python -m bench.schemas [--only PART ...]
 
-It takes about two minutes, and keeps its data in TMPDIR. The exit code is 1 if a goal is missed.
+It takes a few minutes, and keeps its data in TMPDIR. The exit code is 1 if a goal is missed.
 """
 
 from __future__ import annotations
@@ -11,13 +11,14 @@ from typing import Final
 
 from bench.console.figure import table_of
 from bench.runner import at_least, parser_of
-from bench.schemas import lookups, refusals
+from bench.schemas import decoding, lookups, refusals
 from tools.interrupts import run_interruptibly
 
 #: The title of each part's table, and the function from the options to its figures.
 _PARTS: Final = {
     "lookup": ("A lookup by id", lookups.measure),
     "refusal": ("Bad schemas beside a producer", refusals.measure),
+    "decode": ("Avro records as JSON", decoding.measure),
 }
 
 
@@ -26,6 +27,7 @@ def main() -> None:
     add, count = parser.add_argument, at_least(1)
     add("--only", nargs="+", choices=_PARTS, default=_PARTS)
     add("--schemas", type=at_least(10), default=10_000, help="the other node has a tenth")
+    add("--records", type=at_least(50_000), default=300_000, help="that each reader decodes")
     add("--seconds", type=count, default=2, help="of each turn")
     options = parser.parse_args()
     missed = []
