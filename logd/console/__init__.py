@@ -4,6 +4,7 @@ app        `create_app`, and the way of a request
 guard      the checks of host, origin and token, and the headers of every answer
 sessions   who is logged in
 clients    the clients of one user
+registry   the schema registry with the rights of one user
 routes     every page and action
 web        what a section imports: routing, the request, problems, streaming
 rendering  the templates, with formats and values as their filters

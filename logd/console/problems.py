@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from logd_client.queue_values import JobNotFoundError
+from logd_client.schemas import SchemaNotFoundError
 from logd_wire import errors
 
 _STATUSES: Final[tuple[tuple[type[errors.LogdError], int], ...]] = (
@@ -12,6 +13,7 @@ _STATUSES: Final[tuple[tuple[type[errors.LogdError], int], ...]] = (
     (errors.GroupNotFoundError, 404),
     (errors.TransactionNotFoundError, 404),
     (JobNotFoundError, 404),
+    (SchemaNotFoundError, 404),
     (errors.InvalidTopicNameError, 400),
     (errors.AuthError, 403),
     (errors.TopicExistsError, 409),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.console import exchanges, groups, logins, overview, queues, topics
+from logd.console import exchanges, groups, logins, overview, queues, schemas, topics
 
 ROUTES: Final = [
     *logins.ROUTES,
@@ -12,5 +12,6 @@ ROUTES: Final = [
     *exchanges.ROUTES,
     *overview.ROUTES,
     *topics.ROUTES,
+    *schemas.ROUTES,
     *groups.ROUTES,
 ]

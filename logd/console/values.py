@@ -64,13 +64,19 @@ def _is_binary(decoded: str) -> bool:
     return stray * 5 > len(sample)
 
 
-def _json(value: bytes) -> Shown | None:
+def indented_json(value: bytes) -> str | None:
+    """A JSON object or array with a line for each item; None for anything else."""
     if value.lstrip()[:1] not in (b"{", b"["):
         return None
     try:
         json.loads(value.decode(), parse_int=str)
-        full = _indented(unescaped(value).decode())
+        return _indented(unescaped(value).decode())
     except (ValueError, RecursionError):
+        return None
+
+
+def _json(value: bytes) -> Shown | None:
+    if (full := indented_json(value)) is None:
         return None
     line = clip(re.sub(r"(,?)\n *", lambda found: ", " if found[1] else "", full), _LINE)
     if "\n" not in full:

@@ -8,6 +8,7 @@ actions    the changes
 keys       the partitions that hold a key
 view       the records that a URL asks for
 reading    ranges of partitions, in either direction
+decoding   keys and values with a schema, as JSON
 matching   the search in a record, and what a list keeps of one
 """
 

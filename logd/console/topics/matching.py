@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from operator import attrgetter
@@ -11,6 +11,7 @@ from typing import Final
 
 from logd_client import Record
 
+from logd.console.topics.decoding import Framed, stored_of
 from logd.reports.messages import readable_headers
 from logd.reports.search import TextSearch
 
@@ -26,8 +27,6 @@ _BYTES_AFTER_MATCH: Final = 160
 #: So many records are ruled out together, which is several times as fast as one by one.
 _RECORDS_JOINED: Final = 256
 
-_KEY: Final = attrgetter("key")
-_VALUE: Final = attrgetter("value")
 _HEADERS: Final = attrgetter("headers")
 
 
@@ -42,7 +41,7 @@ class Match:
 
 
 class Search:
-    """A text to find in the keys, values and headers of records."""
+    """A text to find in the keys, values and headers of records, decoded and as stored."""
 
     def __init__(self, text: str) -> None:
         self._text = TextSearch(text)
@@ -54,9 +53,9 @@ class Search:
         for first in range(0, len(records), _RECORDS_JOINED):
             some = records[first : first + _RECORDS_JOINED]
             hits: set[int] = set()
-            for field in (_KEY, _VALUE):
-                if may_be_in(_joined(map(field, some))):
-                    hits.update(at for at, data in enumerate(map(field, some)) if is_in(data))
+            for column in _columns(some):
+                if may_be_in(_joined(column)):
+                    hits.update(at for at, data in enumerate(column) if is_in(data))
             headers = [each and readable_headers(each) for each in map(_HEADERS, some)]
             if may_be_in(_joined(_header_lines(chain.from_iterable(headers)))):
                 lines = map(_header_lines, headers)
@@ -67,6 +66,7 @@ class Search:
     def locate(self, record: RawRecord) -> Match | None:
         """Where the text is in a record."""
         fields = [("value", record.value), ("key", record.key)]
+        fields += [(name, data.stored) for name, data in fields if isinstance(data, Framed)]
         fields += [("header", line) for line in _header_lines(readable_headers(record.headers))]
         for field, stored in fields:
             if stored and (place := self._text.place_in(stored)):
@@ -79,6 +79,15 @@ class Search:
         return None
 
 
+def _columns(records: Sequence[RawRecord]) -> Iterator[list[bytes | None]]:
+    """The keys and the values, and their stored bytes if those may differ."""
+    for name in ("key", "value"):
+        column = list(map(attrgetter(name), records))
+        yield column
+        if Framed in map(type, column):
+            yield list(map(stored_of, column))
+
+
 def _header_lines(headers: Iterable[tuple[str, bytes | None]]) -> list[bytes]:
     """Each header as a page shows it: its name, and its value beside that."""
     return [b"%b %b" % (name.encode(), value or b"") for name, value in headers]
@@ -89,13 +98,33 @@ def _joined(parts: Iterable[bytes | None]) -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
+class Framing:
+    """The schema that a record's key or value names, and why it is not decoded, if it is not."""
+
+    field: str
+    schema_id: int
+    reason: str
+
+
+def framings(record: RawRecord) -> list[Framing]:
+    """One for each field of `record` that names a schema."""
+    fields = (("key", record.key), ("value", record.value))
+    return [
+        Framing(name, data.schema_id, data.reason)
+        for name, data in fields
+        if isinstance(data, Framed)
+    ]
+
+
+@dataclass(frozen=True, slots=True)
 class Excerpt:
-    """A record with its long fields cut. `value_bytes` is the size of the whole value."""
+    """A record with its long fields cut. `value_bytes` is the size of the whole stored value."""
 
     record: RawRecord
     value_bytes: int
     is_cut: bool
     match: Match | None
+    framings: Sequence[Framing]
 
     @property
     def key_line(self) -> str:
@@ -129,7 +158,7 @@ def excerpt(record: RawRecord, search: Search | None = None) -> Excerpt:
     )
     is_cut = short != record._replace(headers=headers)
     match = None if search is None else search.locate(record)
-    return Excerpt(short, len(record.value or b""), is_cut, match)
+    return Excerpt(short, len(stored_of(record.value) or b""), is_cut, match, framings(record))
 
 
 def head(data: bytes, size: int) -> bytes:

@@ -14,6 +14,7 @@ from logd_client import TopicPartition
 from logd_client.aio import Consumer
 from logd_wire.errors import TimeoutError
 
+from logd.console.topics.decoding import Decoding
 from logd.console.topics.matching import Excerpt, RawRecord, Search, excerpt
 
 #: The offsets to read, by partition.
@@ -134,6 +135,7 @@ class Scan:
         limit: int,
         backward: bool,
         search: Search | None = None,
+        decoding: Decoding | None = None,
         record_bytes: int = 0,
     ) -> None:
         self.total = sum(map(len, spans.values()))
@@ -142,6 +144,7 @@ class Scan:
         self._limit = limit
         self._backward = backward
         self._search = search
+        self._decoding = decoding
         self._unread = dict(spans)
         #: Each span up to the first record that did not fit within the limit.
         self._wanted = dict(spans)
@@ -168,7 +171,8 @@ class Scan:
         before = {number: list(kept) for number, kept in self._kept.items()}, dict(self._wanted)
         try:
             async with aclosing(reader.read(windows)) as found:
-                async for records in found:
+                async for stored in found:
+                    records = await self._decoding.records(stored) if self._decoding else stored
                     self._keep(records if self._search is None else self._search.matching(records))
         except Exception:
             self._kept, self._wanted = before

@@ -12,6 +12,7 @@ from typing import Any, Final
 from logd_client.read_errors import ReadError
 from logd_wire.errors import AuthenticationError, AuthError, LogdError, TimeoutError
 
+from logd.console.registry import Registry
 from logd.console.sampling import activity
 from logd.console.topics.matching import Excerpt
 from logd.console.topics.reading import Scan
@@ -59,6 +60,7 @@ async def topic_page(request: PageRequest) -> Response:
         **await _about(request, view),
         **_progress(view, scan, gaps, running=goes_on, error=found.error),
         "records": found.records,
+        "subjects": await request.clients.shared(Registry).subjects_of(view.topic.name),
         "is_tail": is_tail,
         "ends": view.cursor(found.ends),
     }

@@ -12,6 +12,7 @@ from logd_client import PartitionInfo, TopicInfo, TopicPartition
 from logd_wire.words import counted
 
 from logd.console.places import partition_numbers, partition_options, selection_of, spelled
+from logd.console.topics.decoding import Decoding
 from logd.console.topics.matching import Search
 from logd.console.topics.reading import BUFFER_BYTES, Reader, Scan, Spans
 from logd.console.web import PageRequest, Problem, command_on
@@ -71,6 +72,7 @@ class View:
     selection: Selection
     text: str
     limit: int
+    decoding: Decoding
 
     @classmethod
     async def of(cls, request: PageRequest, *, partitions_max: int | None = PARTITIONS_MAX) -> View:
@@ -88,7 +90,8 @@ class View:
             )
         selection = selection_of(offset) if offset else Selection(START)
         limit = request.integer("limit", RECORDS_PER_PAGE, low=1, high=RECORDS_PER_PAGE_MAX)
-        return cls(topic, numbers, chosen[:partitions_max], offset, selection, text, limit)
+        partitions = chosen[:partitions_max]
+        return cls(topic, numbers, partitions, offset, selection, text, limit, Decoding(request))
 
     @property
     def backward(self) -> bool:
@@ -138,6 +141,7 @@ class View:
             limit=self.limit,
             backward=self.backward,
             search=self.search,
+            decoding=self.decoding,
             record_bytes=sum(each.size_bytes for each in self.partitions) // max(records, 1),
         )
 
@@ -172,7 +176,8 @@ class View:
         """The command that prints these records. Its search covers only values."""
         where = ("-o", "end") if tail else ("-o", self.offset or "start", "-e")
         grep = ("--grep", f"(?i){_as_pattern(self.text)}") if self.text else ()
-        options = (*partition_options(self.numbers), *where, *grep, "-J")
+        decode = "--decode" if self.decoding.has_decoded else None
+        options = (*partition_options(self.numbers), *where, *grep, decode, "-J")
         return command_on(("consume",), self.topic.name, *options)
 
     def _answering(self) -> list[TopicPartition]:

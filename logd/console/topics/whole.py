@@ -9,7 +9,8 @@ from typing import Final
 
 from logd_client import TopicInfo, TopicPartition
 
-from logd.console.topics.matching import RawRecord
+from logd.console.topics.decoding import Decoding, as_stored
+from logd.console.topics.matching import RawRecord, framings
 from logd.console.topics.reading import Spans
 from logd.console.topics.view import View, reader_of
 from logd.console.web import PageRequest, Problem, Response, command_on
@@ -51,19 +52,28 @@ def _number(text: str) -> int:
     return int(text) if text.isascii() and text.isdigit() and len(text) < 19 else -1
 
 
-def consume_command(record: RawRecord) -> str:
+def consume_command(record: RawRecord, *options: str) -> str:
     """The command that prints this record."""
     span = f"{record.offset}:{record.offset + 1}"
-    return command_on(("consume",), record.topic, "-p", record.partition, "-o", span, "-J")
+    where = ("-p", record.partition, "-o", span)
+    return command_on(("consume",), record.topic, *where, *options, "-J")
 
 
 async def record_page(request: PageRequest) -> Response:
     """`/topics/NAME/records/PARTITION/OFFSET`."""
     topic, record = await record_at(request)
+    decoding = Decoding(request)
+    (decoded,) = await decoding.records([record])
+    shows_decoded = decoding.has_decoded and not (request.text("raw") or request.text("stored"))
     return request.page(
         "topics/record.html",
         topic=topic,
-        record=record,
+        record=decoded if shows_decoded else record,
+        size=len(record.value or b""),
+        framings=framings(decoded),
+        has_decoded=decoding.has_decoded,
+        shows_decoded=shows_decoded,
+        line=consume_command(record, *["--decode"] * shows_decoded),
         headers=readable_headers(record.headers),
         has_key_to_delete=record.key is not None and not (topic.internal or is_queue(topic.config)),
         consume=consume_command(record),
@@ -116,5 +126,8 @@ async def _lines(request: PageRequest, view: View, spans: Spans) -> AsyncGenerat
     encode = json.JSONEncoder(ensure_ascii=False).encode
     async with reader_of(request, view.topic.name) as reader, aclosing(reader.read(spans)) as found:
         async for records in found:
-            if wanted := records if search is None else search.matching(records):
+            wanted = records
+            if search is not None:
+                wanted = list(map(as_stored, search.matching(await view.decoding.records(records))))
+            if wanted:
                 yield "".join(f"{encode(envelope(each) | tstype)}\n" for each in wanted).encode()

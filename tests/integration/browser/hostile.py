@@ -1,10 +1,12 @@
 """A node with hostile text in every field that users control."""
 
 import asyncio
+import json
 from contextlib import asynccontextmanager, suppress
 
 import pika
 from logd_client import Acl, Job, Offset, aio
+from logd_client.schemas import Reference, Schema, SchemaRegistry
 
 #: It leaves an attribute, a text area and a title, and any element of it has the class `planted`.
 MARKUP = "'\"></textarea></title><img class=planted src=x onerror=alert(1)>{{7*7}}"
@@ -27,6 +29,26 @@ async def _add_records(admin, producer):
     await producer.send("orders", b'{"<b class=planted>": ["\\u001b\\ud800</pre>", 1]}')
     await producer.flush()
     await admin.alter_group_offsets(NAME, Offset.BEGINNING, topics=["orders"], dry_run=False)
+
+
+def _add_schemas(admin):
+    """A subject with two versions. Returns a value that the second one has written."""
+    registry = SchemaRegistry(admin)
+    registry.register(f"{MARKUP} part", Schema('{"type": "fixed", "name": "Part", "size": 1}'))
+    references = (Reference(MARKUP, f"{MARKUP} part", 1),)
+    for doc, uses in ((MARKUP, ()), (TEXT, references)):
+        fields = [{"name": "text", "type": "string", "doc": doc}]
+        text = json.dumps({"type": "record", "name": "Order", "fields": fields})
+        id = registry.register(PRINTABLE, Schema(text, "AVRO", uses))
+    registry.register("framed-value", Schema(text, "AVRO", uses))
+    return registry.codec(id).encode({"text": TEXT})
+
+
+async def _add_framed_records(admin, producer):
+    value = await asyncio.to_thread(_add_schemas, admin)
+    await admin.create_topic("framed", partitions=1)
+    await producer.send_and_wait("framed", value, key=value)
+    await producer.send_and_wait("framed", value[:5] + BYTES)
 
 
 async def _add_jobs(app):
@@ -78,6 +100,7 @@ async def hostile_data(site):
         aio.App(address, client_id=MARKUP) as app,
     ):
         await _add_records(admin, producer)
+        await _add_framed_records(admin, producer)
         await asyncio.to_thread(_add_exchanges, site.amqp)
         await admin.create_user(MARKUP, "a password")
         await admin.create_acls([Acl(f"User:{MARKUP}", "READ", "GROUP", PRINTABLE)])

@@ -1,5 +1,6 @@
 """Every page, filled with hostile text: it stays text, fits 400 pixels, and satisfies axe."""
 
+import json
 import re
 from urllib.parse import quote
 
@@ -14,6 +15,7 @@ from tools.browser import overflow_px
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 QUOTED = quote(NAME, safe="")
+SUBJECT = f"/schemas/subjects/{quote(PRINTABLE, safe='')}"
 #: Each page, and whether it shows hostile text.
 PAGES = {
     "/": True,
@@ -21,6 +23,13 @@ PAGES = {
     "/topics/orders": True,
     f"/topics/orders?search={QUOTED}": True,
     "/topics/orders/records/0/0": True,
+    "/topics/framed": True,
+    "/topics/framed/records/0/0": True,
+    "/schemas": True,
+    "/schemas/ids/3": True,
+    SUBJECT: True,
+    f"{SUBJECT}/versions/2": True,
+    f"{SUBJECT}/difference": True,
     "/groups": True,
     "/groups/billing": True,
     f"/groups/{QUOTED}/seek?to=end": True,
@@ -35,6 +44,8 @@ PAGES = {
     "/login": False,
     f"/groups/no{QUOTED}": True,
 }
+#: These pages show it in a string of JSON, which escapes its quotation mark.
+IN_JSON = ("/topics/framed", f"{SUBJECT}/")
 #: The rules whose outcome depends on colours.
 COLOUR_RULES = ["color-contrast", "link-in-text-block"]
 _RUN_AXE = "async options => (await axe.run({preload: false, ...options})).violations"
@@ -61,9 +72,9 @@ async def serious_findings(page, **options):
     ]
 
 
-async def check(page, *, shows_markup):
+async def check(page, *, shows_markup, markup=MARKUP):
     if shows_markup:
-        await expect(page.locator("main")).to_contain_text(MARKUP)
+        await expect(page.locator("main")).to_contain_text(markup)
     await page.evaluate(_PAUSE_AND_UNFOLD)
     assert await page.locator(".planted").count() == 0
     assert not re.search("[\x00-\x08\x0b-\x1f\x7f\u202e]", await page.content())
@@ -79,7 +90,8 @@ async def check(page, *, shows_markup):
 async def test_a_page_keeps_text_as_text_and_is_accessible(page, url, path):
     response = await page.goto(url + path)
     assert response.status == (404 if path.startswith("/groups/no") else 200)
-    await check(page, shows_markup=PAGES[path])
+    markup = json.dumps(MARKUP)[1:-1] if path.startswith(IN_JSON) else MARKUP
+    await check(page, shows_markup=PAGES[path], markup=markup)
     if response.status == 404:
         assert "404" in page.complaints.pop()
 

@@ -11,7 +11,12 @@ from tests.support.console import console_at
 from tests.support.logins import node_at
 
 #: After these a page goes on without a part, which a process that stood still must not cause.
-_WAITS = {"overview.cluster": "_LIST_S", "queues.flow": "_READ_S", "queues.pages": "_COUNTS_S"}
+_WAITS = {
+    "overview.cluster": "_LIST_S",
+    "queues.flow": "_READ_S",
+    "queues.pages": "_COUNTS_S",
+    "registry": "PATIENCE_S",
+}
 
 
 @pytest.fixture

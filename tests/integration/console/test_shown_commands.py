@@ -40,8 +40,8 @@ _LAST = (
 _ENDLESS = re.compile(r"consume(?!.* -e )(?!.* -o \d+:\d+)")
 
 
-async def commands_of(visitor, *starts):
-    """Those on every page that links lead to, one page of each kind."""
+async def commands_of(visitor, *starts, only="/"):
+    """Those on every page below `only` that links lead to, one page of each kind."""
     lines, kinds, paths = {}, set(), list(starts)
     while paths:
         parts = urlsplit(path := paths.pop(0))
@@ -51,12 +51,12 @@ async def commands_of(visitor, *starts):
             *sorted(query),
             *query.get("state", query.get("show", ())),
         )
-        if kind in kinds or len(query) > 2 or re.search("download|value|static", path):
+        if kind in kinds or len(query) > 2 or re.search("download|/value|static", path):
             continue
         kinds.add(kind)
         page = await visitor.get(path)
         lines |= {html.unescape(box or title): None for box, title in _SHOWN.findall(page.text)}
-        paths += [each["href"] for each in tags_of(page, "a") if each["href"].startswith("/")]
+        paths += [each["href"] for each in tags_of(page, "a") if each["href"].startswith(only)]
     return [each for each in lines if "logd " in each]
 
 
@@ -124,6 +124,7 @@ async def test_every_shown_command_runs(console, tmp_path):
     (tmp_path / "tasks.py").write_text(
         "from logd_client import App\napp = App()\napp.queue('q').task(name='t')(lambda: 1)\n"
     )
+    (tmp_path / "order.avsc").write_text('"string"')
     lines = await commands_of(console, "/")
     await fill(console)
     await set_user(console.node)
