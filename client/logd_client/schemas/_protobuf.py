@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
@@ -27,6 +27,10 @@ _CONFLUENT: Final = {
     ),
     "confluent/type/variant.proto": ("Variant", {"metadata": "TYPE_BYTES", "value": "TYPE_BYTES"}),
 }
+#: JSON has the default of every field, so two bytes can stand for thousands of values. A payload
+#: may stand for this many, and `_VALUES_PER_BYTE` more for each of its bytes.
+_VALUES_MAX: Final = 1_000_000
+_VALUES_PER_BYTE: Final = 8
 
 
 class FormatCodec(Codec):
@@ -34,6 +38,7 @@ class FormatCodec(Codec):
         super().__init__(id, schema)
         self._pool = descriptor_pool.DescriptorPool()
         self._added: set[str] = set()
+        self._fields_max = 0
         for name, each in imports.items():
             self._add(name, base64.b64decode(each.text, validate=True))
         self._file = self._add(f"schema-{id}", base64.b64decode(schema.text, validate=True))
@@ -53,6 +58,7 @@ class FormatCodec(Codec):
         if name not in self._added:
             self._pool.Add(file)
             self._added.add(name)
+            self._fields_max = max(self._fields_max, _most_fields(file.message_type))
         return file
 
     def _class(self, indexes: tuple[int, ...]) -> type[Message]:
@@ -83,12 +89,33 @@ class FormatCodec(Codec):
             raise self._damaged(problem) from problem
 
     def _decode_json(self, data: bytes) -> Any:
+        message, allowed = self._decode(data), _VALUES_MAX + _VALUES_PER_BYTE * len(data)
+        # A message takes two bytes at least, so most payloads need no count.
+        if len(data) // 2 * self._fields_max > allowed and self._fields_in(message, 0) > allowed:
+            raise ValueError(f"{len(data)} bytes stand for too many values")
         return json_format.MessageToDict(
-            self._decode(data),
+            message,
             always_print_fields_with_no_presence=True,
             preserving_proto_field_name=True,
             descriptor_pool=self._pool,
         )
+
+    def _fields_in(self, message: Any, depth: int) -> int:
+        """The declared fields of a message and of every message in it."""
+        if depth > DEPTH_MAX:
+            raise RecursionError
+        inner: list[Any] = []
+        if message.DESCRIPTOR.full_name == "google.protobuf.Any" and message.type_url:
+            packed = self._pool.FindMessageTypeByName(message.type_url.rpartition("/")[2])
+            inner.append(message_factory.GetMessageClass(packed).FromString(message.value))
+        for field, value in message.ListFields():
+            if isinstance(value, Message):
+                inner.append(value)
+            elif field.message_type is not None:
+                items = value.values() if isinstance(value, Mapping) else value
+                inner += [each for each in items if isinstance(each, Message)]
+        own = len(message.DESCRIPTOR.fields)
+        return own + sum(self._fields_in(each, depth + 1) for each in inner)
 
     def _encode(self, value: Any, message: str | None) -> bytes:
         if isinstance(value, Message):
@@ -99,6 +126,10 @@ class FormatCodec(Codec):
                 raise TypeError(f"a message is an object, not {type(value).__name__}")
             value = json_format.ParseDict(value, self._class(indexes)(), False, self._pool)
         return write_indexes(indexes) + bytes(value.SerializeToString())
+
+
+def _most_fields(messages: Iterable[Any]) -> int:
+    return max((max(len(m.field), _most_fields(m.nested_type)) for m in messages), default=0)
 
 
 def _built_in(name: str) -> bytes | None:
