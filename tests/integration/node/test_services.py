@@ -109,6 +109,7 @@ def test_every_operation_refuses_a_caller_without_rights():
             for name, method in inspect.getmembers(service, inspect.ismethod)
             if not name.startswith("_") and name not in DETAILS | STREAMS
             if (kind, name) != ("topology", "counts")  # a detail, unlike that of the queues
+            if (kind, name) != ("schemas", "close")  # the node calls it at its stop
         ]
         assert operations
         for operation in operations:
