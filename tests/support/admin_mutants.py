@@ -29,8 +29,8 @@ MUTANTS = (
     Mutant(
         "every-byte-gives-more-time",
         "http/connection",
-        "                    if not begun:\n",
-        "                    if data:\n",
+        "                if not begun:\n",
+        "                if True:\n",
         _PROTOCOL,
     ),
     Mutant(
@@ -50,8 +50,8 @@ MUTANTS = (
     Mutant(
         "an-answer-may-never-be-read",
         "http/connection",
-        "        async with asyncio.timeout(self._limits.write_s):\n",
-        "        async with asyncio.timeout(None):\n",
+        "timeout(self._limits.write_s):\n            await self._writer.drain()",
+        "timeout(None):\n            await self._writer.drain()",
         _PROTOCOL,
     ),
     Mutant(
@@ -93,8 +93,8 @@ MUTANTS = (
     Mutant(
         "a-stopping-server-keeps-connections",
         "http/connection",
-        "        if self._stopping:\n            headers",
-        "        if False:\n            headers",
+        "        if self._stopping or last:\n            headers",
+        "        if last:\n            headers",
         _PROTOCOL,
     ),
     Mutant(
