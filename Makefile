@@ -32,7 +32,7 @@ QUICK := tests/unit tests/scenarios tests/architecture
 # What runs on Windows, and the parts of it that serve a local node.
 ON_WINDOWS := client/logd_client client/logd_wire $(addprefix logd/,__main__.py cli console platform reports tls)
 NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_process node_for_tests) \
-	$(addprefix logd/platform/,boot inner_sockets polling processes resources)
+	$(addprefix logd/platform/,boot children inner_sockets polling processes resources)
 COSTS := build/test-costs
 DIST ?= dist
 SEEDS ?= 0:100
