@@ -293,6 +293,12 @@ PROOFS: tuple[Proof, ...] = (
         "test_chaos.py",
     ),
     of_nodes(
+        "soak",
+        "three secured nodes serve every kind of work for two hours, with a kill every three "
+        "minutes: nothing acknowledged is lost, and their resources are level in the second hour",
+        "test_soak.py",
+    ),
+    of_nodes(
         "members",
         "members of a group that die, freeze, come and go, and their coordinator too: nothing is "
         "skipped, nobody waits for long",

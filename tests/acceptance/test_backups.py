@@ -14,46 +14,18 @@ import pytest
 from logd_client import Acl, Admin, App, AuthError, Consumer, Producer
 
 from tests.integration.cli.conftest import Shell, clean_environ
-from tests.support.certificates import Authority
 from tests.support.needs import need_linux
-from tests.support.quorum import RealCluster, wait_for
+from tests.support.quorum import wait_for
+from tests.support.secured_cluster import SecuredCluster
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 MIB = 2**20
 
 
-class SecuredCluster(RealCluster):
-    """It has its own authority, and its own password for `admin`."""
-
-    def __init__(self, folder, count):
-        folder.mkdir()
-        self.authority, self.password = Authority(folder / "certs"), f"password of {folder.name}"
-        (secret := folder / "password").touch(0o600)
-        secret.write_text(self.password)
-        settings = self.authority.node().environment()
-        settings["LOGD__SECURITY__ADMIN_PASSWORD_FILE"] = str(secret)
-        super().__init__(folder, count, settings=settings)
-
-    def login(self, user="app", password="password of app"):
-        return {
-            "bootstrap_servers": self.bootstrap,
-            "ssl_cafile": self.authority.ca,
-            "sasl_plain_username": user,
-            "sasl_plain_password": password,
-        }
-
-    def ask(self, question, *_numbers):
-        with Admin(**self.login("admin", self.password)) as admin:
-            return question(admin)
-
+class BackedUpCluster(SecuredCluster):
     def backup(self, command, path):
         """Run `logd backup`; returns its seconds and its peak memory in MiB."""
-        login = {
-            "LOGD_BOOTSTRAP": self.bootstrap,
-            "LOGD_SSL_CAFILE": self.authority.ca,
-            "LOGD_SASL_USERNAME": "admin",
-            "LOGD_SASL_PASSWORD": self.password,
-        }
+        login = self.variables("admin", self.password)
         began, peak = time.monotonic(), 0
         with Shell(clean_environ(self.folder) | login).start("backup", command, str(path)) as child:
             while child.poll() is None:
@@ -140,7 +112,7 @@ def furnish(admin):
 @pytest.mark.parametrize(("nodes", "new_nodes"), [(3, 1), (1, 3)])
 def test_a_backup_under_load_restores_into_another_size(tmp_path, record_figure, nodes, new_nodes):
     path = tmp_path / "backup"
-    with SecuredCluster(tmp_path / "old", nodes) as old:
+    with BackedUpCluster(tmp_path / "old", nodes) as old:
         old.ask(furnish)
         load = Load(old.login())
         with load.running():
@@ -151,7 +123,7 @@ def test_a_backup_under_load_restores_into_another_size(tmp_path, record_figure,
                 added, done = set(load.added), set(load.done)
                 old.backup("create", path)
             assert len(load.acknowledged) > len(records)
-    with SecuredCluster(tmp_path / "new", new_nodes) as new:
+    with BackedUpCluster(tmp_path / "new", new_nodes) as new:
         new.backup("restore", path)
         until_idle = new.login() | {"consumer_timeout_ms": 3_000}
         assert len(new.ask(lambda x: x.describe_topic("events")).partitions[0].isr) == new_nodes
@@ -182,7 +154,7 @@ def test_a_backup_under_load_restores_into_another_size(tmp_path, record_figure,
 def measure(folder, mib):
     folder.mkdir()
     path, figures, value = folder / "backup", {}, os.urandom(1024)
-    with SecuredCluster(folder / "old", 1) as old:
+    with BackedUpCluster(folder / "old", 1) as old:
         old.ask(furnish)
         with Producer(**old.login()) as producer:
             for number in range(mib * 1024):
@@ -190,7 +162,7 @@ def measure(folder, mib):
         figures["create_s"], figures["create_mib"] = old.backup("create", path)
         figures["again_s"], _ = old.backup("create", path)
         figures["old_node_mib"] = peak_mib(old.nodes[1].pid)
-    with SecuredCluster(folder / "new", 1) as new:
+    with BackedUpCluster(folder / "new", 1) as new:
         figures["restore_s"], figures["restore_mib"] = new.backup("restore", path)
         figures["new_node_mib"] = peak_mib(new.nodes[1].pid)
         ends = new.ask(lambda admin: admin.describe_topic("events")).partitions

@@ -3,13 +3,7 @@
 Each queue has a schedule of one second. Each kill follows a flow of 1 000 children in all queues.
 The worker's journal is the evidence. FLOW_KILLS in the environment shortens the run.
 
-The test looks at each schedule before and after each kill. A tick without a job has had no leader
-only if all of this holds for two successive looks, and is lost otherwise:
-
-* The leader epoch has changed between them.
-* The first one shows that the tick was still to come.
-* The tick after it has also passed by the second one, for a new leader adds the latest missed tick.
-
+The test looks at each schedule before and after each kill; ticks.py judges what it sees.
 The jobs must also be as many as the ticks that the schedule has logged, so a change of the leader
 never excuses a logged tick.
 """
@@ -22,16 +16,15 @@ import random
 import subprocess
 import sys
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from itertools import pairwise
-from typing import NamedTuple
 
 import pytest
 from logd_client import App
 
 from tests.acceptance.flow_app import QUEUES
+from tests.acceptance.ticks import Look, judge, look_at
 from tests.support.nodes import ROOT, STOP_S, environment
 from tests.support.quorum import RealCluster, wait_for
 
@@ -39,28 +32,6 @@ pytestmark = pytest.mark.acceptance
 
 KILLS = int(os.environ.get("FLOW_KILLS", "100"))
 CHILDREN = 1_000
-
-
-class Look(NamedTuple):
-    """What a leader has said about its schedule. Times are seconds since the Unix epoch."""
-
-    epoch: int
-    next: int
-    ticks: int
-    answered: float
-
-
-def judge(ran, looks):
-    """The ticks without a leader, the lost ones, and those with several jobs."""
-    leaderless = {
-        tick
-        for before, after in pairwise(looks)
-        if before.epoch != after.epoch
-        for tick in range(before.next, int(after.answered))
-    }
-    missing = set(range(min(ran), looks[-1].next)).difference(ran)
-    doubled = {tick for tick, jobs in Counter(ran).items() if jobs > 1}
-    return missing & leaderless, missing - leaderless, doubled
 
 
 def test_only_a_change_of_the_leader_excuses_a_tick_and_never_its_latest():
@@ -83,16 +54,8 @@ class Trial:
         return self.admin.describe_topic(name).partitions[0]
 
     def look(self):
-        def noted(name):
-            epoch = self.partition(name).leader_epoch
-            (schedule,) = self.queues[name].schedules()
-            look = Look(epoch, round(schedule.next.timestamp()), schedule.ticks, time.time())
-            if is_of_one_leader := self.partition(name).leader_epoch == epoch:
-                self.looks[name].append(look)
-            return is_of_one_leader
-
-        for name in QUEUES:
-            wait_for(f"{name} has a leader", lambda name=name: noted(name))
+        for name, queue in self.queues.items():
+            self.looks[name].append(look_at(self.admin, queue))
 
     def wait_ticking(self):
         """A schedule that stood still would excuse its own ticks at the next kill."""

@@ -1,0 +1,1 @@
+"""The cluster, the clients and the measurements of test_soak.py."""

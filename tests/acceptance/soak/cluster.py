@@ -1,0 +1,100 @@
+"""The soak's three nodes, their faults, and a login for each protocol."""
+
+import math
+import random
+import time
+from contextlib import contextmanager
+
+import pika
+from logd_client import Acl
+
+from tests.support.nodes import free_port
+from tests.support.quorum import LOOPBACK, wait_for
+from tests.support.secured_cluster import SecuredCluster
+
+#: A restart would hide a leak, so this node is frozen when its turn comes, and never killed.
+SURVIVOR = 1
+
+#: What a node keeps for days by default goes within minutes, so that the first hour fills it.
+SETTINGS = {
+    "LOGD__RETENTION__CHECK__INTERVAL__MS": "10s",
+    "LOGD__GROUPS__OFFSETS_RETENTION_MS": "5m",
+    "LOGD__TRANSACTIONS__ID_RETENTION_MS": "5m",
+    "LOGD__PRODUCER__IDS__MAX": "100",
+    "LOGD__TOPIC_DEFAULTS__SEGMENT__MS": "1m",
+    "LOGD__TOPIC_DEFAULTS__DELETE__RETENTION__MS": "2m",
+}
+#: Longer than the time between two kills, so that each record is read again after one.
+RETENTION = {"retention.ms": "5m"}
+
+
+class SoakCluster(SecuredCluster):
+    """Three secured nodes with all ports. The user `app` has its rights by rules."""
+
+    def __init__(self, folder):
+        super().__init__(folder, 3, SETTINGS)
+        self.admin_ports = {number: free_port() for number in self.nodes}
+        for number, node in self.nodes.items():
+            node.with_kafka().with_amqp()
+            node.set("LOGD__LISTENERS__ADMIN", f"{LOOPBACK}:{self.admin_ports[number]}")
+        self.kills = self.freezes = self.controllers_killed = 0
+        #: When the last fault ended, on the monotonic clock; infinity during one.
+        self.calm_since = 0.0
+
+    def add_user(self):
+        def add(admin):
+            admin.create_user("app", self.login()["sasl_plain_password"])
+            kinds = ("TOPIC", "GROUP", "TRANSACTIONAL_ID")
+            admin.create_acls([Acl("User:app", "ALL", kind, "*") for kind in kinds])
+
+        self.ask(add)
+
+    def kafka_login(self):
+        return {
+            "bootstrap.servers": ",".join(node.kafka for node in self.nodes.values()),
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": self.authority.ca,
+            "sasl.mechanism": "SCRAM-SHA-256",
+            "sasl.username": "app",
+            "sasl.password": self.login()["sasl_plain_password"],
+            "log_level": 2,
+        }
+
+    def connect_amqp(self):
+        """Connect to any node; it may be down."""
+        host, _, port = random.choice(list(self.nodes.values())).amqp.partition(":")
+        login = pika.PlainCredentials("app", self.login()["sasl_plain_password"])
+        tls = pika.SSLOptions(self.authority.context(), host)
+        return pika.BlockingConnection(
+            pika.ConnectionParameters(host, int(port), credentials=login, ssl_options=tls)
+        )
+
+    def kill_one(self, down_s):
+        number = (2, 3)[self.kills % 2]
+        self.controllers_killed += self.controller() == number
+        with self._fault():
+            self.nodes[number].kill()
+            time.sleep(down_s)
+            self.nodes[number].start()
+        self.kills += 1
+
+    def freeze_survivor(self):
+        """For three sessions, so that it loses all that it leads."""
+        with self._fault():
+            self.nodes[SURVIVOR].freeze()
+            time.sleep(4.5)
+            self.nodes[SURVIVOR].thaw()
+        self.freezes += 1
+
+    @contextmanager
+    def _fault(self):
+        def is_in_sync(admin):
+            topics = admin.describe_topics([each.name for each in admin.list_topics()])
+            return all(len(each.isr) == 3 for topic in topics for each in topic.partitions)
+
+        assert all(node.alive for node in self.nodes.values())
+        self.calm_since = math.inf
+        yield
+        self.wait_complete()
+        wait_for("all replicas are in sync", lambda: self.ask(is_in_sync))
+        self.calm_since = time.monotonic()

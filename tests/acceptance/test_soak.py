@@ -1,0 +1,98 @@
+"""Three secured nodes under every kind of work for two hours, with a kill every three minutes.
+
+SOAK_MINUTES in the environment changes the length. The nodes need half an hour to become level.
+"""
+
+import os
+import queue
+import random
+import time
+from contextlib import ExitStack, suppress
+
+import pytest
+from logd_client import Admin
+
+from tests.acceptance.soak.cluster import SoakCluster
+from tests.acceptance.soak.jobs import Jobs
+from tests.acceptance.soak.messages import Messages
+from tests.acceptance.soak.resources import Resources, growing, last_quarters
+from tests.acceptance.soak.streams import Orders, Prices
+from tests.acceptance.soak.threads import Threads
+from tests.acceptance.soak.visitors import Visitors
+
+pytestmark = pytest.mark.acceptance
+
+MINUTES = int(os.environ.get("SOAK_MINUTES", "120"))
+SAMPLES_PER_KILL = 18
+
+
+def soak(folder, kills, every_s):
+    """Returns the counts of what is checked, and the series of `Resources`."""
+    errors, rng = queue.Queue(), random.Random(1)
+    senders, receivers = Threads(errors), Threads(errors)
+
+    def watch(until):
+        with suppress(queue.Empty):
+            raise errors.get(timeout=max(until - time.monotonic(), 0))
+
+    with ExitStack() as stack:
+        cluster = stack.enter_context(SoakCluster(folder))
+        cluster.add_user()
+        admin = stack.enter_context(Admin(**cluster.login()))
+        loads = [kind(cluster, admin) for kind in (Orders, Jobs, Prices, Messages, Visitors)]
+        orders, jobs, *_ = loads
+        resources = Resources(cluster, stack.enter_context(jobs.worker()))
+        stack.callback(receivers.stop)
+        stack.callback(senders.stop)
+        for load in loads:
+            senders.start(*load.senders)
+            receivers.start(*load.receivers)
+        began = time.monotonic()
+        for step in range(1, kills * SAMPLES_PER_KILL + 1):
+            watch(began + step * every_s / SAMPLES_PER_KILL)
+            resources.sample()
+            if step % SAMPLES_PER_KILL == SAMPLES_PER_KILL * 2 // 3:
+                cluster.kill_one(down_s=rng.uniform(0, every_s / 12))
+                orders.audit()
+            elif step % (3 * SAMPLES_PER_KILL) == SAMPLES_PER_KILL + 3:
+                cluster.freeze_survivor()
+        senders.stop()
+        watch(0)
+        counts = {name: count for load in loads for name, count in load.check().items()}
+    watch(0)
+    assert [path.name for path in folder.glob("*.log") if "Traceback" in path.read_text()] == []
+    faults = {
+        "nodes killed": cluster.kills,
+        "of them controllers": cluster.controllers_killed,
+        "freezes of node 1": cluster.freezes,
+    }
+    return faults | counts, resources.series
+
+
+def test_a_leak_is_told_from_a_warm_up_and_a_sawtooth():
+    minutes = range(120)
+    series = {
+        ("leaks", "memory, MiB"): [100 + minute / 7 for minute in minutes],
+        ("warms up", "memory, MiB"): [100 + min(minute, 60) for minute in minutes],
+        ("rolls segments", "disk use, MiB"): [10 + minute % 10 for minute in minutes],
+    }
+    assert list(growing(series)) == [("leaks", "memory, MiB")]
+
+
+def test_all_kinds_of_work_outlast_a_kill(tmp_path):
+    counts, _ = soak(tmp_path / "soak", kills=1, every_s=15)
+    assert all(count for name, count in counts.items() if "acknowledged" in name)
+    assert counts["AMQP messages confirmed and delivered"] and counts["short-lived clients served"]
+
+
+@pytest.mark.proof
+@pytest.mark.timeout(MINUTES * 60 + 900)
+def test_nothing_is_lost_and_nothing_grows(tmp_path, record_figure):
+    counts, series = soak(tmp_path / "soak", kills=MINUTES // 3, every_s=180)
+    for name, count in {"minutes": MINUTES, **counts}.items():
+        record_figure(name, count)
+    for (process, resource), values in series.items():
+        for quarter, value in zip(("third", "fourth"), last_quarters(values), strict=True):
+            record_figure(f"{process}, {quarter} quarter: {resource}", value)
+    assert counts["records removed by retention"] and counts["records removed by compaction"]
+    assert growing(series) == {}
