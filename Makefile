@@ -44,7 +44,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-slow tiers proof lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-slow tiers proof release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -69,7 +69,10 @@ tiers: $(DEV) ## sort the tests into those two, by what they cost in their last 
 	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)
 
 proof: $(DEV) $(NODE_MODULES) ## everything at full size, for hours; writes docs/proof.md
-	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing)
+	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing) $(if $(STALE),--stale)
+
+release-check: $(RUNTIME) ## which proofs and published figures predate a change to the product
+	@$(BIN)/python -m tools.release_check
 
 lint: $(DEV) ## ruff, and the formatting
 	$(BIN)/ruff check

@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
-from tools.proof import RESULTS, Result
-from tools.proof_rows import HOUR_S, Proof
+from tools.proof import load_results
+from tools.proof_rows import HOUR_S, Proof, Result
 from tools.proof_table import PROOFS
 
 #: The rest of the six hours is for the install, and for a proof that runs into its limit.
@@ -21,8 +21,8 @@ SLOWDOWN = 2
 def expected_s(proof: Proof, proofs: Sequence[Proof], results: Mapping[str, Result]) -> float:
     """Estimate from the proof's last run, else from like parts of seeds, else take its limit."""
     alike = [proof]
-    if proof.seeds and proof.name not in results:
-        alike = [each for each in proofs if each.whole == proof.whole and each.seeds]
+    if proof.first_seed and proof.name not in results:
+        alike = [each for each in proofs if each.whole == proof.whole and each.first_seed]
     recorded = [results.get(each.name, {}) for each in alike]
     seconds = [each["seconds"] for each in recorded if each.get("outcome") == "passed"]
     return min(proof.limit_s, SLOWDOWN * max(seconds, default=proof.limit_s))
@@ -44,7 +44,7 @@ def cut(proofs: Sequence[Proof], results: Mapping[str, Result]) -> list[list[Pro
 
 def main() -> None:
     jobs = []
-    for job in cut(PROOFS, json.loads(RESULTS.read_text())):
+    for job in cut(PROOFS, load_results()):
         names = [proof.name for proof in job]
         title = names[0] if len(names) == 1 else f"{names[0]} to {names[-1]}"
         jobs.append({"name": title, "only": " ".join(names)})

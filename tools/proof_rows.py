@@ -3,11 +3,23 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from tests.sim.seeds import FEW_FROM
 
 HOUR_S = 3_600
+#: A simulation gets four parts of this processor time. An interrupted run loses one at most.
+PART_S = 300
+#: Lower seeds are left to the tests, and to runs by hand.
+_FIRST_SEED = 100_000
+
+#: An entry of docs/proof.json.
+Result = dict[str, Any]
+PASSED = "passed"
+#: Begins the outcome of a run without a failure, in which the machine lacked something.
+LACKING = "not run in full on this machine"
 
 
 @dataclass(frozen=True)
@@ -21,36 +33,38 @@ class Proof:
     environment: dict[str, str] = field(default_factory=dict)
     #: Of which larger proof this is a part.
     whole: str = ""
-    #: How many seeds it runs: parts of seeds are shown as one row.
-    seeds: int = 0
+    #: Of a part of a simulation: the seed of its row's first run. The parts are shown as one row.
+    first_seed: int | None = None
     #: Explains its figures, above their table.
     legend: str = ""
 
 
+def by_row(proofs: Sequence[Proof]) -> dict[str, list[Proof]]:
+    """Name -> what is shown in one row: the parts of a simulation are together."""
+    rows: dict[str, list[Proof]] = {}
+    for proof in proofs:
+        rows.setdefault(proof.name if proof.first_seed is None else proof.whole, []).append(proof)
+    return rows
+
+
 def of_seeds(
-    module: str, seeds: int, each: int, shows: str, *, name: str, first: int = 0
+    name: str, module: str, shows: str, *, parts: int = 4, first: int = _FIRST_SEED
 ) -> tuple[Proof, ...]:
-    """Return the parts of a run of `seeds` seeds from `first` on, `each` in one."""
+    """Return the parts of a simulation's row. Each run adds `--seeds` to the command."""
+    command = (sys.executable, "-m", module, "--processes=2", f"--cpu-seconds={PART_S}")
     return tuple(
-        Proof(
-            f"{name}-{begin}",
-            shows,
-            (
-                *(sys.executable, "-m", module, "--processes", "2"),
-                *("--seeds", f"{begin}:{begin + each}"),
-            ),
-            limit_s=2 * HOUR_S,
-            whole=name,
-            seeds=each,
-        )
-        for begin in range(first, first + seeds, each)
+        Proof(f"{name}-{number}", shows, command, limit_s=HOUR_S, whole=name, first_seed=first)
+        for number in range(1, parts + 1)
     )
 
 
-def of_few_kinds(module: str, seeds: int, each: int, name: str) -> tuple[Proof, ...]:
-    """Return the parts of a run of seeds that have few kinds of faults."""
-    shows = f"as {name}, with one to three kinds of faults that repeat"
-    return of_seeds(module, seeds, each, shows, name=f"{name}-few", first=FEW_FROM)
+def of_both_kinds(name: str, module: str, shows: str, *, few: str = "") -> tuple[Proof, ...]:
+    """Return two rows, which share the time: seeds with many kinds of faults, and with few."""
+    alike = f"as {name}, with one to three kinds of faults that repeat"
+    return (
+        *of_seeds(name, module, shows, parts=2),
+        *of_seeds(few or f"{name}-few", module, alike, parts=2, first=FEW_FROM + _FIRST_SEED),
+    )
 
 
 def tests(*selection: str, mark: str = "proof") -> tuple[str, ...]:

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import sys
 
-from tests.sim.seeds import FEW_FROM
-from tools.proof_rows import HOUR_S, Proof, of_few_kinds, of_nodes, of_seeds, of_trials, tests
+from tools.proof_rows import HOUR_S, Proof, of_both_kinds, of_nodes, of_seeds, of_trials, tests
 
 PROOFS: tuple[Proof, ...] = (
     Proof(
@@ -35,53 +34,36 @@ PROOFS: tuple[Proof, ...] = (
             "tests/unit/groups",
         ),
     ),
-    *of_seeds(
+    *of_both_kinds(
+        "replicas",
         "tests.sim.replicas.run",
-        2_000,
-        100,
         "three simulated nodes with faults: every acknowledged record is at its offset on every "
         "replica, once and in order",
-        name="replicas",
+        few="replicas-short",
     ),
-    *of_seeds(
-        "tests.sim.replicas.run",
-        20_000,
-        500,
-        "as replicas, in short runs with one to three kinds of faults",
-        name="replicas-short",
-        first=FEW_FROM,
-    ),
-    *of_seeds(
+    *of_both_kinds(
+        "groups",
         "tests.sim.groups.run",
-        10_000,
-        200,
         "a simulated group with failovers, freezes, and lost, late and doubled calls: a partition "
         "has one owner, nothing is delivered after a session ends, and no record is skipped",
-        name="groups",
     ),
-    *of_few_kinds("tests.sim.groups.run", 1_000, 100, "groups"),
-    *of_seeds(
+    *of_both_kinds(
+        "queues",
         "tests.sim.queues.run",
-        20_000,
-        2_000,
         "a queue's runtime and workers' sessions over a modelled log, with faults: every job ends, "
         "runs once per lease, and starts in order, on time and within its limits",
-        name="queues",
     ),
-    Proof(
+    *of_both_kinds(
         "queues-nodes",
-        "as queues, in 200 seeds of whole nodes and apps, with retention and the cleaner",
-        (sys.executable, "-m", "tests.sim.queues.run_nodes", "--processes=2", "--seeds=0:200"),
-        whole="queues",
+        "tests.sim.queues.run_nodes",
+        "as queues, with whole nodes and apps, retention and the cleaner",
     ),
-    *of_seeds(
+    *of_both_kinds(
+        "flows",
         "tests.sim.queues.run_flows",
-        300,
-        30,
         "leaders of sources and targets die at each step of a move: each tick has one job, a flow "
         "is added whole, parents start by their policies with their children's results, a "
         "cancelled job is not retried, and events have no gap or repeat",
-        name="flows",
     ),
     Proof(
         "flows-planted",
@@ -95,15 +77,12 @@ PROOFS: tuple[Proof, ...] = (
         "the clocks in 2026, each within a bound on its searches",
         tests("tests/integration/node/test_cron.py"),
     ),
-    *of_seeds(
+    *of_both_kinds(
+        "transactions",
         "tests.sim.transactions.run",
-        20_000,
-        250,
         "simulated transactions in both protocols, with faults and late messages: each is whole "
         "or absent, answers are true, a group copies exactly once, and no reader is held too long",
-        name="transactions",
     ),
-    *of_few_kinds("tests.sim.transactions.run", 20_000, 2_000, "transactions"),
     Proof(
         "transactions-machine",
         "in 10^6 states of the coordinator, a client and two partitions, no transaction is torn, "
@@ -141,31 +120,29 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/unit", "tests/compat", "tests/scenarios", mark="not proof"),
         limit_s=6 * HOUR_S,
     ),
-    *of_seeds(
+    *of_both_kinds(
+        "node",
         "tests.sim.run",
-        2_000,
-        200,
         "one simulated node with faults of disk and network loses no acknowledged record",
-        name="node",
     ),
-    *of_few_kinds("tests.sim.run", 2_000, 200, "node"),
     *of_seeds(
+        "raft",
         "tests.sim.raft.run",
-        20_000,
-        4_000,
         "the consensus core: lost, late and doubled messages, cuts, pauses, clocks that drift, "
         "crashes within every step, torn saves, emptied directories, changing voters",
-        name="raft",
     ),
-    *of_seeds(
+    *of_both_kinds(
+        "quorum",
         "tests.sim.quorum.run",
-        20_000,
-        500,
         "1, 3 and 5 simulated nodes: crashes between any two steps, torn and lost writes, full "
         "disks, cuts both ways and one way, clocks that drift, nodes that come and go",
-        name="quorum",
     ),
-    *of_few_kinds("tests.sim.quorum.run", 2_000, 200, "quorum"),
+    *of_seeds(
+        "readers",
+        "tests.sim.readers.run",
+        "24 readers share answers through trims, truncations and revoked rights: each gets exactly "
+        "the committed bytes that it may read",
+    ),
     Proof(
         "rights",
         "an operator changes rights during crashes and cuts, 200 seeds: nodes decide alike, and a "
@@ -486,5 +463,6 @@ PROOFS: tuple[Proof, ...] = (
         "ten-runs",
         "every test of CI, ten times in a row without a flake",
         (sys.executable, "-m", "tools.repeat", "10"),
+        limit_s=6 * HOUR_S,
     ),
 )

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+from dataclasses import replace
 
 import pytest
 
@@ -28,13 +29,14 @@ def test_the_nightly_jobs_run_each_proof_once(capsys):
 
 def test_a_job_is_filled_by_recorded_times_and_else_by_limits():
     unknown = [Proof(name, "", (), limit_s=hours * HOUR_S) for name, hours in [("a", 6), ("b", 3)]]
-    proofs = [*unknown, *of_seeds("tests.sim.run", 6, 1, "", name="sim")]
+    parts = of_seeds("sim", "tests.sim.run", "", parts=6)
+    proofs = [*unknown, *(replace(each, limit_s=2 * HOUR_S) for each in parts)]
     results = {
         "b": {"outcome": "FAILED: exit 1", "seconds": 1},
         "sim-3": {"outcome": "passed", "seconds": HOUR_S / 2},
     }
     jobs = [" ".join(each.name for each in job) for job in proof_jobs.cut(proofs, results)]
-    assert jobs == ["a", "b sim-0", "sim-1 sim-2 sim-3 sim-4", "sim-5"]
+    assert jobs == ["a", "b sim-1", "sim-2 sim-3 sim-4 sim-5", "sim-6"]
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -91,24 +92,54 @@ def test_a_result_says_what_happened(script: str, limit_s: int, outcome: str) ->
     page = proof.render({"row": result}, [row, Proof("other", "not yet", ())])
     assert f"| row | shows it | {outcome} |" in page
     assert result["date"] and result["date"] not in page
-    assert result["commit"] and result["commit"] not in page
+    assert result["commit"] and f"| `{result['commit']}` |" in page
     assert "| other | not yet | not run yet |" in page
     assert ("| speed_mb_s | 301.5 | `x.py::test` |" in page) == (outcome == "passed")
 
 
-def test_parts_of_seeds_are_one_row(tmp_path: Path) -> None:
-    parts = of_seeds("tests.sim.run", 30, 10, "shows it", name="sim")
-    assert [part.command[-1] for part in parts] == ["0:10", "10:20", "20:30"]
-    done = {"outcome": "passed", "seconds": 2, "date": "today", "commit": "c", "figures": []}
-    results = {"sim-0": done, "sim-20": done}
+def ran(first, end, outcome="passed"):
+    return {"outcome": outcome, "seconds": 2, "commit": "c", "figures": [], "seeds": [first, end]}
+
+
+def test_parts_of_seeds_are_one_row() -> None:
+    parts = of_seeds("sim", "tests.sim.run", "shows it", parts=3)
+    results = {"sim-1": ran(0, 12), "sim-3": ran(10, 20)}
     page = proof.render(results, parts)
-    assert "| sim | shows it | 20 seeds run and passed, 10 not run | 4 s |\n" in page
-    assert "| run with some of their seeds, which passed | 1 |" in page
+    assert "| sim | shows it | 20 new seeds passed in 10 of 15 minutes | `c` | 4 s |\n" in page
+    assert "| run in part, without a failure | 1 |" in page
     assert "| run in full, and passed | 0 |" in page
-    results["sim-10"] = {**done, "outcome": "FAILED: exit 1"}
-    page = proof.render(results, parts)
-    assert "| FAILED: sim-10; 20 seeds run and passed |" in page
+    page = proof.render(results | {"sim-2": ran(20, 30, "FAILED: exit 1")}, parts)
+    assert "| FAILED: exit 1, in the seeds from 20 |" in page
     assert "| failed | 1 |" in page
+
+
+def test_a_part_gets_new_seeds_unless_its_own_have_failed() -> None:
+    parts = of_seeds("sim", "tests.sim.run", "shows it", parts=3, first=7)
+    assert proof.next_seed(parts[0], parts, {}) == 7
+    results = {"sim-1": ran(7, 12), "sim-2": ran(12, 20, "FAILED: exit 1")}
+    assert [proof.next_seed(part, parts, results) for part in parts] == [20, 12, 20]
+
+
+def test_a_part_ends_with_its_time_and_counts_its_seeds(capfd) -> None:
+    part = of_seeds("sim", "tests.sim.queues.run", "shows it")[0]
+    result = proof.run(replace(part, command=(*part.command, "--cpu-seconds=0.2")), 5)
+    first, end = result["seeds"]
+    assert (result["outcome"], first) == ("passed", 5)
+    assert f"\n{end - first} seeds, 0 failed" in capfd.readouterr().out
+
+
+def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
+    inner = tmp_path / "test_inner.py"
+    inner.write_text("from tests.support.needs import lacking\ndef test(): lacking('no root')\n")
+    command = (sys.executable, "-m", "pytest", "-p", "no:cacheprovider", str(inner))
+    row = Proof("x", "needs root", command, environment={"CI": ""})
+    page = proof.render({"x": proof.run(row)}, [row])
+    assert "| x | needs root | not run in full on this machine: no root |" in page
+    assert "| run in full, and passed | 0 |" in page
+
+
+def test_the_page_shows_the_recorded_results() -> None:
+    assert (ROOT / proof.PAGE).read_text() == proof.render(proof.load_results(), PROOFS)
 
 
 def test_figures_are_kept(tmp_path: Path) -> None:

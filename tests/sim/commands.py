@@ -6,6 +6,7 @@ import argparse
 import gc
 import hashlib
 import io
+import math
 import multiprocessing
 import time
 from collections import Counter
@@ -69,6 +70,8 @@ class Command:
         add("--faults", type=self._parse_faults, default=(), metavar="A,B", help="no others")
         add("--processes", type=int, default=1, help="share the seeds out")
         add("--stop", action="store_true", help="stop at the first seed that fails")
+        add("--cpu-seconds", type=float, default=math.inf, help="stop after this processor time")
+        add("--count", type=Path, metavar="FILE", help="write the number of seeds that ran")
         add("--digest", action="store_true", help="print the hash of each seed's trace alone")
         options = parser.parse_args(arguments)
         run = partial(self.run_seed, faults=options.faults)
@@ -78,7 +81,7 @@ class Command:
             return 0
         if options.trace:
             run = partial(_traced, run, options.trace)
-        return self._judge(_each(run, options), options)
+        return self._judge(_each(partial(_timed, run), options), options)
 
     def _parse_faults(self, text: str) -> tuple[str, ...]:
         names = tuple(text.split(","))
@@ -88,17 +91,21 @@ class Command:
             raise argparse.ArgumentTypeError(f"no fault {unknown[0]!r}; there are {known}")
         return names
 
-    def _judge(self, outcomes: Iterator[Result], options: Any) -> int:
+    def _judge(self, outcomes: Iterator[tuple[Result, float]], options: Any) -> int:
         sometimes, sums = Sometimes(self.states, self.rare), Counter[str]()
         done, failed, began = 0, 0, time.perf_counter()
-        for outcome in outcomes:
+        left_s = options.cpu_seconds
+        for outcome, cpu_s in outcomes:
             done += 1
+            left_s -= cpu_s
             sometimes.add(outcome.counts)
             failed += bool(outcome.problems)
             sums.update({name: getattr(outcome, name) for name in self.sums})
             print(self.report(outcome, options.faults) if outcome.problems else outcome, flush=True)
-            if outcome.problems and options.stop:
+            if left_s <= 0 or (outcome.problems and options.stop):
                 break
+        if options.count:
+            options.count.write_text(str(done))
         summed = ", ".join(f"{sums[name]:.0f} {words}" for name, words in self.sums.items())
         print(f"{done} seeds, {failed} failed; {summed} in {time.perf_counter() - began:.0f} s")
         print(f"never reached: {', '.join(sometimes.missing()) or 'nothing'}")
@@ -119,6 +126,15 @@ def _set_aside() -> None:
     """What is loaded by now stays: it is not looked through at the end of every seed."""
     gc.collect()
     gc.freeze()
+
+
+def _timed(run: Callable[[int], Result], seed: int) -> tuple[Result, float]:
+    began = time.process_time()
+    try:
+        return run(seed), time.process_time() - began
+    except Exception as error:
+        error.add_note(f"in seed {seed}")
+        raise
 
 
 def _traced(run: Callable[..., Result], path: Path, seed: int) -> Result:

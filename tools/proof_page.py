@@ -1,0 +1,89 @@
+"""The text of docs/proof.md."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from tools.proof_rows import LACKING, PART_S, PASSED, Proof, Result, by_row
+
+_IN_FULL = "run in full, and passed"
+_IN_PART = "run in part, without a failure"
+_FAILED = "failed"
+_NOT_RUN = "not run yet"
+
+
+def render(results: Mapping[str, Result], proofs: Sequence[Proof]) -> str:
+    """One row for each proof, then the figures of each."""
+    rows, states = [], Counter[str]()
+    for name, parts in by_row(proofs).items():
+        found = [results[part.name] for part in parts if part.name in results]
+        states[_state_of(found, len(parts))] += 1
+        rows.append(f"| {name} | {parts[0].shows} | {_cells(found, len(parts))} |")
+    lines = [
+        "# Proof",
+        "",
+        "A proof is a long run of tests or simulations at full size, not a formal proof.",
+        "`make proof` runs the rows of `tools/proof_table.py` and writes this page; do not edit.",
+        "",
+        "| State | Proofs |",
+        "| --- | ---: |",
+        *(f"| {state} | {states[state]} |" for state in (_IN_FULL, _IN_PART, _FAILED, _NOT_RUN)),
+        "",
+        "A result says nothing about later commits. `make release-check` lists the rows that",
+        "predate a change to the product; [Proofs](internals/contributing.md#proofs) says how to",
+        "run them. [proof.json](proof.json) has the date, the load and the seeds of each run.",
+        "A simulation's minutes are processor time.",
+        "",
+        "| Proof | What it checks | Result | Commit | Took |",
+        "| --- | --- | --- | --- | --- |",
+        *rows,
+    ]
+    for proof in proofs:
+        lines += _figure_section(proof, results.get(proof.name))
+    return "\n".join(lines) + "\n"
+
+
+def _state_of(found: Sequence[Result], parts: int) -> str:
+    outcomes = [result["outcome"] for result in found]
+    if not outcomes:
+        return _NOT_RUN
+    if not all(outcome.startswith((PASSED, LACKING)) for outcome in outcomes):
+        return _FAILED
+    return _IN_FULL if outcomes == [PASSED] * parts else _IN_PART
+
+
+def _cells(found: Sequence[Result], parts: int) -> str:
+    if not found:
+        return f"{_NOT_RUN} | |"
+    outcome = _of_seeds(found, parts) if "seeds" in found[0] else found[0]["outcome"]
+    commits = ", ".join(dict.fromkeys(f"`{result['commit']}`" for result in found))
+    return f"{outcome} | {commits} | {sum(result['seconds'] for result in found):.0f} s"
+
+
+def _of_seeds(found: Sequence[Result], parts: int) -> str:
+    for result in found:
+        if result["outcome"] != PASSED:
+            return f"{result['outcome']}, in the seeds from {result['seeds'][0]}"
+    # A part that is repeated after a failure may run into the seeds of the next.
+    seeds = {seed for result in found for seed in range(*result["seeds"])}
+    minutes = f"{len(found) * PART_S // 60} of " * (len(found) < parts) + f"{parts * PART_S // 60}"
+    return f"{len(seeds):_} new seeds passed in {minutes} minutes".replace("_", " ")
+
+
+def _figure_section(proof: Proof, result: Result | None) -> list[str]:
+    if result is None or not result["figures"]:
+        return []
+    rows = [
+        f"| {figure['name']} | {_shown(figure['value'])} | `{figure['test'].rpartition('/')[2]}` |"
+        for figure in result["figures"]
+    ]
+    load = f"; load {result['load']} at the start" if "load" in result else ""
+    head = ["", f"## {proof.name}", "", f"On {result['machine']}{load}.", ""]
+    if proof.legend:
+        head += [proof.legend, ""]
+    return [*head, "| Figure | Value | Measured by |", "| --- | --- | --- |", *rows]
+
+
+def _shown(value: float | str) -> str:
+    return f"{value:.4g}" if isinstance(value, float) else str(value)
