@@ -13,7 +13,7 @@ from logd.model.addresses import PeerAddresses, host_of, is_loopback
 from logd.model.listeners import ListenersSection
 from logd.model.settings import Kind, Setting
 
-_LISTENERS: Final = (
+LISTENER_NAMES: Final = (
     "grpc",
     "outside",
     "peer",
@@ -44,14 +44,14 @@ SECURITY_SETTINGS: Final = (
         Kind.NAMES,
         "all",
         "Listeners that speak TLS. `all` leaves out an admin listener on loopback.",
-        choices=("all", "none", *_LISTENERS),
+        choices=("all", "none", *LISTENER_NAMES),
     ),
     Setting(
         "tls.client_certificates",
         Kind.NAMES,
         "none",
         "TLS listeners that require a client certificate. The peer listener always does.",
-        choices=("all", "none", *_LISTENERS),
+        choices=("all", "none", *LISTENER_NAMES),
     ),
     Setting(
         "tls.principal",
@@ -131,7 +131,7 @@ def tls_section(
     given = TlsSection(**values)
     _check_pair(given)
     plain_admin = is_loopback(at.admin) and "admin" not in given.client_certificates
-    usual = tuple(name for name in _LISTENERS if not (name == "admin" and plain_admin))
+    usual = tuple(name for name in LISTENER_NAMES if not (name == "admin" and plain_admin))
     listeners = _chosen("listeners", given.listeners, usual) if given.cert else ()
     mutual = _chosen("client_certificates", given.client_certificates, listeners)
     if plain := [name for name in mutual if name not in listeners]:
@@ -181,7 +181,9 @@ def _chosen(setting: str, names: tuple[str, ...], every: tuple[str, ...]) -> tup
             f"tls.{setting} is {','.join(names) or 'empty'}",
             hint="write all, none, or the names of listeners",
         )
-    return tuple(each for each in _LISTENERS if each in names or ("all" in names and each in every))
+    return tuple(
+        each for each in LISTENER_NAMES if each in names or ("all" in names and each in every)
+    )
 
 
 def schema_registry_url(at: ListenersSection, tls: TlsSection) -> str:
@@ -192,7 +194,7 @@ def schema_registry_url(at: ListenersSection, tls: TlsSection) -> str:
 
 def exposed_listeners(at: ListenersSection, tls: TlsSection) -> list[str]:
     """The listeners that other machines can reach in plaintext."""
-    plain = {name: getattr(at, name, "") for name in _LISTENERS if name not in tls.listeners}
+    plain = {name: getattr(at, name, "") for name in LISTENER_NAMES if name not in tls.listeners}
     return [name for name, address in plain.items() if address and not is_loopback(address)]
 
 

@@ -26,6 +26,7 @@ from logd.model.access import (
 )
 from logd.model.addresses import is_loopback
 from logd.model.ids import ID_BYTES, NodeId
+from logd.model.security_settings import LISTENER_NAMES
 from logd.model.vhosts import is_full_name
 from logd.node.access import Access
 from logd.node.audit import RECENT_MS, Audit
@@ -38,15 +39,6 @@ from logd.runtime.ports import Clock
 KEEP_OLD_MS_MAX: Final = 366 * 86_400_000
 _SECRET_BYTES: Final = 32
 _ASK_TIMEOUT_MS: Final = 2_000
-_LISTENERS: Final = (
-    "grpc",
-    "outside",
-    "peer",
-    "admin",
-    "kafka",
-    "kafka_outside",
-    "schema_registry",
-)
 
 
 class Listener(NamedTuple):
@@ -218,7 +210,7 @@ class SecurityService:
                 exposed=not is_loopback(address),
                 client_certificates=tls and name in {"peer", *config.tls.client_certificates},
             )
-            for name in _LISTENERS
+            for name in LISTENER_NAMES
             if (address := getattr(config.listeners, name))
         ]
         return self._broker.identity.node_id, self._broker.image.access, listeners
