@@ -51,6 +51,11 @@ PATIENCE_S = 120.0
 GAP_S_MAX = 20.0
 MUST_RUN_EXIT = 3
 USER = "65532"
+SCHEMAS = {
+    "AVRO": '{"type": "record", "name": "Visit", "fields": []}',
+    "JSON": '{"title": "Visit"}',
+    "PROTOBUF": 'syntax = "proto3"; message Visit {}',
+}
 
 
 class Cluster:
@@ -195,6 +200,23 @@ def open_console(cluster: Cluster) -> None:
         check(b"greetings" in console.getresponse().read(), "the console lists the topics")
 
 
+def register_schemas(cluster: Cluster) -> None:
+    """The image has the libraries of each format, and every node knows what one has stored."""
+
+    def ask(number: int, path: str, body: dict[str, str] | None = None) -> dict[str, object]:
+        address = cluster.docker("port", cluster.container(f"node{number}"), "8081")
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_S)) as link:
+            method, text = ("POST", json.dumps(body)) if body else ("GET", None)
+            link.request(method, path, text, {"Content-Type": "application/json"})
+            return dict(json.load(link.getresponse()))
+
+    for kind, schema in SCHEMAS.items():
+        added = ask(1, f"/subjects/{kind}/versions", {"schemaType": kind, "schema": schema})
+        found = [ask(number, f"/schemas/ids/{added.get('id')}") for number in NODES]
+        is_known = all("Visit" in str(each.get("schema")) for each in found)
+        check(is_known, f"every registry has the {kind} schema: {added}")
+
+
 def write(addresses: str, partitions: Sequence[int], text: str) -> list[tuple[int, int, str]]:
     """Acknowledged records: partition, offset, value."""
     with Producer(addresses, delivery_timeout_ms=int(GAP_S_MAX * 1000)) as producer:
@@ -294,6 +316,7 @@ def run(scratch: Path) -> None:
             logd = demo.Logd(demo.Terminal(), scratch, cluster.port)
             repeat_demo(cluster, logd)
             open_console(cluster)
+            register_schemas(cluster)
             written = kill_one(cluster, logd)
             stop_and_start(cluster, logd, written)
         except BaseException:

@@ -102,13 +102,14 @@ def download_wheels(target: Path) -> None:
 
 
 def _requirements() -> list[str]:
-    """Of the distribution, its build and the extra that the image installs."""
+    """Of the distribution, its build and the extras that the image installs."""
+    dockerfile = (ROOT / "cluster/Dockerfile").read_text()
+    extras = dockerfile.partition("'.[")[2].partition("]")[0].split(",")
     document = tomllib.loads((ROOT / "pyproject.toml").read_text())
     return [
         *document["build-system"]["requires"],
         *document["project"]["dependencies"],
-        *document["project"]["optional-dependencies"]["fast"],
-        *document["project"]["optional-dependencies"]["tls"],
+        *(each for name in extras for each in document["project"]["optional-dependencies"][name]),
     ]
 
 
