@@ -27,6 +27,7 @@ spec:
     - {name: grpc, port: 7171, targetPort: grpc}
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: amqp, port: 5671, targetPort: amqp}
+    - {name: schema-registry, port: 8081, targetPort: schema-registry}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -108,7 +109,8 @@ spec:
             - {name: LOGD__LISTENERS__KAFKA, value: "[::]:9092"}
             - {name: LOGD__LISTENERS__KAFKA_ADVERTISED, value: "$(POD).$(DOMAIN):9092"}
             - {name: LOGD__LISTENERS__AMQP, value: "[::]:5671"}
-            - {name: LOGD__TLS__LISTENERS, value: "grpc,peer,admin,kafka,amqp"}
+            - {name: LOGD__LISTENERS__SCHEMA_REGISTRY, value: "[::]:8081"}
+            - {name: LOGD__TLS__LISTENERS, value: "grpc,peer,admin,kafka,amqp,schema_registry"}
             - {name: LOGD__TLS__CERT, value: /etc/logd/logd.pem}
             - {name: LOGD__TLS__KEY, value: /etc/logd/logd.key}
             - {name: LOGD__TLS__CA, value: /etc/logd/ca.pem}
@@ -120,6 +122,7 @@ spec:
             - {name: admin, containerPort: 7180}
             - {name: kafka, containerPort: 9092}
             - {name: amqp, containerPort: 5671}
+            - {name: schema-registry, containerPort: 8081}
           # /livez answers during recovery too, so a long one does not restart the node.
           startupProbe:
             httpGet: {scheme: HTTPS, port: admin, path: /livez}

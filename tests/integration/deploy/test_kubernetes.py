@@ -181,6 +181,7 @@ def test_a_rolling_update_loses_no_write(machine):
         machine.type(line)
     pods = start_nodes(machine)
     check_names(machine, pods[1])
+    assert pods[1].get("schema-registry", "/subjects")[0] == 401
     options, sent = log_in(machine, pods), []
     with Admin(**options) as admin, Producer(**options) as producer:
         create_topic(admin)
