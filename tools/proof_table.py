@@ -283,9 +283,9 @@ PROOFS: tuple[Proof, ...] = (
     ),
     of_nodes(
         "upgrade",
-        "three nodes of commit `6619831` upgraded one by one under load and taken back, five "
-        "times: no send fails, nothing is lost; snapshots cross releases; a raised level keeps old "
-        "nodes out",
+        "three nodes of each earlier release upgraded one by one under load and taken back: no "
+        "send fails, nothing is lost; snapshots cross releases; queues and schemas wait for the "
+        "last old node, and a raised level keeps old nodes out",
         "test_upgrade.py",
     ),
     of_nodes(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import re
 import sqlite3
 import subprocess
 import sys
@@ -22,6 +23,7 @@ from tests.support.kafka import RawClient
 from tests.support.load import Load, find_losses, read_all
 from tests.support.nodes import START_S, RealNode, free_port, installed_environment
 from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
+from tests.support.registry_http import Rest, record
 from tests.support.releases import install_release
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
@@ -271,6 +273,29 @@ def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path)
                     old_cli(earlier, cluster, *health)
                     load.wait_for_progress()
         assert load.acknowledged
+
+
+def test_schemas_wait_for_the_last_old_node(last_release, tmp_path):
+    cluster = RealCluster(tmp_path)
+    registries = {number: Rest(f":{free_port()}") for number in cluster.nodes}
+    register = partial(registries[3].send, "POST /subjects/orders-value/versions", record("id"))
+    for node in cluster.nodes.values():
+        node.installation = last_release
+    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
+        for number in (3, 1, 2):
+            if number != 3:
+                status, refusal = register()
+                assert status != 200
+                assert re.search("older release|needs cluster level 16", refusal["message"])
+            address = registries[number].address
+            cluster.nodes[number].set("LOGD__LISTENERS__SCHEMA_REGISTRY", address)
+            restart(cluster, number, None)
+            old_cli(last_release, cluster, "cluster", "health", "--exit-when-healthy")
+            load.wait_for_progress()
+        wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
+        assert (register()[1]["id"], versions(cluster)[0]) == (1, 16)
+        assert all("Order" in ask("GET /schemas/ids/1")["schema"] for ask in registries.values())
+        load.wait_for_progress()
 
 
 #: Adds a row to the outbox, and takes what the topic has. All releases with SQL tables run it.
