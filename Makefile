@@ -36,6 +36,7 @@ NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_proces
 COSTS := build/test-costs
 DIST ?= dist
 SEEDS ?= 0:100
+BENCHMARKS := rates jobs flows bullmq amqp steady single crowd links transactions console schemas sizing
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
 PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -101,19 +102,14 @@ bullmq: $(NODE_MODULES) ## build, lint and type-check the npm package bullmq-log
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
 
-bench: $(DEV) ## this project beside its peers, which it installs for itself, in about two hours
-	$(BIN)/python -m bench
-	$(BIN)/python -m bench.jobs
-	$(BIN)/python -m bench.flows
-	$(BIN)/python -m bench.bullmq
-	$(BIN)/python -m bench.amqp
-	$(BIN)/python -m bench.steady
-	$(BIN)/python -m bench.single
-	$(BIN)/python -m bench.crowd
-	$(BIN)/python -m bench.links
-	$(BIN)/python -m bench.transactions
-	$(BIN)/python -m bench.console
-	$(BIN)/python -m bench.schemas
+# One that fails or misses a goal is published as it is, and does not keep the others from running.
+bench: $(DEV) ## this project beside its peers, for hours; writes the figures into the pages
+	@failed=; for name in $(or $(ONLY),$(BENCHMARKS)); do \
+		part=$${name#rates} status=0; \
+		$(BIN)/python -m bench$${part:+.$$part} || status=$$?; \
+		[ $$status -lt 128 ] || exit $$status; \
+		$(BIN)/python -m bench.publish $${part:+--$$part} && [ $$status = 0 ] || failed="$$failed $$name"; \
+	done; [ -z "$$failed" ] || { echo "failed, or missed a goal:$$failed"; exit 1; }
 
 bench-full: $(DEV) ## the same with every setting, for about four hours, and what grows with size
 	$(BIN)/python -m bench --full
@@ -128,7 +124,8 @@ bench-full: $(DEV) ## the same with every setting, for about four hours, and wha
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.schemas --seconds 5
-	$(BIN)/python -m bench.growth
+	$(BIN)/python -m bench.sizing --rounds 3
+	$(BIN)/python -m bench.growth --only active
 
 docs: $(DEV) ## build the manual as a site with search, in build/site
 	$(BIN)/mkdocs build

@@ -32,6 +32,7 @@ from bench.runner import (
 )
 from bench.session import Session
 from logd.cli.process.platform_info import machine, versions
+from tools.commits import current_commit
 from tools.interrupts import run_interruptibly
 
 _SETTABLE = ("seconds", "partitions", "linger_ms", "batch_bytes", "read_records", "warm_up_limit")
@@ -122,6 +123,7 @@ def main() -> None:
     facts: dict[str, Any] = {
         "date": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
         "command": shlex.join(["python", "-m", "bench", *sys.argv[1:]]),
+        "commit": current_commit(),
         "machine": machine(),
         "versions": {**versions(), "kafka": KAFKA_VERSION, "system": platform.platform()},
     }

@@ -32,6 +32,7 @@ from logd_wire import CODEC, BatchBuilder, WireRecord, encode_batch, verify_batc
 from logd_wire.errors import OffsetOutOfRangeError
 from logd_wire.limits import MIB
 
+from bench.runner import Figures
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.node_config import load_node_config
 from logd.node.node import Node
@@ -157,7 +158,7 @@ def one_pass(directory: Path, *, keys: int, records: int, map_bytes: int) -> Pas
     return Pass(seconds, cpu_seconds, size, result.keys, after.ru_maxrss / 1024)
 
 
-def speed(directory: Path) -> None:
+def speed(directory: Path) -> Figures:
     """Print how fast a pass is."""
     made = one_pass(directory, keys=1_000_000, records=4_000_000, map_bytes=SPEED_MAP_MIB * MIB)
     rates = [made.bytes_in / seconds / 1e6 for seconds in (made.seconds, made.cpu_seconds)]
@@ -165,9 +166,10 @@ def speed(directory: Path) -> None:
         f"speed: {made.bytes_in / 1e6:.0f} MB in, {made.keys:,} keys: {rates[0]:.0f} MB/s of input"
         f" by the clock, {rates[1]:.0f} MB/s of processor time ({CODEC} codec, goal 50)"
     )
+    return {"speed, MB/s": rates[0]}
 
 
-def many_keys(directory: Path) -> None:
+def many_keys(directory: Path) -> Figures:
     """Print what ten million keys take."""
     made = one_pass(directory, keys=10_000_000, records=10_000_000, map_bytes=KEY_MAP_MIB * MIB)
     print(
@@ -175,6 +177,7 @@ def many_keys(directory: Path) -> None:
         f" {made.seconds:.1f} s ({made.cpu_seconds:.1f} s of processor), {made.peak_mib:.0f} MiB"
         f" at the most (map {KEY_MAP_MIB} MiB, {CODEC} codec, goal 512)"
     )
+    return {"memory for 10 million keys, MiB": made.peak_mib}
 
 
 async def traffic(node: Node, topic_id: bytes, seconds: float) -> tuple[float, float]:
@@ -261,7 +264,7 @@ async def keep_cleaning(node: Node, topic_id: TopicId) -> None:
         await node._cleaner.compact(found, now=True, wait_ms=60_000)
 
 
-def beside(directory: Path) -> None:
+def beside(directory: Path) -> Figures:
     """Print what traffic loses while the cleaner works."""
     pairs, passes = asyncio.run(beside_a_cleaner(directory))
     told = [
@@ -269,6 +272,8 @@ def beside(directory: Path) -> None:
         for at, name in enumerate(("produce", "read"))
     ]
     print(f"beside: {'; '.join(told)}; {PAIRS} pairs, {passes} passes (goal: at most 20 % lost)")
+    kept = statistics.median(sum(pair.beside) / sum(pair.alone) for pair in pairs)
+    return {"throughput that producing and fetching lose meanwhile, %": 100 * (1 - kept)}
 
 
 def loss_in_words(name: str, pairs: Sequence[tuple[float, float]]) -> str:
@@ -281,7 +286,7 @@ def loss_in_words(name: str, pairs: Sequence[tuple[float, float]]) -> str:
     )
 
 
-FIGURES: dict[str, Callable[[Path], None]] = {
+FIGURES: dict[str, Callable[[Path], object]] = {
     "retention": retention,
     "speed": speed,
     "keys": many_keys,

@@ -20,6 +20,8 @@ from logd_client._transport.channel import Http2Transport
 from logd_client._transport.methods import PRODUCE
 from logd_proto.v1 import log_pb2
 
+from bench.runner import Figures
+from bench.runs import RunError
 from bench.sheet import table
 from tests.support import amqp_edge, kafka
 from tests.support.nodes import RealNode, free_port
@@ -27,6 +29,7 @@ from tests.support.quorum import cpu_seconds
 
 _AMQP_HEARTBEAT_S = 60
 _SETTLE_S = 1.0
+_COUNT, _SECONDS = 3_000, 10.0
 
 Connect = Callable[[RealNode, AsyncExitStack], Awaitable[None]]
 
@@ -75,8 +78,7 @@ async def _idle_cores(node: RealNode, seconds: float) -> float:
     return (cpu_seconds(node) - before) / seconds
 
 
-async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: float) -> list[str]:
-    """Return the row of one port."""
+async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: float) -> Figures:
     async with AsyncExitStack() as held:
         await asyncio.sleep(_SETTLE_S)
         # The first one also pays for imports and caches.
@@ -89,34 +91,36 @@ async def _measure(node: RealNode, admin: str, port: str, count: int, seconds: f
         added_kib = (node.memory_bytes() - bytes_before) / 1024
         still_open = await asyncio.to_thread(_open_connections, admin)
     if still_open != count + 1:
-        raise SystemExit(f"{port}: the node holds {still_open} of {count + 1} connections")
-    return [port, f"{added_kib / count:.1f}", f"{cores * 1e6 / count:.0f}"]
+        raise RunError(f"{port}: the node holds {still_open} of {count + 1} connections")
+    return {"memory, KiB": added_kib / count, "CPU, µs a second": cores * 1e6 / count}
+
+
+def cost(port: str, folder: Path, count: int = _COUNT, seconds: float = _SECONDS) -> Figures:
+    """Of one connection among `count`, on a new node."""
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    admin = f"127.0.0.1:{free_port()}"
+    settings = {"LOGD__LISTENERS__ADMIN": admin, "LOGD__LIMITS__CONNECTIONS": str(count + 1)}
+    with RealNode(folder / "data", settings=settings).with_kafka().with_amqp() as node:
+        return asyncio.run(_measure(node, admin, port, count, seconds))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.connections", description=__doc__)
-    parser.add_argument("--connections", type=int, default=3_000)
-    parser.add_argument("--seconds", type=float, default=10.0, help="for which CPU time is taken")
+    parser.add_argument("--connections", type=int, default=_COUNT)
+    parser.add_argument(
+        "--seconds", type=float, default=_SECONDS, help="for which CPU time is taken"
+    )
     parser.add_argument("--only", nargs="+", choices=PORTS, default=list(PORTS))
     options = parser.parse_args()
     if options.connections < 1 or options.seconds <= 0:
         parser.error("--connections and --seconds must be positive")
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     rows = []
     for port in options.only:
-        admin = f"127.0.0.1:{free_port()}"
-        settings = {
-            "LOGD__LISTENERS__ADMIN": admin,
-            "LOGD__LIMITS__CONNECTIONS": str(options.connections + 1),
-        }
-        with (
-            tempfile.TemporaryDirectory(prefix="logd-connections-") as folder,
-            RealNode(Path(folder) / "data", settings=settings).with_kafka().with_amqp() as node,
-        ):
-            measuring = _measure(node, admin, port, options.connections, options.seconds)
-            rows.append(asyncio.run(measuring))
-    print(table(["Port", "memory, KiB", "CPU, µs a second"], rows))
+        with tempfile.TemporaryDirectory(prefix="logd-connections-") as folder:
+            figures = cost(port, Path(folder), options.connections, options.seconds)
+        rows.append([port, *(f"{each:.1f}" for each in figures.values())])
+    print(table(["Port", *figures], rows))
 
 
 if __name__ == "__main__":

@@ -24,6 +24,7 @@ import grpc
 from logd_client import Admin
 from logd_proto.v1 import group_pb2
 
+from bench.runner import Figures
 from tests.support.nodes import RealNode
 from tests.support.quorum import cpu_seconds
 
@@ -153,7 +154,7 @@ async def _join_all(members: list[Member]) -> None:
     await asyncio.gather(*map(join, members))
 
 
-async def report(node: RealNode, options: argparse.Namespace) -> None:
+async def report(node: RealNode, options: argparse.Namespace) -> Figures:
     """Measure and print."""
     # Thousands of members in one process are a load of objects that nobody measures here.
     gc.set_threshold(100_000, 50, 50)
@@ -193,29 +194,40 @@ async def report(node: RealNode, options: argparse.Namespace) -> None:
     )
     print(f"failed     {dict(counts.failed) or 0!s:>8}")
     print(f"memory     {node.memory_bytes() / 2**20:8.0f} MiB")
+    figures = {
+        "heartbeats a second": counts.answered / took,
+        "CPU, cores": used / took,
+        "memory, MiB": node.memory_bytes() / 2**20,
+    }
     for task in staying:
         task.cancel()
     await asyncio.gather(*staying, return_exceptions=True)
     for channel in channels:
         await channel.close()
+    return figures
 
 
-def main() -> None:
+def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench.group_node", description=__doc__)
     parser.add_argument("--groups", type=int, default=1_000)
     parser.add_argument("--members", type=int, default=5_000)
     parser.add_argument("--connections", type=int, default=100, help="that the members share")
     parser.add_argument("--seconds", type=float, default=30.0)
     parser.add_argument("--warm-up", type=float, default=12.0)
-    options = parser.parse_args()
+    return parser.parse_args(words)
+
+
+def run(options: argparse.Namespace, folder: Path) -> Figures:
     settings = {"LOGD__LIMITS__CONNECTIONS": str(max(4_000, options.connections + 100))}
-    with (
-        tempfile.TemporaryDirectory(prefix="logd-groups-") as folder,
-        RealNode(Path(folder) / "node", settings=settings) as node,
-    ):
+    with RealNode(folder / "node", settings=settings) as node:
         with Admin(node.address) as admin:
             admin.create_topic(TOPIC, partitions=PARTITIONS)
-        asyncio.run(report(node, options))
+        return asyncio.run(report(node, options))
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory(prefix="logd-groups-") as folder:
+        run(arguments_of(), Path(folder))
 
 
 if __name__ == "__main__":

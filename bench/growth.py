@@ -208,14 +208,14 @@ def _reads(address: str, at: TopicPartition) -> Row:
         return row
 
 
-def stored(directory: Path | None) -> list[Row]:
+def stored(directory: Path | None, sizes_gib: Sequence[int] = STORED_GIB) -> list[Row]:
     """A row for each size."""
     rows: list[Row] = []
     at = TopicPartition("stored", 0)
     with node_in(directory, "none") as node:
         with Admin(node.address) as admin:
             admin.create_topic("stored", partitions=1)
-        for gib in STORED_GIB:
+        for gib in sizes_gib:
             row: Row = {"GiB": gib}
             row["filled s"] = _fill(node.address, "stored", FILLER_BYTES, gib * GIB // FILLER_BYTES)
             with Producer(node.address) as producer:

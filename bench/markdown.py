@@ -8,7 +8,7 @@ from bench.figures import NOTES, Document, Figures, distinct, figures_of
 from bench.goals import GOAL_HEADS, GOALS
 from bench.grid import LANES
 from bench.plots import bars
-from bench.sheet import Comparison, lost_rows, spaced, table
+from bench.sheet import Comparison, commits_of, lost_rows, spaced, table
 
 #: Phase -> lane -> the head of its column.
 _COLUMNS = {
@@ -127,7 +127,8 @@ def _framed(documents: Sequence[Document], tables: Sequence[str]) -> str:
         f"{machine['memory_bytes'] / 2**30:.0f} GiB; load {machine['load_1m']} at the start.\n"
         f"CPython {versions['python']}, Kafka {versions['kafka']}, "
         + ", ".join(f"{name} {version}" for name, version in sorted(clients.items()))
-        + ".\nMedians in **thousands of records a second** (client + server CPU, µs per record).",
+        + f"; {commits_of(*documents)}.\n"
+        + "Medians in **thousands of records a second** (client + server CPU, µs per record).",
         *tables,
         *(note for mark, note in NOTES.items() if mark in "".join(tables)),
     ]
@@ -205,13 +206,14 @@ def headline(documents: Sequence[Document]) -> str:
     )
     theirs = sent["confluent-each"], read["confluent-each"]
     hampered = any(each.idle or each.compiling for each in theirs)
+    commits = commits_of(*(each for each in documents if each["group"]["name"] == "everyday"))
     caveat = "\nThis run understates Kafka, which was waiting or not fully warm." * hampered
     return (
         f"**Speed:** on {documents[0]['machine']['cores']} shared cores, one node takes {send} "
         "records a second from Python's `send` (JSON of\n100 to 500 bytes, with key, headers and "
         f"delivery callback), and a consumer group iterates over {iterate}.\nKafka with a tuned "
         f"confluent-kafka reaches {produce} and {poll}. Both servers run as shipped: logd syncs\n"
-        f"to disk before every acknowledgement, Kafka does not.{caveat}"
+        f"to disk before every acknowledgement, Kafka does not. Measured at {commits}.{caveat}"
     )
 
 

@@ -1,4 +1,4 @@
-"""Writes a session's results into docs/operating/performance.md, bench/README.md and the README.
+"""Writes results into the README, the performance and sizing pages, and bench/README.md.
 
     python -m bench.publish [--jobs | --flows | --bullmq | --amqp | ...] [FOLDER ...]
 
@@ -16,18 +16,21 @@ from pathlib import Path
 from bench import markdown
 from bench.amqp import tables as amqp_tables
 from bench.bullmq import tables as bullmq_tables
+from bench.console.figure import Report
 from bench.crowd import tables as crowd_tables
 from bench.figures import Document, by_name, load
 from bench.flows import tables as flows_tables
 from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
 from bench.links import tables as links_tables
+from bench.runner import Tables
 from bench.sheet import Comparison, lost_rows, table
 from bench.single import tables as single_tables
+from bench.sizing import tables as sizing_tables
 from bench.steady import tables as steady_tables
 from bench.transactions import tables as transactions_tables
 
-_PARTS = {
+_PARTS: dict[str, Tables] = {
     "jobs": jobs_tables,
     "flows": flows_tables,
     "bullmq": bullmq_tables,
@@ -37,8 +40,12 @@ _PARTS = {
     "links": links_tables,
     "crowd": crowd_tables,
     "transactions": transactions_tables,
+    "sizing": sizing_tables,
+    "console": Report("console"),
+    "schemas": Report("schemas"),
 }
 _MANUAL, _DETAILS = "docs/operating/performance.md", "bench/README.md"
+_SIZING = "docs/operating/sizing.md"
 #: The first cell of a benchmark's rows under "Where a peer is faster", in the order of that table.
 #: It links to the section that names the machine.
 _SECTIONS = {
@@ -125,7 +132,11 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
     }
     sheet = tables.results(document | current)
     for_users, details = (sheet.framed(it) if it else "" for it in (sheet.for_users, sheet.details))
-    for path, text in _pages(root, name, for_users, details, sheet.comparisons).items():
+    pages = _pages(root, name, for_users, details, sheet.comparisons)
+    for place, part in sheet.sizing.items():
+        page = pages.get(_SIZING) or (root / _SIZING).read_text()
+        pages[_SIZING] = filled(page, place, sheet.framed(part))
+    for path, text in pages.items():
         (root / path).write_text(text)
     return str(tables.goals(document))
 

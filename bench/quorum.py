@@ -22,10 +22,12 @@ from pathlib import Path
 import grpc
 from logd_proto.v1 import admin_pb2
 
+from bench.runner import Figures
 from bench.sheet import spaced, table
 from tests.support.quorum import RealCluster, cpu_seconds
 
 IN_FLIGHT = 64
+_SECONDS = 5.0
 #: Connections that share the calls in flight, as those of several clients.
 CONNECTIONS = 4
 
@@ -76,9 +78,9 @@ def _cpu_seconds(cluster: RealCluster) -> dict[int, float]:
     return {number: cpu_seconds(node) for number, node in cluster.nodes.items()}
 
 
-async def report(cluster: RealCluster, leader: int, seconds: float) -> None:
+async def report(cluster: RealCluster, leader: int, seconds: float) -> Figures:
     follower = min(number for number in cluster.nodes if number != leader)
-    rows = []
+    rows, rates, waits = [], {}, {}
     for asked, number in (("the leader", leader), ("a follower", follower)):
         async with AsyncExitStack() as stack:
             calls = [
@@ -95,22 +97,32 @@ async def report(cluster: RealCluster, leader: int, seconds: float) -> None:
                 rate, took = await measure(calls, in_flight, seconds, changes=changes)
                 used = {node: end - before[node] for node, end in _cpu_seconds(cluster).items()}
                 median, worst = statistics.median(took), statistics.quantiles(took, n=100)[-1]
+                rates[number, what, in_flight], waits[number, what, in_flight] = rate, median
                 cpu = (used[leader] / len(took), sum(used.values()) / len(took))
                 times = (f"{each * 1e3:.2f}" for each in (median, worst, *cpu))
                 rows.append([asked, what, str(in_flight), spaced(rate), *times])
     heads = ["asked", "calls", "in flight", "a second", "median ms", "99 % ms"]
     print(table([*heads, "leader CPU ms", "all CPU ms"], rows, labels=2))
+    return {
+        "changes a second": rates[leader, "changes", IN_FLIGHT],
+        "a linearizable read, ms": 1e3 * waits[leader, "reads", 1],
+    }
+
+
+def run(folder: Path, seconds: float = _SECONDS) -> Figures:
+    with RealCluster(folder) as cluster:
+        with cluster.admin() as admin:
+            for worker in range(IN_FLIGHT):
+                admin.create_topic(f"bench-{worker}")
+        return asyncio.run(report(cluster, cluster.controller(), seconds))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.quorum", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=5.0, help="for each row")
+    parser.add_argument("--seconds", type=float, default=_SECONDS, help="for each row")
     arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, RealCluster(Path(folder)) as cluster:
-        for worker in range(IN_FLIGHT):
-            name = f"bench-{worker}"
-            cluster.ask(lambda admin, name=name: admin.create_topic(name))  # type: ignore[misc]
-        asyncio.run(report(cluster, cluster.controller(), arguments.seconds))
+    with tempfile.TemporaryDirectory() as folder:
+        run(Path(folder), arguments.seconds)
 
 
 if __name__ == "__main__":

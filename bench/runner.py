@@ -20,6 +20,7 @@ from bench.interpreters import ROOT, checkout_argument
 from bench.runs import Document, RunError
 from bench.sheet import Sheet
 from logd.cli.process.platform_info import machine, versions
+from tools.commits import current_commit
 from tools.processes import ServerError
 
 Figures = dict[str, float]
@@ -50,7 +51,13 @@ def at_least(
 
 
 def parser_of(
-    module: str, about: str | None, *, rounds: int | None, baseline: str = "", out: bool = True
+    module: str,
+    about: str | None,
+    *,
+    rounds: int | None,
+    baseline: str = "",
+    out: bool = True,
+    data_dir: bool = True,
 ) -> argparse.ArgumentParser:
     """With the options that the runner reads. `baseline` is the help of that option, if any."""
     parser = argparse.ArgumentParser(
@@ -65,6 +72,7 @@ def parser_of(
         add("--baseline", type=checkout_argument, metavar="CHECKOUT", help=baseline)
     if out:
         add("--out", type=Path, default=ROOT / "bench" / "results", help="folder for the results")
+    if out and data_dir:
         add("--data-dir", type=Path, help="where servers put their data")
     return parser
 
@@ -82,7 +90,8 @@ def narrator() -> Say:
 
 def new_document(**facts: object) -> Document:
     known = {"CPython": str(versions()["python"])}
-    return {"machine": machine(), "versions": known, **facts, "runs": {}, "skipped": {}}
+    facts |= {"commit": current_commit(), "machine": machine()}
+    return {"versions": known, **facts, "runs": {}, "skipped": {}}
 
 
 def appended(document: Document, file: Path, is_repeated: Callable[[str], bool]) -> Document:
@@ -91,6 +100,8 @@ def appended(document: Document, file: Path, is_repeated: Callable[[str], bool])
     Runs that take turns are repeated together, so that no ratio comes from two sessions.
     """
     last = json.loads(file.read_text())
+    # The results as a whole are as stale as their oldest part.
+    document["commit"] = last.get("commit", "unknown")
     document["versions"] |= last.get("versions", {})
     for part in ("runs", "skipped"):
         document[part] = {k: v for k, v in last.get(part, {}).items() if not is_repeated(k)}

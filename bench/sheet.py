@@ -14,6 +14,7 @@ _OTHER_CORES: Final = 0.4
 NOTES: Final = {
     "‡": "‡ The JVM was still compiling.",
     "§": f"§ Other processes used more than {_OTHER_CORES} cores.",
+    "¶": "¶ The peer saturates this machine, so the figure shows no lead of logd.",
 }
 _RELATIONS: Final = {"<": operator.lt, "≤": operator.le, ">": operator.gt, "≥": operator.ge}
 
@@ -33,11 +34,18 @@ def rounded(number: float) -> str:
     return f"{number:.1f}" if number < 100 else spaced(number)
 
 
+def commits_of(*documents: Document) -> str:
+    """The words by which `make release-check` finds the code that was measured."""
+    commits = dict.fromkeys(each.get("commit", "unknown") for each in documents)
+    return " and ".join(f"commit `{commit}`" for commit in commits)
+
+
 def mark(*runs: Mapping[str, float]) -> str:
     """The signs of NOTES that apply to one of these runs."""
     compiling = any(each.get("compiler", 0) > COMPILING_CORES or each.get("cold") for each in runs)
     disturbed = any(each.get("others", 0) > _OTHER_CORES for each in runs)
-    return " ‡" * compiling + " §" * disturbed
+    saturated = any(each.get("saturated") for each in runs)
+    return " ‡" * compiling + " §" * disturbed + " ¶" * saturated
 
 
 def judged(value: float, relation: str, bound: float, marks: str = "") -> list[str]:
@@ -95,6 +103,8 @@ class Sheet:
     unpublished: Sequence[str] = ()
     comparisons: Sequence[Comparison] = ()
     notes: Mapping[str, str] = field(default_factory=NOTES.copy)
+    #: For docs/operating/sizing.md, by the name of their place.
+    sizing: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def framed(self, tables: Sequence[str]) -> str:
         """The tables between the conditions of the session and what it lacks."""
@@ -104,8 +114,8 @@ class Sheet:
         conditions = (
             f"{machine['cores']} cores of {machine['processor']}, shared by all processes; "
             f"load {machine['load_1m']} at the start.\n"
-            f"{versions}. Medians of {rounds} round{'s' * (rounds != 1)}."
-        )
+            f"{versions}; {commits_of(self.document)}."
+        ) + f" Medians of {rounds} round{'s' * (rounds != 1)}." * bool(rounds)
         parts = [
             f"{conditions}\n{self.about}".rstrip(),
             *tables,
@@ -115,4 +125,5 @@ class Sheet:
         return "\n\n".join(filter(None, parts))
 
     def __str__(self) -> str:
-        return self.framed([*self.for_users, *self.details, *self.unpublished])
+        parts = (self.for_users, self.details, self.unpublished, *self.sizing.values())
+        return self.framed([each for part in parts for each in part])

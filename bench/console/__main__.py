@@ -14,7 +14,7 @@ from contextlib import closing
 from typing import Final
 
 from bench.console import lost_node, pages, reading, starts
-from bench.console.figure import Figure, table_of
+from bench.console.figure import Figure, Report
 from bench.fleet import Fleet, Setup
 from bench.runner import (
     at_least,
@@ -51,7 +51,7 @@ def _figures(part: str, options: argparse.Namespace) -> Iterator[Figure]:
 
 def main() -> None:
     about = "for the part `start`"
-    parser = parser_of("bench.console", __doc__, rounds=9, baseline=about, out=False)
+    parser = parser_of("bench.console", __doc__, rounds=9, baseline=about, data_dir=False)
     add, count = parser.add_argument, at_least(1)
     add("--only", nargs="+", choices=_TITLES, default=_TITLES)
     add("--topics", type=count, default=1_000, help="and as many groups")
@@ -59,13 +59,8 @@ def main() -> None:
     add("--records", type=count, default=2_000_000, help="that a search reads")
     add("--seconds", type=count, default=24, help="for which the tails are not read")
     options = parser.parse_args()
-    missed = []
-    for part in options.only:
-        figures = list(_figures(part, options))
-        print(table_of(_TITLES[part], figures), end="\n\n", flush=True)
-        missed += [part] * any(each.missed for each in figures)
-    if missed:
-        raise SystemExit(f"goals are missed in: {', '.join(missed)}")
+    parts = ((_TITLES[part], _figures(part, options)) for part in options.only)
+    Report("console").write(options.out, parts)
 
 
 if __name__ == "__main__":

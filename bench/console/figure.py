@@ -1,11 +1,15 @@
-"""A measured value with its goal, and the table of such values."""
+"""A measured value with its goal, and the tables of such values."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
+from pathlib import Path
 from typing import NamedTuple
 
-from bench.sheet import spaced, table
+from bench.figures import Document
+from bench.runner import new_document
+from bench.sheet import Sheet, spaced, table
 
 
 class Figure(NamedTuple):
@@ -39,3 +43,30 @@ def _shown(number: float | None) -> str:
 def table_of(title: str, figures: Iterable[Figure]) -> str:
     rows = [[it.name, it.unit, _shown(it.value), _shown(it.worst), it.goal] for it in figures]
     return table([title, "Unit", "Median", "Worst", "Goal"], rows, labels=2)
+
+
+class Report:
+    """The results of a benchmark whose tables hold their own goals."""
+
+    def __init__(self, name: str) -> None:
+        self.FILE = f"{name}.json"
+
+    def write(self, out: Path, parts: Iterable[tuple[str, Iterable[Figure]]]) -> None:
+        """Print and keep a table for each title and its figures. Exits if a goal is missed."""
+        document, missed = new_document(tables=[]), []
+        out.mkdir(parents=True, exist_ok=True)
+        (out / self.FILE).unlink(missing_ok=True)
+        for title, measuring in parts:
+            figures = list(measuring)
+            document["tables"].append(table_of(title, figures))
+            print(document["tables"][-1], end="\n\n", flush=True)
+            missed += [title] * any(each.missed for each in figures)
+        (out / self.FILE).write_text(json.dumps(document, indent=1) + "\n")
+        if missed:
+            raise SystemExit(f"goals are missed in: {'; '.join(missed)}")
+
+    def results(self, document: Document) -> Sheet:
+        return Sheet(document, details=document["tables"])
+
+    def goals(self, document: Document) -> str:
+        return ""

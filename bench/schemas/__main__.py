@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from bench.console.figure import table_of
+from bench.console.figure import Report
 from bench.runner import at_least, parser_of
 from bench.schemas import decoding, lookups, refusals
 from tools.interrupts import run_interruptibly
@@ -23,21 +23,15 @@ _PARTS: Final = {
 
 
 def main() -> None:
-    parser = parser_of("bench.schemas", __doc__, rounds=7, out=False)
+    parser = parser_of("bench.schemas", __doc__, rounds=7, data_dir=False)
     add, count = parser.add_argument, at_least(1)
     add("--only", nargs="+", choices=_PARTS, default=_PARTS)
     add("--schemas", type=at_least(10), default=10_000, help="the other node has a tenth")
     add("--records", type=at_least(50_000), default=300_000, help="that each reader decodes")
     add("--seconds", type=count, default=2, help="of each turn")
     options = parser.parse_args()
-    missed = []
-    for part in options.only:
-        title, measure = _PARTS[part]
-        figures = list(measure(options))
-        print(table_of(title, figures), end="\n\n", flush=True)
-        missed += [part] * any(each.missed for each in figures)
-    if missed:
-        raise SystemExit(f"goals are missed in: {', '.join(missed)}")
+    chosen = (_PARTS[part] for part in options.only)
+    Report("schemas").write(options.out, ((title, measure(options)) for title, measure in chosen))
 
 
 if __name__ == "__main__":

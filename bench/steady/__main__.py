@@ -20,6 +20,7 @@ from functools import partial
 
 from bench import install
 from bench.drivers.worker import STAMP_BYTES
+from bench.figures import Document, medians
 from bench.runner import (
     Runner,
     at_least,
@@ -31,6 +32,9 @@ from bench.steady import tables
 from bench.steady.cells import KINDS, LANES, Cell, cells_of
 from bench.steady.rig import Load, Rig
 from tools.interrupts import run_interruptibly
+
+#: Below this, a round has too few records for a p99.
+_RATE_MIN = 50
 
 
 def _setting(text: str) -> tuple[str, str]:
@@ -94,6 +98,15 @@ def _run(
                 runner.say(f"{name}: pids {rig.server(cell, lane).processes.pids}")
     rounds = arguments.restart_rounds if cell.kind == "restart" else arguments.rounds
     runner.take_turns(named, partial(rig.measure, cell), rounds=rounds)
+    if again := lighter(cell, lanes, runner.document):
+        _run(runner, rig, arguments, again, lanes)
+
+
+def lighter(cell: Cell, lanes: list[str], document: Document) -> Cell | None:
+    """The cell at a quarter of its rate, if that has saturated a peer and can be lowered."""
+    runs, rate = medians(document), (cell.rate or document["load"]["rate"]) // 4
+    is_saturated = any(runs.get(cell.run_name(lane), {}).get("saturated") for lane in lanes)
+    return cell._replace(rate=rate) if is_saturated and rate >= _RATE_MIN else None
 
 
 def main() -> None:

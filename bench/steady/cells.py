@@ -53,13 +53,17 @@ class Cell(NamedTuple):
     nodes: int
     #: Or queues, of one partition each.
     partitions: int
+    #: Records a second, where the session's rate saturates a peer; 0: the session's.
+    rate: int = 0
 
     @property
     def has_queues(self) -> bool:
         return self.kind in ("jobs", "idle-queues")
 
     def run_name(self, lane: str) -> str:
-        return f"{self.kind} {self.nodes} {self.partitions} {lane}"
+        return f"{self.kind} {self.nodes} {self.partitions} {lane}" + f" {self.rate}" * bool(
+            self.rate
+        )
 
 
 def cells_of(kinds: Sequence[str], nodes: Sequence[int], partitions: Sequence[int]) -> list[Cell]:

@@ -28,6 +28,8 @@ from tools.processes import Processes, kill_group
 _KEY_BYTES = 16
 _WARM_SECONDS = 0.5
 _LONE_RATE = 20
+#: A median wait of ten times the linger is spent in a backlog.
+_SATURATED_MS = 50
 
 
 @dataclass(frozen=True)
@@ -119,7 +121,7 @@ class Rig:
                 create(replace(task, config=load.config), queues=cell.has_queues)
             server.processes.settle()
             self._topics[key] = task
-        task = self._topics[key]
+        task = replace(self._topics[key], rate=cell.rate or self._topics[key].rate)
         return replace(task, address=server.address) if lane.confluent else task
 
     def prepare(self, cell: Cell, lane: Lane, say: Callable[[str], None]) -> None:
@@ -149,7 +151,9 @@ class Rig:
         task = self._task(cell, lane)
         match cell.kind:
             case "ack" | "group" | "jobs":
-                return self._run(cell, lane, task, read=cell.kind != "ack")
+                found = self._run(cell, lane, task, read=cell.kind != "ack")
+                is_behind = lane.server == "kafka" and found["producer.p50"] > _SATURATED_MS
+                return found | {"saturated": is_behind}
             case "lone":
                 task = replace(task, rate=_LONE_RATE, tuned=True, linger_ms=0)
                 return self._run(cell, lane, task, read=True)

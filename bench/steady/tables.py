@@ -107,15 +107,16 @@ def _cells(runs: dict[str, _Figures], kind: str) -> dict[Cell, dict[str, _Figure
     """The figures of one workload, by cell and then by lane."""
     cells: dict[Cell, dict[str, _Figures]] = {}
     for name, found in runs.items():
-        its_kind, nodes, partitions, lane = name.split()
+        its_kind, nodes, partitions, lane, *rate = name.split()
         if its_kind == kind:
-            cells.setdefault(Cell(kind, int(nodes), int(partitions)), {})[lane] = found
+            cells.setdefault(Cell(kind, *map(int, (nodes, partitions, *rate))), {})[lane] = found
     return cells
 
 
 def _size(cell: Cell) -> str:
     unit = ("queue" if cell.has_queues else "partition") + "s" * (cell.partitions > 1)
-    return f"{cell.nodes} node{'s' * (cell.nodes > 1)}, {spaced(cell.partitions)} {unit}"
+    rate = f", {spaced(cell.rate)} a second" * bool(cell.rate)
+    return f"{cell.nodes} node{'s' * (cell.nodes > 1)}, {spaced(cell.partitions)} {unit}{rate}"
 
 
 def _comparisons(runs: dict[str, _Figures]) -> Iterator[Comparison]:

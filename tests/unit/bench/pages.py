@@ -5,9 +5,10 @@ import shutil
 from bench.interpreters import ROOT
 
 MANUAL, DETAILS = "docs/operating/performance.md", "bench/README.md"
+SIZING = "docs/operating/sizing.md"
 
 
 def copy_pages(folder):
-    for name in ("README.md", MANUAL, DETAILS):
+    for name in ("README.md", MANUAL, DETAILS, SIZING):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, folder / name)

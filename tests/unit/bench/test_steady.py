@@ -8,8 +8,9 @@ import pytest
 from bench.drivers import steady
 from bench.drivers.worker import Measure
 from bench.publish import publish_part
-from bench.steady.__main__ import arguments_of, plan_of
+from bench.steady.__main__ import arguments_of, lighter, plan_of
 from bench.steady.cells import Cell
+from bench.steady.tables import results
 from bench.task import Task
 from tests.support.needs import need_linux
 from tests.unit.bench.pages import DETAILS, copy_pages
@@ -131,3 +132,19 @@ def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
     assert "1 000 partitions, own client | Kafka | ms | 5 | 8 |" in page
     assert "own client | Kafka, synced | ms |" not in page
     assert "baseline |" not in (tmp_path / DETAILS).read_text().partition("## Goals")[2]
+
+
+def test_a_saturated_peer_is_marked_and_gets_a_lower_rate():
+    runs = {
+        "ack 3 100 kafka": [one_round(900, 999, saturated=True)],
+        "ack 3 100 kafka 1000": [one_round(6, 9, saturated=False)],
+        "ack 3 100 logd 1000": [one_round(7, 9)],
+        "ack 3 100 kafka 62": [one_round(60, 90, saturated=True)],
+    }
+    document = {"runs": runs, "load": vars(arguments_of([]))}
+    cells = [Cell("ack", 3, 100, rate) for rate in (0, 1_000, 62)]
+    assert [lighter(each, ["logd", "kafka"], document) for each in cells] == [cells[1], None, None]
+    sheet = results(document)
+    assert "| 3 nodes, 100 partitions |  | **900**; 999 ¶ |" in sheet.for_users[0]
+    (lost,) = sheet.comparisons
+    assert lost.peer_is_faster and "100 partitions, 1 000 a second" in lost.workload
