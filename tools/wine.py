@@ -60,7 +60,7 @@ def _requirements() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     # The markers of logd's own dependencies all choose systems other than Linux.
     named = [each.partition(";")[0] for each in project["dependencies"]]
-    return [*named, *_FOR_WINDOWS, *_FOR_TESTS]
+    return [*named, *project["optional-dependencies"]["schemas"], *_FOR_WINDOWS, *_FOR_TESTS]
 
 
 def _install(requirements: list[str]) -> None:

@@ -57,6 +57,14 @@ def test_a_file_of_powershell_is_read_as_text_and_json_is_utf8(windows, topic):
     ]
 
 
+def test_a_schema_of_powershell_encodes_and_decodes_records(windows, topic):
+    schema = {"type": "record", "name": "Visit", "fields": [{"name": "page", "type": "string"}]}
+    (windows.folder / "visit.avsc").write_text(json.dumps(schema), encoding="utf-16")
+    logd(windows, "schema", "add", f"{topic}-value", "visit.avsc")
+    logd(windows, "produce", topic, "--schema", f"{topic}-value", stdin='{"page":"ä"}\r\n'.encode())
+    assert json.loads(logd(windows, "consume", topic, "-e", "--decode").stdout) == {"page": "ä"}
+
+
 def test_a_profile_keeps_any_text_and_no_argument_is_expanded(windows):
     windows.environ["LOGD_CONFIG"] = "config.toml"
     logd(windows, "profile", "set", "p", "client.id=世界%OS%")
