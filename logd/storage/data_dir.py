@@ -23,6 +23,7 @@ Crash windows:
   that read only format 1 thus never open the directory without the journal's records.
 * Deleting a partition renames it to `<name>-delete` (synced) first; a start finishes what it finds
   under such a name. Moving to quarantine is one rename.
+* `topic-deleted` in a partition's directory is not synced: if it is lost, quarantine takes over.
 """
 
 from __future__ import annotations
@@ -57,6 +58,7 @@ _META = "meta.json"
 _LOCK = "lock"
 _CLEAN_STOP = "clean-stop"
 _DELETE_SUFFIX = "-delete"
+_TOPIC_DELETED = "topic-deleted"
 _TOPIC_ID_HEX = 32
 
 
@@ -256,14 +258,26 @@ class DataDirectory:
                 found[key] = join(PARTITIONS, entry.name)
         return found
 
+    def note_topic_deleted(self, key: LogKey) -> None:
+        """Let a start delete this closed log, if it is still there. Raises OSError."""
+        if self.files.exists(path := self.partition_path(key)):
+            self.files.open(join(path, _TOPIC_DELETED), create=True).close()
+
     def quarantine_unknown(self, known: Collection[LogKey], now_ms: int) -> list[str]:
-        """Move what `known` does not name out of `partitions/`; return the moved names."""
+        """Move what `known` does not name out of `partitions/`; return the moved names.
+
+        The logs of topics that this node has seen deleted are removed instead.
+        """
         moved = []
         for entry in self.files.list_dir(PARTITIONS):
             if entry.is_dir and parse_partition_name(entry.name) in known:
                 continue
+            path = join(PARTITIONS, entry.name)
+            if entry.is_dir and self.files.exists(join(path, _TOPIC_DELETED)):
+                remove_tree(self.files, path)
+                continue
             target = join(QUARANTINE, f"{now_ms}-{entry.name}")
-            self.files.rename(join(PARTITIONS, entry.name), target)
+            self.files.rename(path, target)
             moved.append(entry.name)
         if moved:
             self.files.sync_dir(QUARANTINE)

@@ -40,6 +40,7 @@ class HandleCache:
         self._open_max = open_max
         self._lock = threading.Lock()
         self._handles: OrderedDict[Segment, Handle] = OrderedDict()
+        self._is_closed = False
 
     def __len__(self) -> int:
         return len(self._handles)
@@ -57,6 +58,8 @@ class HandleCache:
             self._handles.move_to_end(segment)
             if len(self._handles) > self._open_max:
                 self._close_idle()
+            if self._is_closed:
+                self._handles.pop(segment).dropped = True
         if is_new and self._budget is not None:
             self._budget.opened(handle, self)
         return handle
@@ -89,8 +92,15 @@ class HandleCache:
                     handle.file.close()
 
     def close(self) -> None:
-        """Close everything; readers in flight keep their file until they are done."""
-        for segment in list(self._handles):
+        """Close everything; readers in flight keep their file until they are done.
+
+        The journal and late readers may still acquire a file. It closes at their release, because
+        an open file would keep the disk space of a deleted log.
+        """
+        with self._lock:
+            self._is_closed = True
+            segments = list(self._handles)
+        for segment in segments:
             self.drop(segment)
 
     def rename(self, segment: Segment, suffix: str) -> None:

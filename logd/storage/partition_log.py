@@ -488,5 +488,4 @@ class PartitionLog(RunLog):
         self._writer.drop()
         self._sync.reset()
         self._sync.failed = self.closed = True
-        for segment in self._segments.all:
-            self._context.handles.drop(segment)
+        self._context.handles.close()

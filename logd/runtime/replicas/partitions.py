@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -349,6 +350,8 @@ class Partitions:
         partition.stand_back("is not on this node any more")
 
     async def _delete_later(self, partition: Partition) -> None:
+        with suppress(StorageFullError):
+            await self._driver.call(partial(self._directory.note_topic_deleted, partition.key))
         await self._clock.sleep_ms(partition.config.file_delete_delay_ms)
         while True:
             try:

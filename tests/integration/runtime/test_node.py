@@ -28,6 +28,7 @@ from logd.runtime.adapters import SystemClock, SystemRng, TaskSpawn, ThreadDisk
 from logd.runtime.ports import Ports
 from logd.runtime.records.outcomes import ProduceOutcome
 from logd.storage import Files, MemoryFiles, RealFiles
+from tests.support.needs import need_linux
 
 
 @asynccontextmanager
@@ -146,6 +147,36 @@ async def test_a_deleted_topic_goes_at_once_and_its_files_after_the_delay(tmp_pa
         await broker.topics.create_topic("orders")
         assert await put(broker, "orders", b"fresh") == 0
     assert not list((tmp_path / "quarantine").iterdir())
+
+
+async def test_a_deleted_topic_leaves_no_open_file(tmp_path: Path) -> None:
+    """The journal opens segments to sync them, also those of a closed log."""
+    need_linux("/proc, which shows a process's deleted files")
+    async with node_on(RealFiles(tmp_path)) as node:
+        topics = node.broker.topics
+        await topics.create_topic("orders", partitions=4, config={"file.delete.delay.ms": "0"})
+        for _ in range(3):
+            await asyncio.gather(*(put(node.broker, "orders", b"a", partition=n) for n in range(4)))
+        # The collector of cycles would close their files, but it may not run for hours.
+        held = node._partitions.all()
+        await topics.delete_topic("orders")
+        async with asyncio.timeout(10):
+            while any((tmp_path / "partitions").iterdir()):
+                await asyncio.sleep(0.02)
+        paths = [str(each.resolve()) for each in Path("/proc/self/fd").iterdir()]
+        assert held and [each for each in paths if f"{tmp_path}/partitions/" in each] == []
+
+
+async def test_a_start_finishes_the_deletion_of_a_topic(tmp_path: Path) -> None:
+    async with node_on(RealFiles(tmp_path)) as node:
+        await node.broker.topics.create_topic("orders")
+        await put(node.broker, "orders", b"a")
+        folder = partition_folder(tmp_path, node, "orders")
+        await node.broker.topics.delete_topic("orders")
+    assert folder.exists()
+    async with node_on(RealFiles(tmp_path)):
+        assert not folder.exists()
+        assert not list((tmp_path / "quarantine").iterdir())
 
 
 async def test_other_defaults_than_before_keep_no_node_from_starting(tmp_path: Path) -> None:
