@@ -1,6 +1,7 @@
 """The composition root: the only package that names concrete classes for a real node.
 
-process        a process that runs one node: signals, event loop, garbage collector
+process        a process that runs one node: signals and event loop
+collector      when the garbage collector runs in it
 assembly       the node on real files, threads and sockets
 listeners      its servers, and the limits that they share
 tls            their certificates, and when those are reread

@@ -16,6 +16,7 @@ from typing import Any
 from logd_wire.errors import StorageFailedError
 
 from logd.app.assembly import running_on
+from logd.app.collector import collect_regularly, spare_the_collector
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.node import Node
@@ -27,8 +28,6 @@ _logger = logging.getLogger("logd.node")
 #: Called with the real addresses once the node serves.
 Ready = Callable[[ListenersSection], object]
 
-#: The collector of cycles looks at new objects once there are so many.
-_YOUNG_OBJECTS_MAX = 10_000
 #: How long a thread waits for the GIL before it interrupts the holder. With Python's 5 ms, a thread
 #: that computes would add that much to each iteration of the loop.
 _SWITCH_INTERVAL_S = 0.001
@@ -75,7 +74,8 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
         if node is None:
             _logger.info("stopped before the node served")
             return
-        _spare_the_collector()
+        spare_the_collector()
+        stack.callback(loop.create_task(collect_regularly()).cancel)
         node.shares.on_load = _set_switch_interval
         _set_switch_interval(0)
         ready(node.config.listeners)
@@ -96,17 +96,6 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
 def _set_switch_interval(busy_share: float) -> None:
     is_busy = busy_share > _BUSY_SHARE
     sys.setswitchinterval(_BUSY_SWITCH_INTERVAL_S if is_busy else _SWITCH_INTERVAL_S)
-
-
-def _spare_the_collector() -> None:
-    """Let the collector of cycles look at what is new, and that less often.
-
-    Every call that waits is a few dozen objects, thousands may wait, and what makes up the node
-    itself stays: by default a tenth of the time would go into looking at all that again and again.
-    """
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS_MAX, 20, 50)
 
 
 async def _unless_asked_to_stop(

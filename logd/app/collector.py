@@ -1,0 +1,40 @@
+"""When Python's collector of cycles runs in a node's own process."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import sys
+from typing import Final
+
+#: The collector looks at new objects once there are so many.
+_YOUNG_OBJECTS_MAX: Final = 10_000
+_INTERVAL_S: Final = 60.0
+#: A full collection stops the node, for a time that grows with the objects made since its start.
+_NEW_BLOCKS_MAX: Final = 500_000
+
+
+def spare_the_collector() -> None:
+    """Let the collector look at what is new, and that less often.
+
+    Every call that waits is a few dozen objects, thousands may wait, and what makes up the node
+    itself stays: by default a tenth of the time would go into looking at all that again and again.
+    """
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(_YOUNG_OBJECTS_MAX, 20, 50)
+
+
+async def collect_regularly(
+    interval_s: float = _INTERVAL_S, new_blocks_max: int = _NEW_BLOCKS_MAX
+) -> None:
+    """Free closed connections and deleted logs, which are cycles, until cancelled.
+
+    The thresholds count objects, so under a light load they bring a full collection only after many
+    hours. A node with many objects is left to them, because its pause could delay heartbeats.
+    """
+    blocks_max = sys.getallocatedblocks() + new_blocks_max
+    while True:
+        await asyncio.sleep(interval_s)
+        if sys.getallocatedblocks() <= blocks_max:
+            gc.collect()
