@@ -14,9 +14,11 @@ from tools.wine import windows_path
 pytestmark = pytest.mark.proof
 
 
-def test_the_unit_tests_pass(windows, record_figure):
+def test_the_unit_tests_pass(windows, tmp_path, record_figure):
     windows.folder = ROOT
     options = ("-q", "-p", "no:cacheprovider", "--hypothesis-profile=quick")
+    # With TMPDIR set, this pytest would clear old folders of the one on Linux, and fail at them.
+    options += ("--basetemp", windows_path(tmp_path / "inner"))
     done = windows.run("-m", "tests.compat.windows.unit_tests", *options, timeout=1_800)
     printed = (done.stdout + done.stderr).decode(errors="replace")
     assert done.returncode == 0, printed
