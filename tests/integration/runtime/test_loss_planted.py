@@ -133,8 +133,8 @@ BUGS = (
         "what_the_metadata_does_not_know",
         ON_DISK,
         "logd/storage/data_dir.py",
-        "            self.files.rename(join(PARTITIONS, entry.name), target)\n",
-        "            remove_tree(self.files, join(PARTITIONS, entry.name))\n",
+        "            self.files.rename(path, target)\n",
+        "            remove_tree(self.files, path)\n",
     ),
     Bug(
         "a shorter raft log is believed",
