@@ -41,9 +41,10 @@ def blocks(heading):
 
 def compose():
     for command in (["docker", "compose"], ["docker-compose"]):
-        if shutil.which(command[0]) and subprocess.call([*command, "version"]) == 0:
+        # Version 1, which Debian 12 has, cannot print a file as JSON.
+        if "--format" in subprocess.getoutput(f"{' '.join(command)} config --help"):
             return command
-    return lacking("THE SECURED COMPOSE FILE IS NOT TESTED: install Docker Compose")
+    return lacking("THE SECURED COMPOSE FILE IS NOT TESTED: install Docker Compose 2 or later")
 
 
 class Machine:
