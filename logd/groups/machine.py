@@ -56,7 +56,7 @@ from logd.groups.requests import (
     HeartbeatReply,
     StableOffsets,
 )
-from logd.groups.settings import GroupSettings
+from logd.groups.settings import FIRST_EXPIRY_MS, GroupSettings
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.watches import Watches
 from logd.model.ids import TopicPartitionId
@@ -159,7 +159,7 @@ class Groups:
             for member in group.kept.values():
                 self._watches.begin(member, now_ms, heard=False)
             self._watches.owing_in(group, now_ms)
-        self._expiry_ms = now_ms + self._settings.expiry_interval_ms
+        self._expiry_ms = now_ms + min(self._settings.expiry_interval_ms, FIRST_EXPIRY_MS)
         self.classic.loaded(now_ms)
 
     def restrict(self, may_read: MayRead) -> None:

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from logd_wire.limits import KIB, MIB
+
+#: A new coordinator looks for what has expired this soon: it may not lead for a whole interval.
+FIRST_EXPIRY_MS: Final = 60_000
 
 
 @dataclass(frozen=True, slots=True)

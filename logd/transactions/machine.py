@@ -31,6 +31,8 @@ EPOCH_LAST: Final = 32_766
 PARTITIONS_MAX: Final = 10_000
 #: How often unused ids are looked for, and how many one decision forgets.
 EXPIRY_INTERVAL_MS: Final = 600_000
+#: A new coordinator looks for what has expired this soon: it may not lead for a whole interval.
+FIRST_EXPIRY_MS: Final = 60_000
 _EXPIRED_MAX: Final = 5_000
 
 
@@ -93,7 +95,7 @@ class Transactions:
             for name, entry in self._entries.items()
             if entry.partitions
         }
-        self._expiry_ms = now_ms + self.expiry_interval_ms
+        self._expiry_ms = now_ms + min(self.expiry_interval_ms, FIRST_EXPIRY_MS)
 
     # --- producers ---------------------------------------------------------------------------
 

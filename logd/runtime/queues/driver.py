@@ -54,6 +54,8 @@ _LOG_BYTES_PER_WORK: Final = 256
 #: A queue that has changed makes a checkpoint at least this often, so that retention can go on.
 CHECKPOINT_MS_MAX: Final = 600_000
 _CHECKPOINT_MS_MIN: Final = 1_000
+#: A new leader serves for so long before it makes a checkpoint that is overdue.
+_CHECKPOINT_GRACE_MS: Final = 60_000
 
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
@@ -150,8 +152,8 @@ class QueueDriver(Leadership[Dispatcher]):
         partition, steady = self.partition, self._context.steady
         began_ns = self._context.clock.monotonic_ns()
         try:
-            state = await self._context.disk.read(
-                partial(loading.restore, partition.view, end_offset)
+            state, age_ms = await self._context.disk.read(
+                partial(loading.restore_with_age, partition.view, end_offset, steady.wall_ms())
             )
             if not await self._read(partial(loading.replay, state), state.seen_end, end_offset):
                 return None
@@ -171,7 +173,9 @@ class QueueDriver(Leadership[Dispatcher]):
         for written in early:
             self._arrive(queue, *written)
         queue.lead(steady.monotonic_ms(), steady.wall_ms())
-        self._since = _SinceCheckpoint(steady.monotonic_ms())
+        # The age counts across leaders: each of them may lead for less than the interval.
+        age_ms = max(min(age_ms, self._checkpoint_interval_ms() - _CHECKPOINT_GRACE_MS), 0)
+        self._since = _SinceCheckpoint(steady.monotonic_ms() - age_ms)
         self._open = Dispatcher(
             queue, self, steady, self.stir, self._led_ms, scheduler=self._scheduler
         )
@@ -378,9 +382,12 @@ class QueueDriver(Leadership[Dispatcher]):
         work += since.log_bytes // _LOG_BYTES_PER_WORK - since.work
         if work >= max(CHECKPOINT_WORK, since.size_bytes // _CHECKPOINT_BYTES_PER_WORK):
             return since.at_ms
+        return since.at_ms + self._checkpoint_interval_ms()
+
+    def _checkpoint_interval_ms(self) -> int:
         retention_ms = self.partition.config.retention_ms
         age_ms = max(retention_ms, _CHECKPOINT_MS_MIN) if retention_ms >= 0 else CHECKPOINT_MS_MAX
-        return since.at_ms + min(age_ms, CHECKPOINT_MS_MAX)
+        return min(age_ms, CHECKPOINT_MS_MAX)
 
     def _checkpoint(self, dispatcher: Dispatcher, now_ms: int) -> None:
         """Copy the state at once, and compress it on a thread while the queue goes on."""

@@ -83,6 +83,14 @@ def restore(view: LogView, end_offset: int) -> State:
     return state
 
 
+def restore_with_age(view: LogView, end_offset: int, wall_ms: int) -> tuple[State, int]:
+    """`restore`, and the age in ms of the checkpoint, or of a log without one; 0: unknown."""
+    state = restore(view, end_offset)
+    offset = max(state.checkpoint, view.start_offset)
+    appended_ms = view.append_time_at(offset) if offset < end_offset else -1
+    return state, wall_ms - appended_ms if appended_ms > 0 else 0
+
+
 def read_turns(
     view: LogView, offset: int, end_offset: int, bytes_max: int = CHUNK_BYTES
 ) -> tuple[Iterator[tuple[int, Turn]], int]:

@@ -38,7 +38,7 @@ from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.transactions.driver import TRANSACTION_RECORDS, Handle, TransactionDriver
 from logd.runtime.transactions.marker_writer import MarkerContext, WriteMarkers
 from logd.transactions import Entry, NoProducerIdError, Transactions, refusals
-from logd.transactions.machine import EXPIRY_INTERVAL_MS
+from logd.transactions.machine import FIRST_EXPIRY_MS
 
 T = TypeVar("T")
 
@@ -134,7 +134,7 @@ class TransactionCoordinator:
 
     async def _stir_for_expiry(self) -> None:
         while True:
-            await self._clock.sleep_ms(min(EXPIRY_INTERVAL_MS, self._settings.id_retention_ms))
+            await self._clock.sleep_ms(min(FIRST_EXPIRY_MS, self._settings.id_retention_ms))
             self._drivers.stir_all()
 
     async def _write_markers(
