@@ -98,12 +98,12 @@ def test_it_is_looked_at_now_and_then_only() -> None:
     there = Coordinator()
     there.commit("", -1, 7, ZERO)
     there.wall_ms += 2 * RETENTION_MS
-    assert there.groups.next_deadline_ms() == CHECK_MS
-    there.after(CHECK_MS - 1)
+    assert there.groups.next_deadline_ms() == 60_000
+    there.after(60_000 - 1)
     assert there.offsets() == {ZERO: 7}
     there.after(1)
     assert there.offsets() == {}
-    assert there.groups.next_deadline_ms() == 2 * CHECK_MS
+    assert there.groups.next_deadline_ms() == 60_000 + CHECK_MS
 
 
 def test_not_everything_is_forgotten_at_once() -> None:
