@@ -5,7 +5,7 @@ a reply. Only `replay` applies records to an image; `snapshot` turns an image ba
 
 topics      `topics`, `placement`
 partitions  `partitions`, `elections`, `reassignment`, `damage`, `ends`
-nodes       `nodes`, `voters`, `sessions`, `levels`
+nodes       `nodes`, `voters`, `sessions`, `access_changes`, `levels`
 security    `access`, `permissions`
 AMQP        `topology`, `topology_replay`, `queue_topics`
 schemas     `schemas`, `schema_image`, `schema_replay`

@@ -122,9 +122,14 @@ class NodeSessions:
         return heard_ms + 2 * self._timing.heartbeat_ms
 
     def heartbeat(
-        self, node_id: NodeId, incarnation_id: bytes, applied_index: LogIndex, now_ms: int
+        self,
+        node_id: NodeId,
+        incarnation_id: bytes,
+        applied_index: LogIndex,
+        now_ms: int,
+        behind_ms: int = 0,
     ) -> Heartbeat:
-        """Take in a heartbeat that arrived at `now_ms`.
+        """Take in a heartbeat that arrived at `now_ms`; `behind_ms` comes from `AccessChanges`.
 
         Raises InvalidRequestError (retriable) from a node that is not registered, as far as is
         committed, and StaleEpochError when another process of it is.
@@ -138,6 +143,10 @@ class NodeSessions:
         session.heard_ms = now_ms
         if session.is_over:
             # The fence is on its way; an answer now must not let the node serve when it comes.
+            return Heartbeat(fenced=True)
+        if behind_ms >= self._timing.session_ms:
+            # Only this ends the deadline's renewal: an older release ignores `behind_ms`, and
+            # serves for a whole session after each answer that counts on it.
             return Heartbeat(fenced=True)
         if not node.fenced:
             assert session.deadline_ms is not None, "as the image says, it is alive"
@@ -238,8 +247,8 @@ class NodeSession:
         self._sent_ms[self._sequence] = now_ms
         return self._sequence
 
-    def on_answer(self, number: int, fenced: bool, now_ms: int) -> None:
-        """Take in the answer to a heartbeat.
+    def on_answer(self, number: int, fenced: bool, now_ms: int, behind_ms: int = 0) -> None:
+        """Take in the answer to a heartbeat, which counts as sent `behind_ms` earlier.
 
         One that was overtaken by a newer one counts for nothing, and one that was sent longer ago
         than a session does not let the node serve.
@@ -249,7 +258,7 @@ class NodeSession:
             return
         self._answered_sequence = number
         self._is_refused = False
-        self._answered_ms = sent_ms
+        self._answered_ms = max(self._answered_ms, sent_ms - behind_ms)
         self._fenced = fenced or now_ms >= self._expires_ms
 
     def on_refusal(self, number: int) -> None:

@@ -96,6 +96,8 @@ class NodeHeartbeatAnswer:
     """`fenced`: the controller does not count on the node (yet, or any more)."""
 
     fenced: bool
+    #: For so long the node has lacked a change of users, rules or mode; see `AccessChanges`.
+    behind_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)

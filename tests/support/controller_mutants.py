@@ -387,7 +387,7 @@ MUTANTS = (
     Mutant(
         "session-counted-from-the-answer",
         "sessions",
-        "        self._answered_ms = sent_ms\n",
+        "        self._answered_ms = max(self._answered_ms, sent_ms - behind_ms)\n",
         "        self._answered_ms = now_ms\n",
         "test_sessions.py::test_an_answer_counts_from_when_it_was_asked_for",
     ),

@@ -236,10 +236,12 @@ class HeartbeatRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("fenced",)
+    __slots__ = ("fenced", "behind_ms")
     FENCED_FIELD_NUMBER: _ClassVar[int]
+    BEHIND_MS_FIELD_NUMBER: _ClassVar[int]
     fenced: bool
-    def __init__(self, fenced: bool = ...) -> None: ...
+    behind_ms: int
+    def __init__(self, fenced: bool = ..., behind_ms: _Optional[int] = ...) -> None: ...
 
 class SnapshotChunkRequest(_message.Message):
     __slots__ = ("sender", "term", "snapshot", "position", "size_bytes", "data")

@@ -422,7 +422,7 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
         case Submitted():
             return pb.SubmitResponse(reply=encode_reply(answer.reply), index=answer.index)
         case NodeHeartbeatAnswer():
-            return pb.HeartbeatResponse(fenced=answer.fenced)
+            return pb.HeartbeatResponse(fenced=answer.fenced, behind_ms=answer.behind_ms)
         case ChunkTaken():
             return pb.SnapshotChunkResponse(position=answer.position)
         case MarkersWritten() | PartitionsAdded() | TransactionOutcomes():
@@ -449,7 +449,7 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
             reply = decode_reply(response.reply)
             return Submitted(reply, values.index("index", response.index))
         case pb.HeartbeatResponse():
-            return NodeHeartbeatAnswer(response.fenced)
+            return NodeHeartbeatAnswer(response.fenced, response.behind_ms)
         case pb.SnapshotChunkResponse():
             return ChunkTaken(values.number("position", response.position))
         case (

@@ -238,6 +238,7 @@ class Membership:
         before, self._seen = self._seen, image
         self._partitions.follow_leaders(before, image)
         self._follow(image)
+        self.controller.on_access(image, index)
         voters_before, self._voters = self._voters, self.consensus.voters
         voters = self._voters
         if before.has_same_members(image) and voters == voters_before:

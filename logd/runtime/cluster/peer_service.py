@@ -51,7 +51,6 @@ from logd.runtime.peers import (
     Identified,
     Identify,
     NodeHeartbeat,
-    NodeHeartbeatAnswer,
     PeerAnswer,
     PeerCall,
     PeerIdentity,
@@ -165,10 +164,9 @@ class PeerService:
                 return await member.metadata.decide(call.command)
             case NodeHeartbeat():
                 _check_directory(sender, member)
-                fenced = await member.controller.confirmed_heartbeat(
+                return await member.controller.confirmed_heartbeat(
                     call, timeout_ms=HEARTBEAT_TIMEOUT_MS
                 )
-                return NodeHeartbeatAnswer(fenced)
             case SnapshotChunk():
                 return await member.consensus.take_chunk(call)
             case AskBounds():

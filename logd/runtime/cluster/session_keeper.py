@@ -60,6 +60,7 @@ class SessionKeeper:
         self._news = Signal()
         self._changed = Signal()
         self._was_serving = False
+        self._is_behind = False
         self._started = False
         #: How many wait, by the address that was asked.
         self._unanswered: Counter[str] = Counter()
@@ -139,7 +140,7 @@ class SessionKeeper:
         if self._consensus.leads and self._consensus.is_sole_voter:
             # Nobody else can lead: what it says is so at once.
             try:
-                self._session.on_answer(number, self._controller.heartbeat(call), now_ms)
+                self._session.on_answer(number, self._controller.heartbeat(call).fenced, now_ms)
             except LogdError as error:
                 self._refused(error)
             return
@@ -151,21 +152,22 @@ class SessionKeeper:
 
     async def _ask(self, call: NodeHeartbeat, number: int, address: str) -> None:
         try:
-            fenced = await self._answer(call, address)
+            answer = await self._answer(call, address)
         except LogdError as error:
             self._session.on_refusal(number)
             self._news.set()
             self._refused(error)
         else:
-            self._session.on_answer(number, fenced, self._clock.monotonic_ms())
+            now_ms, self._is_behind = self._clock.monotonic_ms(), answer.behind_ms > 0
+            self._session.on_answer(number, answer.fenced, now_ms, answer.behind_ms)
             self._tell()
             self._news.set()
         finally:
             self._unanswered[address] -= 1
             self._answered.set()
 
-    async def _answer(self, call: NodeHeartbeat, address: str) -> bool:
-        """What the controller says, here or at `address`: whether this node is fenced."""
+    async def _answer(self, call: NodeHeartbeat, address: str) -> NodeHeartbeatAnswer:
+        """What the controller says, here or at `address`."""
         timeout_ms = self._timing.session_ms
         if self._consensus.leads:
             return await self._controller.confirmed_heartbeat(call, timeout_ms=timeout_ms)
@@ -173,7 +175,7 @@ class SessionKeeper:
             raise NotLeaderError("no controller is known", code=ErrorCode.NOT_CONTROLLER)
         answer = await self._transport.call(address, call, timeout_ms=timeout_ms)
         assert isinstance(answer, NodeHeartbeatAnswer), "the transport matches answers to calls"
-        return answer.fenced
+        return answer
 
     def _refused(self, error: LogdError) -> None:
         """Say once why the controller does not count on this node."""
@@ -190,5 +192,6 @@ class SessionKeeper:
             self._told = ""
             _logger.info("node %d is in service", self._node_id)
         else:
-            _logger.warning("node %d is out of service: the controller is silent", self._node_id)
+            why = "it lacks a change of rights" if self._is_behind else "the controller is silent"
+            _logger.warning("node %d is out of service: %s", self._node_id, why)
         self._changed.set()

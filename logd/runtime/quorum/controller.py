@@ -30,9 +30,10 @@ from logd.metadata import (
     UnfenceNode,
     UpdateVoter,
 )
+from logd.metadata.access_changes import AccessChanges
 from logd.metadata.voters import stale_voters
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.runtime.peers import NodeHeartbeat, PeerTransport
+from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -84,6 +85,7 @@ class Controller:
         self._spawn = spawn
         self._news = Signal()
         self._sessions: NodeSessions | None = None
+        self._access_changes = AccessChanges(timing.session_ms)
         self._led_term = Term(-1)
         #: Nodes whose heartbeat led to a decision that is under way. A dict keeps the order.
         self._deciding: dict[NodeId, None] = {}
@@ -102,16 +104,22 @@ class Controller:
         self._spawn(self._run(), "controller")
 
     def on_image(self, image: ClusterImage, index: LogIndex) -> None:
-        """Something was committed."""
+        """A change of the nodes or the voters is committed."""
         if self._sessions is not None:
             self._sessions.follow(image, index, self._clock.monotonic_ms())
         self._news.set()
+
+    def on_access(self, image: ClusterImage, index: LogIndex) -> None:
+        """Users, rules or the mode may have changed."""
+        self._access_changes.follow(image.access, index, self._clock.monotonic_ms())
 
     def on_role(self) -> None:
         """This node's part in the quorum changed."""
         self._news.set()
 
-    async def confirmed_heartbeat(self, call: NodeHeartbeat, *, timeout_ms: int) -> bool:
+    async def confirmed_heartbeat(
+        self, call: NodeHeartbeat, *, timeout_ms: int
+    ) -> NodeHeartbeatAnswer:
         """As `heartbeat`, once it is sure that nobody else leads by now.
 
         A leader that does not know yet that it is none would lengthen sessions that the next one
@@ -129,17 +137,16 @@ class Controller:
             return False
         return sessions.can_wait(node_id)
 
-    def heartbeat(self, call: NodeHeartbeat, arrived_ms: int | None = None) -> bool:
-        """Take in a heartbeat that arrived now or before; returns whether the node is fenced.
+    def heartbeat(self, call: NodeHeartbeat, arrived_ms: int | None = None) -> NodeHeartbeatAnswer:
+        """Take in a heartbeat that arrived now or before.
 
         Raises NotLeaderError here, InvalidRequestError from a node that is not registered so.
         """
         now_ms = self._clock.monotonic_ms()
+        arrived_ms = now_ms if arrived_ms is None else arrived_ms
+        behind_ms = self._access_changes.behind_ms(call.applied_index, arrived_ms)
         answer = self._lead(now_ms).heartbeat(
-            call.node_id,
-            call.incarnation_id,
-            call.applied_index,
-            now_ms if arrived_ms is None else arrived_ms,
+            call.node_id, call.incarnation_id, call.applied_index, arrived_ms, behind_ms
         )
         due = (
             answer.unfence if answer.fenced else self._dropped_here(call) or self._dropped_at(call)
@@ -147,7 +154,7 @@ class Controller:
         if due is not None and due.node_id not in self._deciding:
             self._deciding[due.node_id] = None
             self._spawn(self._decide_for_node(due), f"unfence {due.node_id}")
-        return answer.fenced
+        return NodeHeartbeatAnswer(answer.fenced, behind_ms)
 
     def _dropped_here(self, call: NodeHeartbeat) -> ReportVersion | None:
         """An older release drops newer fields from registrations that it decides or snapshots."""

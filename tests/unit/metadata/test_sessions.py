@@ -21,6 +21,9 @@ from logd.metadata import (
     SessionTiming,
     UnfenceNode,
 )
+from logd.metadata.access_changes import AccessChanges
+from logd.metadata.image import AccessImage
+from logd.model.access import Mode
 from logd.model.ids import LogIndex, NodeId
 from tests.unit.metadata.samples import (
     fence,
@@ -380,3 +383,27 @@ def test_a_node_stops_before_its_leader_fences_it(
             assert node.fenced, f"at {now_ms} the node still serves"
             return
     raise AssertionError("the leader fences nobody")
+
+
+# --- changes of rights ---------------------------------------------------------------------------
+
+
+def test_a_node_is_behind_by_the_oldest_change_of_rights_that_it_lacks() -> None:
+    changes = AccessChanges(SESSION)
+    changes.follow(AccessImage(), 1, 0)
+    assert changes.behind_ms(0, 100) == 0
+    for index in range(2, 101):
+        changes.follow(AccessImage((Mode.ENFORCED, Mode.REPORT)[index % 2]), index, 100 * index)
+    behind = [changes.behind_ms(index, 10_050) for index in (100, 99, 95, 0)]
+    assert behind == [0, 50, 450, SESSION]
+
+
+def test_a_node_that_lacks_a_change_stops_a_session_after_it_and_is_then_fenced() -> None:
+    leader, own = sessions(machine_with_nodes(1)), NodeSession(TIMING, 0)
+    for now_ms in range(0, 2 * SESSION - HEARTBEAT, HEARTBEAT):
+        own.tick(now_ms)
+        assert own.fenced == (not 0 < now_ms < SESSION)
+        answer = leader.heartbeat(N1, INC1, AT, now_ms, behind_ms=now_ms)
+        own.on_answer(own.begin_heartbeat(now_ms), answer.fenced, now_ms, behind_ms=now_ms)
+        assert leader.due(now_ms) == ()
+    assert leader.due(2 * SESSION - HEARTBEAT) == (FenceNode(N1, INC1),)

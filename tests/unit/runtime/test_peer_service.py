@@ -105,9 +105,11 @@ class Heard:
         self.commands.append(command)
         return Submitted(CLUSTER, LogIndex(9))
 
-    async def confirmed_heartbeat(self, call: NodeHeartbeat, *, timeout_ms: int) -> bool:
+    async def confirmed_heartbeat(
+        self, call: NodeHeartbeat, *, timeout_ms: int
+    ) -> NodeHeartbeatAnswer:
         self.heartbeats.append(call)
-        return False
+        return NodeHeartbeatAnswer(False)
 
     async def here(self, queries: Sequence[BoundsQuery]) -> tuple[Bounds, ...]:
         return tuple(Bounds(0, 7) for _ in queries)
