@@ -13,6 +13,7 @@ from logd_client.schemas import Reference, Schema, SchemaRegistry
 
 from tests.integration.cli.test_schemas import ID, NOTE, PROTO, avro
 from tests.support.nodes import RealNode, free_port
+from tests.support.quorum import wait_for
 
 PART = (Reference("Part", "z/part", 3),)
 #: Subject, version, id and schema. Neither names nor ids are in the order of the references.
@@ -140,6 +141,8 @@ def test_the_source_s_password_comes_from_a_file_or_a_pipe(shell, target, tmp_pa
     }
     with RealNode(tmp_path / "source", settings=settings) as node:
         local = ("--local", str(node.data_dir))
+        # The node opens this socket last, after the port that `RealNode` waits for.
+        wait_for("--local answers", lambda: not shell.run("schema", "list", *local).returncode)
         shell.out("schema", "add", "guarded", "-", "--type", "avro", *local, stdin=b'"int"')
         command = ("schema", "import", f"http://{address}", "--username", "admin")
         refused = shell.run(*command, stdin=b"not the word\n")
