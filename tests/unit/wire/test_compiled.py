@@ -60,6 +60,13 @@ _any_fields = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.parametrize("size", range(6))
+def test_a_last_record_that_is_too_short_is_refused(size: int) -> None:
+    """Its fields would lie behind the buffer. The long first one makes the count look right."""
+    area = twin.record_bytes(0, 0, b"k", bytes(20), ()) + twin.varint(size) + bytes(size)
+    assert not same_reading(twin.batch_bytes(area, records_count=2, last_offset_delta=1))
+
+
 @given(placed=twin.placed_records(), codec=st.sampled_from(CODECS), before=st.integers(0, 99))
 def test_honest_batches_are_read_alike(
     placed: tuple[int, list[WireRecord]], codec: Compression, before: int
