@@ -200,6 +200,8 @@ class Simulation:
         await world.client_clock.sleep_ms(PHASE_S * 1000)
         nemesis.cancel()
         self._heal()
+        if self.watch.acks < ACKS_MIN:
+            await self._within("the node takes writes again", self._enough_acks())
         world.producing = False
         await self._within("producers end", asyncio.gather(*producing))
         world.consuming = False
@@ -214,6 +216,11 @@ class Simulation:
         self.problems += await self._within("what is left is read", rot(world, self.process))
         supervisor.cancel()
         await self.process.stop()
+
+    async def _enough_acks(self) -> None:
+        """Failed writes in quick succession can keep the node down for nearly all of the faults."""
+        while self.watch.acks < ACKS_MIN:
+            await self.world.client_clock.sleep_ms(100)
 
     async def _within(self, what: str, work: Awaitable[T]) -> T:
         """Wait for `work`; when it hangs say where, which `asyncio.timeout` would not."""
