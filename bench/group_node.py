@@ -196,6 +196,7 @@ async def report(node: RealNode, options: argparse.Namespace) -> Figures:
     print(f"memory     {node.memory_bytes() / 2**20:8.0f} MiB")
     figures = {
         "heartbeats a second": counts.answered / took,
+        "failed heartbeats": counts.failed.total(),
         "CPU, cores": used / took,
         "memory, MiB": node.memory_bytes() / 2**20,
     }
