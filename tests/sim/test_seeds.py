@@ -46,6 +46,8 @@ MORE = {
     "node": (*range(FEW_FROM, FEW_FROM + 20), FEW_FROM + 307),
     "groups": range(FEW_FROM, FEW_FROM + 5),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
+    # An answer lists a trimmed transaction, whose abort marker is not yet committed.
+    "readers": (100_011, 100_048, 100_128),
     "replicas": (*range(12), *range(FEW_FROM + 62, FEW_FROM + 288)),
     # In the last two, no node is up when the faults end; and a transaction begins after them.
     "transactions": (*range(3), FEW_FROM + 794, FEW_FROM + 1372),
@@ -61,7 +63,7 @@ SAMPLE = {
     "flows": (0,),
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
-    "readers": range(4),
+    "readers": (*range(4), 100_011),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
 }

@@ -48,6 +48,22 @@ class History:
                 self.open.setdefault(header.producer_id, self.end)
             self.batches[self.end], self.end = read.records, read.next_offset
 
+    def being_aborted(self, view):
+        """As `aborted`, of the trimmed transactions whose marker is written and not committed.
+
+        They hold no reader back, so an answer can reach beyond their first offset.
+        """
+        trimmed = {key: first for key, first in self.open.items() if first < view.start_offset}
+        offset, end = self.end, view.written_end_offset
+        while trimmed and offset < end:
+            read = view.read(offset, bytes_max=1, limit_offset=end)
+            [(_, header)] = iter_headers(read.records)
+            if marker := read_marker(read.records, 0, header):
+                first = trimmed.pop(header.producer_id, None)
+                if first is not None and not marker.commit:
+                    yield header.producer_id, first, offset
+            offset = read.next_offset
+
 
 class Checker:
     """The histories of a run, its anomalies, and the states that it has reached."""
@@ -99,9 +115,10 @@ class Checker:
             # A transaction has one batch here. Once that is trimmed, it holds no reader back.
             holding = [each for each in history.open.values() if each >= replica.view.start_offset]
             self.require(all(offset <= first for first in holding), "early-read", what)
+            written = [*history.aborted, *history.being_aborted(replica.view)]
             expected = {
                 (producer_id, first)
-                for producer_id, first, marker in history.aborted
+                for producer_id, first, marker in written
                 if first < offset and marker >= answer.offset
             }
         self.require(aborted == expected, "wrong-aborts", f"{what}: {aborted}, not {expected}")
