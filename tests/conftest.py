@@ -49,6 +49,10 @@ _COMMON = settings(
 settings.register_profile("test", _COMMON, derandomize=True)
 settings.register_profile("quick", _COMMON, derandomize=True, max_examples=10)
 settings.register_profile("proof", _COMMON, max_examples=5_000)
+# A planted bug needs any failing example, and shrinking one takes minutes.
+settings.register_profile(
+    "planted", _COMMON, derandomize=True, phases=[Phase.explicit, Phase.generate, Phase.target]
+)
 settings.load_profile("test")
 
 

@@ -14,7 +14,15 @@ from pathlib import Path
 
 from tests.support import codec_build
 from tests.support.codec_build import ROOT
-from tests.support.planting import Mutant, Table, first_failed, plant_in, report
+from tests.support.planting import (
+    UNTIL_SEEN,
+    Mutant,
+    Table,
+    first_failed,
+    likeliest_first,
+    plant_in,
+    report,
+)
 
 #: Those of memory last: they take longest.
 TESTS = (
@@ -331,9 +339,9 @@ def caught_by(mutant: Mutant) -> str:
         copy = codec_build.copy_client(Path(directory) / "client")
         plant_in(copy / "native" / f"{mutant.module}.c", mutant)
         codec_build.build(copy, flags=codec_build.SANITIZERS)
-        options = ["-q", "-x", "-p", "no:cacheprovider", "-p", "no:xdist", "--tb=no"]
+        options = [*UNTIL_SEEN, "-p", "no:xdist", "-o", f"pythonpath={copy} ."]
         run = subprocess.run(
-            [sys.executable, "-m", "pytest", *options, "-o", f"pythonpath={copy} .", *TESTS],
+            [sys.executable, "-m", "pytest", *options, *likeliest_first(TESTS, mutant)],
             cwd=ROOT,
             env=codec_build.sanitized(copy),
             capture_output=True,

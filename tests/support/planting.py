@@ -18,6 +18,8 @@ from typing import NamedTuple, Protocol
 
 ROOT = Path(__file__).resolve().parents[2]
 _COPIED = ("logd", "client", "tests", "tools", "pyproject.toml")
+#: Options of pytest for a run that looks for a planted bug.
+UNTIL_SEEN = ("-q", "-x", "-p", "no:cacheprovider", "--tb=no", "--hypothesis-profile=planted")
 
 
 class Planted(Protocol):
@@ -71,11 +73,19 @@ class Table:
         with tempfile.TemporaryDirectory() as directory:
             root = Path(directory)
             plant_in_copy(mutant, self.file(mutant), root)
-            return first_failure(root, [self.test_of(mutant)])
+            tests = self.test_of(mutant)
+            paths = sorted((root / tests).rglob("test_*.py"))
+            files = [str(path.relative_to(root)) for path in paths]
+            return first_failure(root, likeliest_first(files, mutant) or [tests])
 
     def main(self) -> int:
         """The command line: look for the named bugs, or all; return how many were not seen."""
         return report(self.mutants, sys.argv[1:], self.seen_by)
+
+
+def likeliest_first(files: Iterable[str], mutant: Mutant) -> list[str]:
+    """Order files of tests: those named after the bug's module first, random histories last."""
+    return sorted(files, key=lambda file: (f"test_{mutant.module}" not in file, "machine" in file))
 
 
 def plant_in_copy(bug: Planted, file: str, root: Path, more: Sequence[str] = ()) -> None:
@@ -151,9 +161,8 @@ _forks = cache(_Forks)
 
 def first_failure(root: Path, tests: Sequence[str]) -> str:
     """Run tests of the copy below `root` against it; the first that fails, '' if none does."""
-    options = ("-q", "-x", "-p", "no:cacheprovider", "--tb=no")
     try:
-        return first_failed(_forks().run(root, (*options, *tests)))
+        return first_failed(_forks().run(root, (*UNTIL_SEEN, *tests)))
     except BaseException:
         # Given up, as by a timeout: nobody waits for the run, and the next one needs a new process.
         _forks().kill()
