@@ -53,17 +53,23 @@ def why_due(result: Result | None, root: Path = ROOT) -> str:
     return why_stale(result["commit"], root) if result["outcome"] == PASSED else result["outcome"]
 
 
-def next_seed(proof: Proof, proofs: Sequence[Proof], results: Mapping[str, Result]) -> int | None:
-    """The first seed that the row has not seen. A failed part repeats its own until they pass."""
+def next_seeds(
+    proof: Proof, proofs: Sequence[Proof], results: Mapping[str, Result]
+) -> range | None:
+    """The seeds that a part must run, whatever they take; it goes on until its time is over.
+
+    A failed part repeats its own until they pass. Any other begins behind those of its row.
+    """
     if proof.first_seed is None:
         return None
     if proof.name in results and results[proof.name]["outcome"] != PASSED:
-        return int(results[proof.name]["seeds"][0])
+        return range(*results[proof.name]["seeds"])
     seen = [results[part.name] for part in by_row(proofs)[proof.whole] if part.name in results]
-    return max((int(result["seeds"][1]) for result in seen), default=proof.first_seed)
+    first = max((int(result["seeds"][1]) for result in seen), default=proof.first_seed)
+    return range(first, first)
 
 
-def run(proof: Proof, seed: int | None = None) -> Result:
+def run(proof: Proof, seeds: range | None = None) -> Result:
     """Run one proof; its output goes to the terminal, its figures into the result."""
     facts = {
         "commit": current_commit(),
@@ -74,8 +80,9 @@ def run(proof: Proof, seed: int | None = None) -> Result:
         figures, report = Path(scratch) / "figures.jsonl", Path(scratch) / "report"
         environment = {**os.environ, **proof.environment, "PROOF_FIGURES": str(figures)}
         command = list(proof.command)
-        if seed is not None:
-            command += [f"--seeds={seed}:{seed + _SEEDS_MAX}", f"--count={report}"]
+        if seeds is not None:
+            command += [f"--seeds={seeds.start}:{seeds.start + _SEEDS_MAX}"]
+            command += [f"--at-least={len(seeds)}", f"--count={report}"]
         elif "pytest" in command:
             command += [f"--junit-xml={report}", "--override-ini=junit_family=xunit1"]
         started = time.monotonic()
@@ -86,8 +93,9 @@ def run(proof: Proof, seed: int | None = None) -> Result:
             "seconds": round(time.monotonic() - started, 1),
             "figures": _read_figures(figures),
         }
-        if seed is not None:
-            result["seeds"] = [seed, seed + (int(report.read_text()) if report.exists() else 0)]
+        if seeds is not None:
+            count = int(report.read_text()) if report.exists() else len(seeds)
+            result["seeds"] = [seeds.start, seeds.start + count]
         elif result["outcome"] == PASSED and report.exists() and (reasons := _skips(report)):
             result["outcome"] = f"{LACKING}: {'; '.join(reasons)}"
         return result
@@ -156,7 +164,7 @@ def main() -> None:
     ]
     for proof in chosen:
         print(f"--- {proof.name}: {proof.shows}", flush=True)
-        results[proof.name] = run(proof, next_seed(proof, PROOFS, results))
+        results[proof.name] = run(proof, next_seeds(proof, PROOFS, results))
         # After each one: what has been shown is kept when a later one is interrupted.
         save_results(results)
     failed = [proof.name for proof in chosen if results[proof.name]["outcome"] != PASSED]

@@ -116,8 +116,8 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "examples",
-        "property tests pass with fifty times the examples of CI, new on every run",
-        tests("tests/unit", "tests/compat", "tests/scenarios", mark="not proof"),
+        "property tests pass with new examples: 5 000 each, unless a test sets its own number",
+        tests("tests/unit", "tests/compat", "tests/scenarios", mark="hypothesis and not proof"),
         limit_s=6 * HOUR_S,
     ),
     *of_both_kinds(

@@ -115,17 +115,18 @@ def test_parts_of_seeds_are_one_row() -> None:
 
 def test_a_part_gets_new_seeds_unless_its_own_have_failed() -> None:
     parts = of_seeds("sim", "tests.sim.run", "shows it", parts=3, first=7)
-    assert proof.next_seed(parts[0], parts, {}) == 7
+    assert proof.next_seeds(parts[0], parts, {}).start == 7
     results = {"sim-1": ran(7, 12), "sim-2": ran(12, 20, "FAILED: exit 1")}
-    assert [proof.next_seed(part, parts, results) for part in parts] == [20, 12, 20]
+    due = [proof.next_seeds(part, parts, results) for part in parts]
+    assert [(seeds.start, seeds.stop) for seeds in due] == [(20, 20), (12, 20), (20, 20)]
 
 
-def test_a_part_ends_with_its_time_and_counts_its_seeds(capfd) -> None:
+@pytest.mark.parametrize(("due", "count"), [(range(5, 5), 1), (range(5, 8), 3)])
+def test_a_part_ends_with_its_time_and_counts_its_seeds(due, count, capfd) -> None:
     part = of_seeds("sim", "tests.sim.queues.run", "shows it")[0]
-    result = proof.run(replace(part, command=(*part.command, "--cpu-seconds=0.2")), 5)
-    first, end = result["seeds"]
-    assert (result["outcome"], first) == ("passed", 5)
-    assert f"\n{end - first} seeds, 0 failed" in capfd.readouterr().out
+    result = proof.run(replace(part, command=(*part.command, "--cpu-seconds=0")), due)
+    assert (result["outcome"], result["seeds"]) == ("passed", [5, 5 + count])
+    assert f"\n{count} seeds, 0 failed" in capfd.readouterr().out
 
 
 def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:

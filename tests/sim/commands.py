@@ -71,6 +71,7 @@ class Command:
         add("--processes", type=int, default=1, help="share the seeds out")
         add("--stop", action="store_true", help="stop at the first seed that fails")
         add("--cpu-seconds", type=float, default=math.inf, help="stop after this processor time")
+        add("--at-least", type=int, default=0, metavar="N", help="seeds to run, even beyond it")
         add("--count", type=Path, metavar="FILE", help="write the number of seeds that ran")
         add("--digest", action="store_true", help="print the hash of each seed's trace alone")
         options = parser.parse_args(arguments)
@@ -102,7 +103,7 @@ class Command:
             failed += bool(outcome.problems)
             sums.update({name: getattr(outcome, name) for name in self.sums})
             print(self.report(outcome, options.faults) if outcome.problems else outcome, flush=True)
-            if left_s <= 0 or (outcome.problems and options.stop):
+            if (left_s <= 0 and done >= options.at_least) or (outcome.problems and options.stop):
                 break
         if options.count:
             options.count.write_text(str(done))
