@@ -272,8 +272,12 @@ def beside(directory: Path) -> Figures:
         for at, name in enumerate(("produce", "read"))
     ]
     print(f"beside: {'; '.join(told)}; {PAIRS} pairs, {passes} passes (goal: at most 20 % lost)")
-    kept = statistics.median(sum(pair.beside) / sum(pair.alone) for pair in pairs)
-    return {"throughput that producing and fetching lose meanwhile, %": 100 * (1 - kept)}
+    return {
+        f"throughput that {name} loses meanwhile, %": statistics.median(
+            100 * (1 - pair.beside[at] / pair.alone[at]) for pair in pairs
+        )
+        for at, name in enumerate(("producing", "fetching"))
+    }
 
 
 def loss_in_words(name: str, pairs: Sequence[tuple[float, float]]) -> str:
