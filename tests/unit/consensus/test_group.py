@@ -223,7 +223,8 @@ class GroupUnderFaults(RuleBasedStateMachine):
         for node_id in NODES:
             self.crash(node_id, 1)
         self.cluster.mail.clear()
-        self.cluster.run(20 * TIMING.election_timeout_ms_max, step_ms=100)
+        # The rig's timeouts are fixed, 60 ms apart. Two within one step would split every vote.
+        self.cluster.run(20 * TIMING.election_timeout_ms_max, step_ms=50)
         (leader,) = self.cluster.leaders()
         self.cluster.core(leader).set_observers([NodeId(node_id) for node_id in NODES])
         self.cluster.core(leader).propose([b"last"])
@@ -237,6 +238,22 @@ class GroupUnderFaults(RuleBasedStateMachine):
 
 TestGroupUnderFaults = GroupUnderFaults.TestCase
 TestGroupUnderFaults.settings = settings(stateful_step_count=60, max_examples=examples(60))
+
+
+def test_the_two_voters_that_remain_elect_a_leader() -> None:
+    group = GroupUnderFaults()
+    group.work_on(15)
+    group.change(3, to=4, observed=1)
+    group.work_on(34)
+    group.tick(1)
+    group.tick(1)
+    group.change(3, to=2, observed=1)
+    group.work_on(32)
+    group.change(1, to=1, observed=1)
+    group.work_on(6)
+    group.compact(1)
+    assert group.cluster.core(3).voters == (voter(3), voter(4))
+    group.teardown()
 
 
 @pytest.mark.proof

@@ -202,6 +202,14 @@ TestReplication = Replication.TestCase
 TestReplication.settings = settings(max_examples=examples(300), stateful_step_count=60)
 
 
+def test_followers_copy_a_long_log() -> None:
+    history = Replication()
+    history.begin(min_isr=1)
+    history.produce(300, durable=True)
+    history.teardown()
+    assert len(history.world.committed) == 300
+
+
 @pytest.mark.proof
 def test_long_runs() -> None:
     run_state_machine_as_test(

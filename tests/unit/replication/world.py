@@ -450,7 +450,8 @@ class World:
 
     def calm_down(self) -> None:
         """Everyone is there, everything arrives: all come to have the same, all committed."""
-        for _ in range(60):
+        # A replica may have to copy the whole log, and a round carries one chunk.
+        for _ in range(20 + self.records // CHUNK_RECORDS):
             for node in self.nodes.values():
                 self.restart(node)
                 self.unfence(node.node_id)
