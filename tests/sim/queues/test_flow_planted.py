@@ -93,8 +93,8 @@ BUGS = (
     Bug(
         "the children of a dropped flow are sent",
         ARRIVALS,
-        "in self.state.alive:",
-        ">= 0:",
+        "else root in state.alive:",
+        "else True:",
         "flow-in-part",
     ),
     Bug(
