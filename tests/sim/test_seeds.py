@@ -44,7 +44,8 @@ SEEDS = {
 MORE = {
     # The last one met a client that waited for a moment just ahead, for ever.
     "node": (*range(FEW_FROM, FEW_FROM + 20), FEW_FROM + 307),
-    "groups": range(FEW_FROM, FEW_FROM + 5),
+    # In the last one, members hardly read before the faults end.
+    "groups": (*range(FEW_FROM, FEW_FROM + 5), FEW_FROM + 100_048),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
     # An answer lists a trimmed transaction, whose abort marker is not yet committed.
     "readers": (100_011, 100_048, 100_128),

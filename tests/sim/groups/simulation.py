@@ -184,6 +184,8 @@ class GroupSimulation:
         self.nemesis.heal()
         self.network.link = LinkProfile()
         await nodes.within(NODES_S, "topics are there", self.topics.settle())
+        if len(world.notes.delivered) < DELIVERED_MIN:
+            await nodes.within(NODES_S, "deliveries go on", self._deliver_enough())
         world.producing = False
         await nodes.within(NODES_S, "producers end", asyncio.gather(*producing))
         self._ids = {
@@ -200,6 +202,11 @@ class GroupSimulation:
             await process.stop()
 
     # --- progress ----------------------------------------------------------------------------
+
+    async def _deliver_enough(self) -> None:
+        """Faults in quick succession can leave the members no time to read."""
+        while len(self.world.notes.delivered) < DELIVERED_MIN:
+            await self.clock.sleep_ms(100)
 
     async def _calm_down(self) -> None:
         """Every partition has its owner, and everything is read and committed."""
