@@ -265,8 +265,9 @@ class Controller:
         for node in sessions.silent(now_ms):
             self._spawn(self._look_for(node, sessions), f"look for {node.node_id}")
         for fence in sessions.due(now_ms):
-            _logger.warning("node %d is fenced: it is not heard of any more", fence.node_id)
             await self._decide(fence)
+            # Only a committed fence is told: a controller that wakes from a freeze commits none.
+            _logger.warning("node %d is fenced: it is not heard of any more", fence.node_id)
         await self._settle_partitions(now_ms)
         change = self._voter_change()
         if change is not None:

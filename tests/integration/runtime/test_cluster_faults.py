@@ -203,3 +203,24 @@ def test_only_a_node_that_may_still_serve_is_waited_for(seed: int, fault: str) -
             assert loop.time() - began > 1.2, "it may serve for as long as its session"
 
     run(scenario, nodes=len(NODES), seed=seed)
+
+
+def test_only_a_fence_that_is_committed_is_logged(caplog) -> None:
+    """A controller that is frozen or cut off hears of nobody, and its fences come to nothing."""
+
+    def fences() -> list[str]:
+        return [line for line in caplog.messages if "is fenced" in line]
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        await until(lambda: cluster.leader() is not None)
+        old = cluster.leader()
+        broker = cluster.processes[old].node.broker
+        await until(lambda: len(broker.quorum.voters) == len(NODES))
+        cluster.isolate(old)
+        true = f"node {old} is fenced: it is not heard of any more"
+        await until(lambda: true in fences())
+        assert fences() == [true]
+
+    # The sessions end before the controller steps down.
+    config = {"raft.election_timeout_ms_min": "2s", "raft.election_timeout_ms_max": "3s"}
+    run(scenario, nodes=len(NODES), config=config)
