@@ -459,10 +459,14 @@ PROOFS: tuple[Proof, ...] = (
         "throughput and latency beside a bare gRPC stream of the same payloads",
         (sys.executable, "-m", "bench.alone"),
     ),
-    Proof(
-        "ten-runs",
-        "every test of CI, ten times in a row without a flake",
-        (sys.executable, "-m", "tools.repeat", "10"),
-        limit_s=6 * HOUR_S,
+    *(
+        Proof(
+            f"ten-runs-{half}",
+            "`make test` and `make test-slow` pass five times in a row, once beside a busy core",
+            (sys.executable, "-m", "tools.repeat", "5"),
+            limit_s=3 * HOUR_S,
+            whole="ten-runs",
+        )
+        for half in (1, 2)
     ),
 )

@@ -12,6 +12,7 @@ from tools import proof
 from tools.proof_rows import Proof, of_seeds
 from tools.proof_rows import tests as selected
 from tools.proof_table import PROOFS
+from tools.repeat import repeat
 
 
 def selections(row: Proof) -> list[str]:
@@ -137,6 +138,18 @@ def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
     page = proof.render({"x": proof.run(row)}, [row])
     assert "| x | needs root | not run in full on this machine: no root |" in page
     assert "| run in full, and passed | 0 |" in page
+
+
+def test_repeated_runs_begin_beside_a_busy_core_and_end_at_a_failure(capfd) -> None:
+    needs_a_spinner = (
+        "import psutil; me = psutil.Process(); "
+        "others = [each for each in me.parent().children() if each != me]; "
+        "lines = [each.as_dict(['cmdline'])['cmdline'] for each in others]; "
+        "raise SystemExit(0 if 'getppid() == int' in str(lines) else 3)"
+    )
+    assert repeat((sys.executable, "-c", needs_a_spinner), 5) == 3
+    runs = [line.partition(" after")[0] for line in capfd.readouterr().out.splitlines()]
+    assert runs == ["run 1 of 5: exit 0", "run 2 of 5: exit 3"]
 
 
 def test_the_page_shows_the_recorded_results() -> None:
