@@ -18,7 +18,11 @@ from tests.support.quorum import wait_for
 pytestmark = pytest.mark.proof
 
 PAGE = (ROOT / "docs/operating/proxies.md").read_text()
-NGINX = "daemon off; master_process off; pid pid; events {} http { access_log off; %s }"
+#: Its temporary folders are the test's own: those of the package may be missing or not writable.
+_FOLDERS = "".join(
+    f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+)
+NGINX = "daemon off; master_process off; pid pid; events {} http { access_log off; %s %s }"
 
 
 @pytest.fixture
@@ -34,7 +38,7 @@ def ports(tmp_path, program):
     for name, value in re.findall(r'(\w+) = "(.*)"', page):
         node.set(f"LOGD__LISTENERS__{name.upper()}", value)
     text = page.split(f"```{program}")[1].split("```")[0].replace("port 7180", f"port {admin}")
-    (tmp_path / "config").write_text(NGINX % text if program == "nginx" else text)
+    (tmp_path / "config").write_text(NGINX % (_FOLDERS, text) if program == "nginx" else text)
     flags = ["-e", "stderr", "-p", tmp_path, "-c"] if program == "nginx" else ["-f"]
 
     def listens():
