@@ -95,6 +95,9 @@ def _check_members(
         )
     if state.leader_id not in proposed:
         raise InvalidRequestError(f"the in-sync set of partition {what} needs its leader")
+    if command.partition_epoch != state.partition_epoch:
+        # An earlier copy may have been taken, and "ineligible" tells the leader that none is.
+        return
     for member in command.isr:
         if not _is_current(image, member):
             raise IneligibleReplicaError(

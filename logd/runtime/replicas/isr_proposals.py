@@ -34,6 +34,16 @@ _NOT_KNOWN: Final = frozenset(
         ErrorCode.UNKNOWN_SERVER_ERROR,
     }
 )
+#: The partition has changed, perhaps by an earlier copy of the same proposal.
+_OVERTAKEN: Final = frozenset({ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.STALE_EPOCH})
+
+
+def is_refusal(error: LogdError) -> bool:
+    """Whether no copy of the proposal is taken, so that the leader may stop counting its members.
+
+    Otherwise one of them may be in sync, or lead, before this node's metadata says so.
+    """
+    return error.code not in _NOT_KNOWN and error.code not in _OVERTAKEN
 
 
 class IsrProposals:
@@ -76,7 +86,7 @@ class IsrProposals:
         except LogdError as error:
             members = [member.node_id for member in command.isr]
             _logger.info("%s: in-sync set %s not changed: %s", partition.name, members, error)
-            refused = error.code not in _NOT_KNOWN
+            refused = is_refusal(error)
             await self._clock.sleep_ms(RETRY_MS)
         if partition.leader_epoch == command.leader_epoch:
             partition.proposal_answered(command.partition_epoch, refused=refused)

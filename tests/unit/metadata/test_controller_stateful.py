@@ -57,6 +57,7 @@ from logd.metadata.elections import is_last
 from logd.metadata.records import PartitionChanged, VotersChanged
 from logd.model.ids import NO_NODE, DirectoryId, NodeId, TopicId, TopicPartitionId
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
+from logd.runtime.replicas.isr_proposals import is_refusal
 from tests.support.image_problems import find_problems
 from tests.support.samples import examples
 from tests.unit.metadata.disks import Disk, ends_asked_for, id_of, left_in
@@ -109,6 +110,7 @@ class ControllerOfAModel(RuleBasedStateMachine):
         except LogdError as error:
             assert not isinstance(error, InconsistentLogError), "refused by replay alone"
             assert self.machine.image is before
+            self.error = error
             return None
         assert self.machine.image is before
         self.take(outcome.records)
@@ -234,7 +236,7 @@ class ControllerOfAModel(RuleBasedStateMachine):
             return
         before = self.states(self.machine.image)
         self.do(ReplaceNode(node_id, node.directory_id, accept))
-        if accept:
+        if accept and node.directory_id in self.machine.image.removed:
             self.accept_losses(node_id, before)
 
     def accept_losses(
@@ -384,7 +386,7 @@ class ControllerOfAModel(RuleBasedStateMachine):
     def arrive(self, proposal: ChangePartition) -> None:
         """A refusal is known at once; only when no copy is left that could be taken up yet, the
         leader counts on it no longer. All else is known when it is committed."""
-        if self.do(proposal) is None and proposal not in self.proposals:
+        if self.do(proposal) is None and is_refusal(self.error) and proposal not in self.proposals:
             self.open = [other for other in self.open if other != proposal]
 
     # --- the leader of the metadata log ----------------------------------------------------------
@@ -393,8 +395,9 @@ class ControllerOfAModel(RuleBasedStateMachine):
     def look_after_leaders(self, balance: bool) -> None:
         reply = self.do(BalanceLeaders() if balance else ElectLeaders())
         assert isinstance(reply, PartitionChanges)
-        assert reply.count <= self.settings.changes_per_entry_max
-        assert not reply.more or reply.count == self.settings.changes_per_entry_max
+        most = self.settings.balanced_at_once if balance else self.settings.changes_per_entry_max
+        assert reply.count <= most
+        assert not reply.more or reply.count == most
 
     @rule()
     def commit(self) -> None:
@@ -492,6 +495,34 @@ def test_the_model_is_worth_something() -> None:
 
 TestControllerOfAModel = ControllerOfAModel.TestCase
 TestControllerOfAModel.settings = settings(max_examples=examples(300), stateful_step_count=50)
+
+
+def test_a_repeated_proposal_that_has_ended_a_move_keeps_the_new_leader_counted() -> None:
+    model = ControllerOfAModel()
+    model.begin(most=1_000)
+    model.everybody_is_back()
+    partition = min(model.states(model.committed))
+    model.do(ReassignPartition(partition.topic_id, 0, (NodeId(4),)))
+    model.commit()
+    model.propose_for(partition, {*NODES}, late=False)
+    assert model.states(model.machine.image)[partition].leader_id == 4
+    model.arrive(model.open[-1])
+    model.produce(commit=False)
+    assert model.holds(NodeId(4), partition) == model.acknowledged[partition] == 1
+
+
+def test_a_proposal_that_is_taken_is_not_refused_after_a_member_has_restarted() -> None:
+    model = ControllerOfAModel()
+    model.begin(most=1_000)
+    partition, state = min(model.states(model.committed).items())
+    added, restarted = sorted({*state.replicas} - {state.leader_id})
+    model.lose_sessions([added])
+    model.everybody_is_back()
+    model.propose_for(partition, {*NODES}, late=False)
+    model.start(restarted)
+    assert added in model.states(model.machine.image)[partition].isr
+    assert model.do(model.open[-1]) is None
+    assert not is_refusal(model.error)
 
 
 @pytest.mark.proof
