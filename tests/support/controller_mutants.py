@@ -188,8 +188,8 @@ MUTANTS = (
     Mutant(
         "isr-without-partition-epoch",
         "partitions",
-        "    if command.partition_epoch != state.partition_epoch:\n",
-        "    if command.partition_epoch < 0:\n",
+        "    if command.partition_epoch != state.partition_epoch:\n        raise",
+        "    if command.partition_epoch < 0:\n        raise",
         "test_change_partition.py::test_an_earlier_state_is_refused",
     ),
     Mutant(
