@@ -5,9 +5,8 @@ from __future__ import annotations
 import heapq
 import math
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
-from itertools import islice
 from typing import Final
 
 from logd_client import TopicPartition
@@ -39,9 +38,12 @@ class Reader:
         self.topic = topic
         self._records_per_poll = 8
 
-    async def read(self, spans: Spans) -> AsyncGenerator[list[RawRecord], None]:
+    async def read(
+        self, spans: Spans, on_finished: Callable[[int], object] = lambda _: None
+    ) -> AsyncGenerator[list[RawRecord], None]:
         """Yield the records of `spans`, some of one partition at a time and in its order.
 
+        `on_finished` gets the number of each partition whose span is read to its end.
         Raises TimeoutError if the leaders stop sending.
         """
         consumer = self.consumer
@@ -68,6 +70,7 @@ class Reader:
                 if position >= left[partition].stop:
                     del left[partition]
                     consumer.pause(partition)
+                    on_finished(partition.partition)
             # The count keeps a process that stood still from blaming the node.
             if polls_in_vain > 1 / _POLL_S and time.monotonic() > deadline:
                 raise TimeoutError(
@@ -150,7 +153,7 @@ class Scan:
         self._wanted = dict(spans)
         self._spans = spans
         self._kept: dict[int, list[Excerpt]] = {}
-        self._kept_count = 0
+        self._kept_since_cut = 0
         fitting = BUFFER_BYTES // (max(record_bytes, 1) * max(len(spans), 1))
         self._window = self._first_window = max(1, min(fitting, limit + 1))
         self._quickest_s = math.inf
@@ -169,15 +172,18 @@ class Scan:
             for number in self._active()
         }
         before = {number: list(kept) for number, kept in self._kept.items()}, dict(self._wanted)
+        unfinished = dict(windows)
         try:
-            async with aclosing(reader.read(windows)) as found:
+            async with aclosing(reader.read(windows, unfinished.pop)) as found:
                 async for stored in found:
                     records = await self._decoding.records(stored) if self._decoding else stored
                     self._keep(records if self._search is None else self._search.matching(records))
+                    if self._kept_since_cut > 3 * self._limit:
+                        self._cut(unfinished if self._backward else {})
         except Exception:
             self._kept, self._wanted = before
             raise
-        self._cut()
+        self._cut({})
         for number, window in windows.items():
             unread = self._unread[number]
             self._unread[number] = unread[:-size] if self._backward else unread[size:]
@@ -198,8 +204,8 @@ class Scan:
 
     def take(self) -> list[Excerpt]:
         """The records found since the last call, in order."""
-        found = self._cut()
-        self._kept, self._kept_count = {}, 0
+        found = self._cut({})
+        self._kept = {}
         self.taken += len(found)
         return found
 
@@ -232,12 +238,14 @@ class Scan:
             self._leave_out(records[-room - 1] if self._backward else records[room])
             records = records[-room:] if self._backward else records[:room]
         self._kept.setdefault(number, []).extend(excerpt(each, self._search) for each in records)
-        self._kept_count += len(records)
-        if self._kept_count > 4 * self._limit:
-            self._cut()
+        self._kept_since_cut += len(records)
 
-    def _cut(self) -> list[Excerpt]:
-        """Keep only the records that fit within the limit, and return them in order."""
+    def _cut(self, unranked: Spans) -> list[Excerpt]:
+        """Keep only the records that fit within the limit, and return them in order.
+
+        A record in `unranked` displaces none of another partition. A window is read forward, so
+        in a backward scan its unread end comes first, and may have an earlier time.
+        """
         backward = self._backward
         queues = [
             sorted(
@@ -248,12 +256,16 @@ class Scan:
             for number, kept in sorted(self._kept.items())
         ]
         merged = heapq.merge(*queues, key=lambda each: each.record.timestamp_ms, reverse=backward)
-        found = list(islice(merged, self._limit - self.taken))
+        self._kept, self._kept_since_cut = {}, 0
+        found, ranked, room = [], 0, self._limit - self.taken
         for each in merged:
-            self._leave_out(each.record)
-        self._kept, self._kept_count = {}, len(found)
-        for each in found:
-            self._kept.setdefault(each.record.partition, []).append(each)
+            number = each.record.partition
+            if ranked < room and len(self._kept.setdefault(number, [])) < room:
+                self._kept[number].append(each)
+                found.append(each)
+                ranked += each.record.offset not in unranked.get(number, ())
+            else:
+                self._leave_out(each.record)
         return found
 
     def _leave_out(self, record: RawRecord) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from logd_client import Record
 from logd_wire.errors import NetworkError
@@ -19,6 +19,7 @@ _LOGS = st.lists(
     min_size=1,
     max_size=6,
 )
+_EARLY, _LATE = (0, b"a"), (1, b"a")
 
 
 class Logs:
@@ -32,11 +33,12 @@ class Logs:
         ]
         self.fails = False
 
-    async def read(self, spans):
+    async def read(self, spans, on_finished):
         for number, span in spans.items():
             inside = [each for each in self.records[number] if each.offset in span]
             for first in range(0, len(inside), 3):
                 yield inside[first : first + 3]
+            on_finished(number)
         if self.fails:
             raise NetworkError("gone")
 
@@ -47,6 +49,13 @@ def finish(coroutine):
 
 
 @given(_LOGS, st.integers(1, 8), st.booleans(), st.sampled_from([0, BUFFER_BYTES]))
+# The late record waits behind an early one, which comes in the next part of its window.
+@example(
+    [[_EARLY] * 2, [_EARLY] * 4 + [None], [_EARLY, _EARLY, _LATE, _EARLY, None]],
+    1,
+    True,
+    BUFFER_BYTES,
+)
 def test_pages_are_the_merge_of_the_partitions(logs, limit, backward, record_bytes):
     reader, found = Logs(logs), []
     spans = reader.spans
