@@ -230,9 +230,9 @@ class _Draft:
 
     def _remove(self, record: NodeRemoved) -> None:
         """End a registration. In a snapshot it may be missing: removed nodes are listed alone."""
-        node = self._nodes.now.get(record.node_id)
-        if record.directory_id in self._removed.now or (
-            node is not None and node.directory_id != record.directory_id
+        if record.directory_id in self._removed.now or any(
+            (node.node_id == record.node_id) != (node.directory_id == record.directory_id)
+            for node in self._nodes.now.values()
         ):
             raise InconsistentLogError(f"node {record.node_id} was removed out of turn")
         self._nodes.own.pop(record.node_id, None)

@@ -18,6 +18,7 @@ from logd.metadata import (
 )
 from logd.metadata.records import (
     MetadataRecord,
+    NodeRemoved,
     PartitionImage,
     PartitionsAdded,
     ProducerIdsAllocated,
@@ -68,6 +69,13 @@ def test_a_snapshot_remembers_what_must_not_come_back() -> None:
     image = replay(ClusterImage(), image_records(machine.image))
     assert set(image.removed) == {registration(3).directory_id}
     assert image.last_node_epoch == 3
+
+
+def test_a_removal_cannot_name_the_directory_of_another_node() -> None:
+    """A snapshot would list that directory both as removed and as registered."""
+    image = machine_with_nodes(1, 2).image
+    with pytest.raises(InconsistentLogError, match="node 3 was removed out of turn"):
+        replay(image, [NodeRemoved(NodeId(3), registration(1).directory_id, 1)])
 
 
 @given(st.lists(records, max_size=12))
