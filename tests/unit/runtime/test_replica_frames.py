@@ -158,7 +158,8 @@ async def test_a_batch_of_the_next_leadership_is_sent_with_its_epoch(rig: Rig) -
     await rig.bench.lead(led_by(1, epoch=5, partition_epoch=1))
     await rig.wrote(1)
     rig.at(1, leader_epoch=LeaderEpoch(5))
-    assert read_header((await rig.chunk()).records).leader_epoch == 5
+    chunk = await rig.chunk()
+    assert chunk.leader_epoch == read_header(chunk.records).leader_epoch == 5
 
 
 async def test_kept_batches_of_any_number_of_partitions_share_a_frame(rig: Rig) -> None:
