@@ -37,7 +37,7 @@ SEEDS = {
     "raft": (raft.COMMAND, range(500)),
     "readers": (readers.COMMAND, range(100)),
     "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
-    "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 60)),
+    "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 100)),
 }
 #: Those of replicas are 300 with the ones above, a few of them long; the others have few kinds of
 #: faults each, which reach no state that is not reached above, but many others.

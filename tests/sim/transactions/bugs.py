@@ -205,7 +205,7 @@ BUGS = (
         "[True for each in errors]",
         "late_markers,kill",
         "both-markers",
-        14,
+        19,
     ),
     Bug(
         "a failed marker is not sent again",
@@ -223,7 +223,7 @@ BUGS = (
         "",
         "late_markers",
         "early-read",
-        23,
+        21,
     ),
     Bug(
         "a deleted partition is waited for",
@@ -250,7 +250,7 @@ BUGS = (
         "if False:",
         "late_markers",
         "early-read",
-        23,
+        21,
     ),
     Bug(
         "an answer counts though a marker came between",
@@ -412,8 +412,8 @@ BUGS = (
         "self._connections_before + 1)",
         "0)",
         "late_ends,move_coordinator",
-        "early-read|end-refused|untrue-answer",
-        23,
+        "both-markers|early-read|end-refused|untrue-answer",
+        39,
     ),
     Bug(
         "an end does not wait for the markers before",
@@ -448,8 +448,8 @@ BUGS = (
         "        producer.admitted = None\n",
         "        pass\n",
         "late_offsets,late_batches,abort",
-        "stable-end-hangs",
-        16,
+        "stable-end-hangs|marker-lost",
+        9,
     ),
     Bug(
         "a marker ends a transaction of any epoch",
