@@ -94,8 +94,8 @@ def run(proof: Proof, seeds: range | None = None) -> Result:
             "figures": _read_figures(figures),
         }
         if seeds is not None:
-            count = int(report.read_text()) if report.exists() else len(seeds)
-            result["seeds"] = [seeds.start, seeds.start + count]
+            count = int(report.read_text()) if report.exists() else 0
+            result["seeds"] = [seeds.start, seeds.start + max(count, len(seeds))]
         elif result["outcome"] == PASSED and report.exists() and (reasons := _skips(report)):
             result["outcome"] = f"{LACKING}: {'; '.join(reasons)}"
         return result
@@ -164,8 +164,10 @@ def main() -> None:
     ]
     for proof in chosen:
         print(f"--- {proof.name}: {proof.shows}", flush=True)
-        results[proof.name] = run(proof, next_seeds(proof, PROOFS, results))
-        # After each one: what has been shown is kept when a later one is interrupted.
+        result = run(proof, next_seeds(proof, PROOFS, results))
+        # Each result is saved at once, so an interruption loses one at most. The file is read
+        # anew, because a second run in this checkout may have added its own meanwhile.
+        results = load_results() | {proof.name: result}
         save_results(results)
     failed = [proof.name for proof in chosen if results[proof.name]["outcome"] != PASSED]
     print(f"{len(chosen) - len(failed)} passed, {len(failed)} failed {' '.join(failed)}".rstrip())

@@ -130,6 +130,48 @@ def test_a_part_ends_with_its_time_and_counts_its_seeds(due, count, capfd) -> No
     assert f"\n{count} seeds, 0 failed" in capfd.readouterr().out
 
 
+RAISES_IN_SEED_8 = """
+from dataclasses import replace
+from tests.sim.queues.run import COMMAND
+
+def run_seed(seed, **options):
+    assert seed != 8
+    return COMMAND.run_seed(seed, **options)
+
+if __name__ == "__main__":
+    raise SystemExit(replace(COMMAND, run_seed=run_seed).main())
+"""
+
+
+def test_a_part_that_raises_is_repeated_up_to_that_seed(tmp_path: Path) -> None:
+    (tmp_path / "raising.py").write_text(RAISES_IN_SEED_8)
+    path = {"PYTHONPATH": f"{tmp_path}:{ROOT}"}
+    part = replace(of_seeds("sim", "raising", "shows it")[0], environment=path)
+    result = proof.run(part, range(5, 5))
+    assert result["outcome"] == "FAILED: exit 1"
+    assert proof.next_seeds(part, [part], {part.name: result}) == range(5, 9)
+
+
+def test_two_runs_in_one_checkout_keep_both_results(monkeypatch) -> None:
+    stored = {}
+
+    def run_beside_another(*_):
+        stored["zones"] = {"outcome": "passed"}
+        return {"outcome": "passed"}
+
+    def save(results):
+        stored.clear()
+        stored.update(results)
+
+    monkeypatch.setattr(proof, "load_results", stored.copy)
+    monkeypatch.setattr(proof, "save_results", save)
+    monkeypatch.setattr(proof, "run", run_beside_another)
+    monkeypatch.setattr(sys, "argv", ["proof", "--only", "codec"])
+    with pytest.raises(SystemExit, match="0"):
+        proof.main()
+    assert set(stored) == {"codec", "zones"}
+
+
 def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
     inner = tmp_path / "test_inner.py"
     inner.write_text("from tests.support.needs import lacking\ndef test(): lacking('no root')\n")

@@ -20,6 +20,8 @@ from tests.sim.coverage import Sometimes
 from tests.sim.seeds import parse_seeds
 
 T = TypeVar("T")
+#: A process takes so many seeds at a time, and reports them together.
+_CHUNK = 2
 
 
 class Result(Protocol):
@@ -96,8 +98,11 @@ class Command:
         sometimes, sums = Sometimes(self.states, self.rare), Counter[str]()
         done, failed, began = 0, 0, time.perf_counter()
         left_s = options.cpu_seconds
+        # The count runs ahead, so that it includes a seed that raises or never ends.
+        _write_count(options.count, _CHUNK)
         for outcome, cpu_s in outcomes:
             done += 1
+            _write_count(options.count, done + _CHUNK)
             left_s -= cpu_s
             sometimes.add(outcome.counts)
             failed += bool(outcome.problems)
@@ -105,12 +110,18 @@ class Command:
             print(self.report(outcome, options.faults) if outcome.problems else outcome, flush=True)
             if (left_s <= 0 and done >= options.at_least) or (outcome.problems and options.stop):
                 break
-        if options.count:
-            options.count.write_text(str(done))
+        _write_count(options.count, done)
         summed = ", ".join(f"{sums[name]:.0f} {words}" for name, words in self.sums.items())
         print(f"{done} seeds, {failed} failed; {summed} in {time.perf_counter() - began:.0f} s")
         print(f"never reached: {', '.join(sometimes.missing()) or 'nothing'}")
         return 1 if failed else 0
+
+
+def _write_count(path: Path | None, count: int) -> None:
+    if path:
+        draft = path.with_suffix(".new")
+        draft.write_text(str(count))
+        draft.replace(path)
 
 
 def _each(run: Callable[[int], T], options: Any) -> Iterator[T]:
@@ -120,7 +131,7 @@ def _each(run: Callable[[int], T], options: Any) -> Iterator[T]:
         yield from map(run, options.seeds)
         return
     with multiprocessing.get_context("spawn").Pool(options.processes, _set_aside) as pool:
-        yield from pool.imap(run, options.seeds, chunksize=2)
+        yield from pool.imap(run, options.seeds, chunksize=_CHUNK)
 
 
 def _set_aside() -> None:
