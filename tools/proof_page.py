@@ -56,9 +56,15 @@ def _state_of(found: Sequence[Result], parts: int) -> str:
 def _cells(found: Sequence[Result], parts: int) -> str:
     if not found:
         return f"{_NOT_RUN} | |"
-    outcome = _of_seeds(found, parts) if "seeds" in found[0] else found[0]["outcome"]
+    outcome = (_of_seeds if "seeds" in found[0] else _of_tests)(found, parts)
     commits = ", ".join(dict.fromkeys(f"`{result['commit']}`" for result in found))
     return f"{outcome} | {commits} | {sum(result['seconds'] for result in found):.0f} s"
+
+
+def _of_tests(found: Sequence[Result], parts: int) -> str:
+    if others := [result["outcome"] for result in found if result["outcome"] != PASSED]:
+        return "; ".join(dict.fromkeys(others))
+    return PASSED if len(found) == parts else f"{len(found)} of {parts} parts passed"
 
 
 def _of_seeds(found: Sequence[Result], parts: int) -> str:

@@ -33,17 +33,19 @@ class Proof:
     environment: dict[str, str] = field(default_factory=dict)
     #: Of which larger proof this is a part.
     whole: str = ""
-    #: Of a part of a simulation: the seed of its row's first run. The parts are shown as one row.
+    #: Whether it is shown in one row with the other parts of its whole.
+    shares_row: bool = False
+    #: Of a part of a simulation: the seed of its row's first run.
     first_seed: int | None = None
     #: Explains its figures, above their table.
     legend: str = ""
 
 
 def by_row(proofs: Sequence[Proof]) -> dict[str, list[Proof]]:
-    """Name -> what is shown in one row: the parts of a simulation are together."""
+    """Name -> what is shown in one row: a proof, or its parts."""
     rows: dict[str, list[Proof]] = {}
     for proof in proofs:
-        rows.setdefault(proof.name if proof.first_seed is None else proof.whole, []).append(proof)
+        rows.setdefault(proof.whole if proof.shares_row else proof.name, []).append(proof)
     return rows
 
 
@@ -52,9 +54,22 @@ def of_seeds(
 ) -> tuple[Proof, ...]:
     """Return the parts of a simulation's row. Each run adds `--seeds` to the command."""
     command = (sys.executable, "-m", module, "--processes=2", f"--cpu-seconds={PART_S}")
+    return _parts([Proof(name, shows, command, limit_s=HOUR_S, first_seed=first)] * parts)
+
+
+def of_folders(
+    name: str, shows: str, *groups: Sequence[str], rest: Sequence[str], mark: str
+) -> tuple[Proof, ...]:
+    """Return the parts of a row: one for each group of folders, and one for all else in `rest`."""
+    ignored = [f"--ignore={folder}" for group in groups for folder in group]
+    selections = (*groups, (*rest, *ignored))
+    return _parts([Proof(name, shows, tests(*each, mark=mark)) for each in selections])
+
+
+def _parts(proofs: Sequence[Proof]) -> tuple[Proof, ...]:
     return tuple(
-        Proof(f"{name}-{number}", shows, command, limit_s=HOUR_S, whole=name, first_seed=first)
-        for number in range(1, parts + 1)
+        replace(proof, name=f"{proof.name}-{number}", whole=proof.name, shares_row=True)
+        for number, proof in enumerate(proofs, 1)
     )
 
 

@@ -9,7 +9,16 @@ from __future__ import annotations
 
 import sys
 
-from tools.proof_rows import HOUR_S, Proof, of_both_kinds, of_nodes, of_seeds, of_trials, tests
+from tools.proof_rows import (
+    HOUR_S,
+    Proof,
+    of_both_kinds,
+    of_folders,
+    of_nodes,
+    of_seeds,
+    of_trials,
+    tests,
+)
 
 PROOFS: tuple[Proof, ...] = (
     Proof(
@@ -114,11 +123,15 @@ PROOFS: tuple[Proof, ...] = (
         "and logd have the same jobs in the same states and order",
         (sys.executable, "-m", "tests.integration.bullmq.twin", "--seeds=0:200"),
     ),
-    Proof(
+    *of_folders(
         "examples",
         "property tests pass with new examples: 5 000 each, unless a test sets its own number",
-        tests("tests/unit", "tests/compat", "tests/scenarios", mark="hypothesis and not proof"),
-        limit_s=6 * HOUR_S,
+        ("tests/unit/console", "tests/unit/metadata"),
+        ("tests/unit/replication", "tests/unit/storage"),
+        ("tests/unit/client", "tests/unit/consensus"),
+        ("tests/unit/rpc",),
+        rest=("tests/unit", "tests/compat", "tests/scenarios"),
+        mark="hypothesis and not proof",
     ),
     *of_both_kinds(
         "node",

@@ -9,7 +9,7 @@ import pytest
 
 from tests.architecture.sources import ROOT
 from tools import proof
-from tools.proof_rows import Proof, of_seeds
+from tools.proof_rows import Proof, of_folders, of_seeds
 from tools.proof_rows import tests as selected
 from tools.proof_table import PROOFS
 from tools.repeat import repeat
@@ -112,6 +112,18 @@ def test_parts_of_seeds_are_one_row() -> None:
     page = proof.render(results | {"sim-2": ran(20, 30, "FAILED: exit 1")}, parts)
     assert "| FAILED: exit 1, in the seeds from 20 |" in page
     assert "| failed | 1 |" in page
+
+
+def test_parts_of_folders_are_one_row_and_the_last_has_the_rest() -> None:
+    parts = of_folders("row", "shows it", ("t/a", "t/b"), ("t/c",), rest=("t",), mark="m")
+    assert parts[-1].command[-4:] == ("t", "--ignore=t/a", "--ignore=t/b", "--ignore=t/c")
+    passed = {"outcome": "passed", "seconds": 2, "commit": "c", "figures": []}
+    for results, cell in (
+        ({"row-2": passed}, "1 of 3 parts passed"),
+        ({"row-1": passed, "row-3": passed | {"outcome": "FAILED: exit 1"}}, "FAILED: exit 1"),
+        ({part.name: passed for part in parts}, "passed"),
+    ):
+        assert f"| row | shows it | {cell} | `c` |" in proof.render(results, parts)
 
 
 def test_a_part_gets_new_seeds_unless_its_own_have_failed() -> None:
