@@ -11,14 +11,16 @@ from contextlib import ExitStack, suppress
 
 import pytest
 from logd_client import Admin
+from pika.exceptions import ConsumerCancelled
 
-from tests.acceptance.soak.cluster import SoakCluster
+from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
 from tests.acceptance.soak.jobs import Jobs
 from tests.acceptance.soak.messages import Messages
 from tests.acceptance.soak.resources import Resources, growing, last_quarters
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
-from tests.acceptance.soak.visitors import Visitors
+from tests.acceptance.soak.visitors import Visitors, next_body
+from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.acceptance
 
@@ -83,6 +85,30 @@ def test_all_kinds_of_work_outlast_a_kill(tmp_path):
     counts, _ = soak(tmp_path / "soak", kills=1, every_s=15)
     assert all(count for name, count in counts.items() if "acknowledged" in name)
     assert counts["AMQP messages confirmed and delivered"] and counts["short-lived clients served"]
+
+
+def test_a_node_that_was_frozen_cancels_the_consumer_of_its_queue_in_memory(tmp_path):
+    def is_fenced(admin):
+        return any(node.id == SURVIVOR and node.fenced for node in admin.describe_cluster().nodes)
+
+    with SoakCluster(tmp_path / "soak") as cluster:
+        cluster.add_user()
+        with cluster.connect_amqp(SURVIVOR) as connection:
+            channel = connection.channel()
+            channel.queue_declare("replies", exclusive=True)
+            channel.basic_publish("", "replies", b"before")
+            assert next_body(channel, "replies") == b"before"
+            cluster.nodes[SURVIVOR].freeze()
+            try:
+                wait_for("the node is fenced", lambda: cluster.ask(is_fenced, 2))
+            finally:
+                cluster.nodes[SURVIVOR].thaw()
+            with pytest.raises(ConsumerCancelled):
+                next_body(channel, "replies")
+            cluster.wait_complete()
+            channel.queue_declare("replies", exclusive=True)
+            channel.basic_publish("", "replies", b"after")
+            assert next_body(channel, "replies") == b"after"
 
 
 @pytest.mark.proof

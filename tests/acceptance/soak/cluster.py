@@ -60,9 +60,9 @@ class SoakCluster(SecuredCluster):
             "log_level": 2,
         }
 
-    def connect_amqp(self):
-        """Connect to any node; it may be down."""
-        host, _, port = random.choice(list(self.nodes.values())).amqp.partition(":")
+    def connect_amqp(self, number=None):
+        """Connect to this node, or to any; it may be down."""
+        host, _, port = self.nodes[number or random.choice(list(self.nodes))].amqp.partition(":")
         login = pika.PlainCredentials("app", self.login()["sasl_plain_password"])
         tls = pika.SSLOptions(self.authority.context(), host)
         return pika.BlockingConnection(

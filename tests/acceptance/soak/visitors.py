@@ -7,9 +7,16 @@ from functools import partial
 
 import confluent_kafka
 from logd_client import App, Consumer, LogdError, Producer, UnknownTopicError
-from pika.exceptions import AMQPError
+from pika.exceptions import AMQPError, ConsumerCancelled
 
 from tests.support.quorum import PATIENCE_S, wait_for
+
+
+def next_body(channel, queue):
+    """pika reports a cancel by ending its generator. A fenced node cancels its queues in memory."""
+    for _, _, body in channel.consume(queue, inactivity_timeout=PATIENCE_S):
+        return body
+    raise ConsumerCancelled(queue)
 
 
 class Visitors:
@@ -91,7 +98,7 @@ class Visitors:
             channel.queue_declare(name, exclusive=True)
             channel.queue_bind(name, "shop", name)
             channel.basic_publish("shop", name, name)
-            assert next(channel.consume(name, inactivity_timeout=PATIENCE_S))[2] == name.encode()
+            assert next_body(channel, name) == name.encode()
 
     def hang_up(self, _name):
         """On every port: once before the TLS handshake, and once within the first request."""
