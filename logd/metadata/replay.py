@@ -204,6 +204,10 @@ class _Draft:
         before = self._nodes.now.get(record.node_id)
         if before is not None and 0 < record.node_epoch <= before.node_epoch:
             raise InconsistentLogError(f"node epoch of node {record.node_id} went back")
+        if record.vote_withdrawn and any(
+            voter.directory_id == record.directory_id for voter in self._voters
+        ):
+            raise InconsistentLogError(f"node {record.node_id} votes, and its vote is withdrawn")
         self._nodes.own[record.node_id] = record
         self._topology.drop_queues_of(record.node_id)
 

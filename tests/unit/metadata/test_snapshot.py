@@ -78,6 +78,15 @@ def test_a_removal_cannot_name_the_directory_of_another_node() -> None:
         replay(image, [NodeRemoved(NodeId(3), registration(1).directory_id, 1)])
 
 
+def test_a_voter_cannot_register_with_its_vote_withdrawn() -> None:
+    """A snapshot lists the voters after the nodes, and would give the vote back."""
+    image = machine_with_nodes(1).image
+    again = replace(image.nodes[NodeId(1)], node_epoch=2)
+    assert replay(image, [again]).last_node_epoch == 2
+    with pytest.raises(InconsistentLogError, match="node 1 votes, and its vote is withdrawn"):
+        replay(image, [replace(again, vote_withdrawn=True)])
+
+
 @given(st.lists(records, max_size=12))
 def test_a_snapshot_rebuilds_any_image(several: list[MetadataRecord]) -> None:
     """Whatever the log holds, sensible or not, as long as it can be replayed."""
