@@ -54,9 +54,13 @@ class Visitors:
         with Producer(**login) as producer:
             producer.send_and_wait(name, name)
         with Consumer(name, group_id=name, auto_offset_reset="earliest", **login) as consumer:
-            wait_for(
-                "the record is read", lambda: consumer.getone(timeout=1).value == name.encode()
-            )
+
+            def is_read():
+                record = consumer.getone(timeout=1)
+                assert record is None or record.value == name.encode()
+                return record is not None
+
+            wait_for("the record is read", is_read)
             consumer.commit()
 
     def job(self, name):
