@@ -243,6 +243,9 @@ def encode_placed(
     delta = offset - base_offset
     if delta <= previous:
         raise InvalidRecordError(f"offset {offset} is not above {base_offset + previous}")
+    if delta > INT64_MAX:
+        # The compiled codec keeps the delta in 64 bits, so the refusal cannot wait for the end.
+        check_placed(base_offset, delta)
     return delta, _encode_record(timestamp - base_timestamp, delta, key, value, headers)
 
 

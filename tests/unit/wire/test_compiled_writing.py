@@ -123,6 +123,12 @@ def test_builders_fill_alike(
         _options, st.fixed_dictionaries({}, optional={"leader_epoch": _ids}), _producers
     ).map(lambda parts: {**parts[0], **parts[1], **parts[2]}),
 )
+@example(
+    placed=(2**62 - 1, [WireRecord(at, NOW, None, None, ()) for at in (2**62 - 1, 2**62)]),
+    odd=[],
+    shift=-INT64_MAX,
+    settings={},
+)
 def test_batches_are_encoded_alike(
     placed: tuple[int, list[WireRecord]],
     odd: list[tuple[Any, ...]],
