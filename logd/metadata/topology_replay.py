@@ -65,6 +65,7 @@ class TopologyDraft:
     def follow_topic(self, topic: TopicImage) -> None:
         """Take in a topic that is new, or has other settings or more partitions."""
         if (QUEUE, "true") not in topic.overrides:
+            self.drop_queue(topic.topic_id)
             return
         config, count = _config(topic.overrides), len(topic.partitions)
         name = config.name or topic.name

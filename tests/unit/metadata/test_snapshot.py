@@ -22,9 +22,11 @@ from logd.metadata.records import (
     PartitionImage,
     PartitionsAdded,
     ProducerIdsAllocated,
+    TopicConfigured,
     TopicCreated,
 )
 from logd.model.ids import NODE_ID_MAX, LeaderEpoch, NodeId
+from logd.model.queue_config import QUEUE
 from logd.model.units import INT64_MAX
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from tests.unit.metadata.samples import (
@@ -85,6 +87,12 @@ def test_a_voter_cannot_register_with_its_vote_withdrawn() -> None:
     assert replay(image, [again]).last_node_epoch == 2
     with pytest.raises(InconsistentLogError, match="node 1 votes, and its vote is withdrawn"):
         replay(image, [replace(again, vote_withdrawn=True)])
+
+
+def test_a_queue_that_is_configured_as_a_plain_topic_is_no_queue() -> None:
+    changes = [TopicConfigured(topic_id("t"), each) for each in (((QUEUE, "true"),), ())]
+    image = replay(image_with_topic(), changes)
+    assert replay(ClusterImage(), image_records(image)) == image
 
 
 @given(st.lists(records, max_size=12))
