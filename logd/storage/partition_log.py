@@ -349,7 +349,7 @@ class PartitionLog(RunLog):
         new = Segment(self._context.directory, self.written_end)
         new.index = SegmentIndex()
         self._sync.guarded(lambda: write_plain(self._files, new.path, b""))
-        self._snapshots.write(self._producers, self.written_end)
+        self._write_snapshot()
         old.sealed, old.recent = True, ()
         old.write_sidecars(self._files, self._context.identity)
         self._writer.drop()
@@ -357,6 +357,9 @@ class PartitionLog(RunLog):
         self._sync.names_changed()
         self._version += 1
         self._sync.bound()
+
+    def _write_snapshot(self) -> None:
+        self._snapshots.write(self._producers, self.written_end, self._segments.all[0].base_offset)
 
     def trim(self, offset: int) -> None:
         """Let the log start at `offset`; durable on return. Whole segments below are deleted.
@@ -396,6 +399,9 @@ class PartitionLog(RunLog):
 
     def _move_start(self, offset: int, count: int) -> None:
         """Make the new start durable, then rename the first `count` segments away."""
+        first_base = self._segments.all[count].base_offset
+        if count:
+            self._sync.guarded(lambda: self._snapshots.make_durable(self._producers, first_base))
         self._sync.guarded(lambda: self._log_start.write(offset))
         self.start_offset = offset
         self.transactions.trim(offset)
@@ -403,6 +409,7 @@ class PartitionLog(RunLog):
         self._version += 1
         self._sync.forget(doomed)
         self._deletion.rename(doomed)
+        self._snapshots.prune(first_base)
 
     def unlink_deleted(self, now_ms: int) -> int:
         """Unlink renamed segments `file_delete_delay_ms` after the first call that met them.
@@ -484,7 +491,7 @@ class PartitionLog(RunLog):
             self._sync_now()
             if self._segments.active.sidecars_stale and self._segments.active.size:
                 self._segments.active.write_sidecars(self._files, self._context.identity)
-            self._snapshots.write(self._producers, self.written_end)
+            self._write_snapshot()
         self._writer.drop()
         self._sync.reset()
         self._sync.failed = self.closed = True

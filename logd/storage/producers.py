@@ -205,6 +205,20 @@ class ProducerState:
         }
         return tuple(sorted(found))
 
+    def below(self, offset: int) -> ProducerState:
+        """Return the sequences that a replay of the batches from `offset` on would not bring back.
+
+        The result knows no transactions, like a replica that begins at `offset`.
+        """
+        state = ProducerState(self.ids_max)
+        for producer_id, producer in self._producers.items():
+            count = sum(base < offset for _, _, base, _ in _BATCH.iter_unpack(producer.window))
+            # An empty window still has the epoch, with which a marker has fenced older instances.
+            if count or not producer.window:
+                window = producer.window[: count * _BATCH.size]
+                state._producers[producer_id] = _Producer(producer.epoch, producer.last_ms, window)
+        return state
+
     def clear(self) -> None:
         """Forget all sequences. Open transactions stay open: their outcome is not known here."""
         self._producers.clear()

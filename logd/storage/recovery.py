@@ -20,7 +20,8 @@ the same batches. After the renames, before the cut: the bytes behind E are ther
 that begins at E wins, and the cut is done again. In every case the next opening has the same E and
 finds the same batches or, of what had not been synced, fewer.
 
-**Trim and retention.** `log-start` is made durable first, then segments below it are renamed to
+**Trim and retention.** A producer snapshot at the first segment that stays is made durable, since
+nothing could rebuild it later. Then `log-start` is, and then segments below it are renamed to
 `<base>.log.deleted`, oldest first, and unlinked later. A crash in between leaves whole segments
 below `log-start`, in any selection; opening removes them. A first segment *above* `log-start` is
 therefore never a trace of retention, but a missing file: damage.

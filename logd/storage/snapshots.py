@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from bisect import insort
+
 from logd.storage.cleaner.state import UNKNOWN_END, load_state
-from logd.storage.layout import snapshot_path
+from logd.storage.files import is_no_space, write_atomic
+from logd.storage.layout import TEMPORARY_SUFFIX, snapshot_path
 from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState, encode_snapshot, load_snapshot
 from logd.storage.sidecar import write_sidecar
 
-#: Snapshots that are kept.
-_SNAPSHOTS_MAX = 3
+_NEWEST_KEPT = 3
 
 
 def load_for_replay(context: LogContext, offset: int, ids_max: int) -> ProducerState | None:
@@ -34,18 +36,49 @@ class SnapshotFiles:
         self.offsets = offsets
         self.newest_end = offsets[-1] if newest_is_end else -1
 
-    def write(self, producers: ProducerState, end_offset: int) -> None:
+    def write(self, producers: ProducerState, end_offset: int, first_base: int) -> None:
         """Write the state at the end of the log; nothing is promised of the file."""
         if self.newest_end == end_offset:
             return
         context = self._context
-        path = snapshot_path(context.directory, end_offset)
-        data = encode_snapshot(producers, context.identity, end_offset)
-        write_sidecar(context.files, path, data)
+        # The snapshot at the first segment may be durable, and a write in place would undo that.
+        if end_offset != first_base or self._load(end_offset, producers.ids_max) is None:
+            data = encode_snapshot(producers, context.identity, end_offset)
+            write_sidecar(context.files, snapshot_path(context.directory, end_offset), data)
         self.newest_end = end_offset
         if end_offset not in self.offsets:
             self.offsets.append(end_offset)
-        while len(self.offsets) > _SNAPSHOTS_MAX:
-            oldest = snapshot_path(context.directory, self.offsets.pop(0))
-            if context.files.exists(oldest):
-                context.files.unlink(oldest)
+        self.prune(first_base)
+
+    def make_durable(self, producers: ProducerState, first_base: int) -> None:
+        """Sync a snapshot at `first_base`, before the segments that could rebuild it are deleted.
+
+        On a full disk this does nothing, because the deletion is what makes room.
+        """
+        state = self._load(first_base, producers.ids_max) or producers.below(first_base)
+        if not state:
+            return
+        context = self._context
+        path = snapshot_path(context.directory, first_base)
+        if first_base not in self.offsets:
+            insort(self.offsets, first_base)
+        try:
+            write_atomic(context.files, path, encode_snapshot(state, context.identity, first_base))
+        except OSError as error:
+            if not is_no_space(error):
+                raise
+            self._unlink(path + TEMPORARY_SUFFIX)
+
+    def prune(self, first_base: int) -> None:
+        """Unlink all but the newest snapshots and the one at the first segment."""
+        for offset in self.offsets[:-_NEWEST_KEPT]:
+            if offset != first_base:
+                self.offsets.remove(offset)
+                self._unlink(snapshot_path(self._context.directory, offset))
+
+    def _load(self, offset: int, ids_max: int) -> ProducerState | None:
+        return load_for_replay(self._context, offset, ids_max) if offset in self.offsets else None
+
+    def _unlink(self, path: str) -> None:
+        if self._context.files.exists(path):
+            self._context.files.unlink(path)

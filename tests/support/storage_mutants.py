@@ -157,6 +157,27 @@ MUTANTS = (
         "    dropped = [offset for offset in snapshots if offset > end_offset + 10**9]",
     ),
     Mutant(
+        "snapshot-not-synced-before-a-deletion",
+        "snapshots",
+        "            write_atomic(context.files, path,",
+        "            write_sidecar(context.files, path,",
+        "tests/unit/storage/test_deleted_producers.py",
+    ),
+    Mutant(
+        "snapshot-of-the-first-segment-pruned",
+        "snapshots",
+        "            if offset != first_base:",
+        "            if offset >= 0:",
+        "tests/unit/storage/test_deleted_producers.py",
+    ),
+    Mutant(
+        "durable-snapshot-written-in-place",
+        "snapshots",
+        "        if end_offset != first_base or",
+        "        if end_offset >= 0 or",
+        "tests/unit/storage/test_deleted_producers.py",
+    ),
+    Mutant(
         "search-takes-any-valid-batch",
         "walk",
         "self._may_follow(found) and self._is_followed(found)",
