@@ -194,7 +194,10 @@ class NodeWatch:
         asking = self._asking_disk
         if asking is None or asking.done():
             asking = self._asking_disk = asyncio.ensure_future(self._ask_disk())
-        await asyncio.wait((asking,), timeout=_DISK_ANSWER_S)
+        # A freeze of the whole process uses up one wait, in which the disk had no chance.
+        for _ in range(2):
+            if not asking.done():
+                await asyncio.wait((asking,), timeout=_DISK_ANSWER_S / 2)
         if not asking.done() or asking.exception() is not None:
             return None
         return asking.result()

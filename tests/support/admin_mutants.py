@@ -163,7 +163,7 @@ MUTANTS = (
     Mutant(
         "a-hanging-disk-is-waited-for",
         "http/watch",
-        "timeout=_DISK_ANSWER_S)",
+        "timeout=_DISK_ANSWER_S / 2)",
         "timeout=None)",
         _WATCH,
     ),

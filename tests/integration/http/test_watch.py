@@ -14,6 +14,7 @@ from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.model.node_config import load_node_config
 from logd.runtime.adapters import SystemClock
+from logd.testing.loop import VirtualLoop
 
 T = TypeVar("T")
 
@@ -94,6 +95,20 @@ async def test_a_disk_that_hangs_is_asked_once_and_keeps_nobody_waiting(monkeypa
     disk.release.set()
     metrics = await endpoints(Request("GET", "/metrics", ""))
     assert b"\nlogd_disk_free_bytes " in metrics.body
+
+
+def test_a_freeze_of_the_process_is_not_blamed_on_the_disk() -> None:
+    class DiskOfAFrozenProcess(HungDisk):
+        async def _answer(self, work):
+            loop.skip(10)
+            await asyncio.sleep(0.01)
+            return work()
+
+    loop = VirtualLoop()
+    try:
+        assert loop.run(watch_over(DiskOfAFrozenProcess()).snapshot()).free_bytes == 10**12
+    finally:
+        loop.finish()
 
 
 async def test_syncs_are_told_apart_by_what_was_synced() -> None:
