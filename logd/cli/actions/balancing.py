@@ -31,10 +31,11 @@ if TYPE_CHECKING:
     from logd_client import Admin, MemberInfo, TopicInfo
 
 #: Each change holds up its partition's clients for a moment, so only this part of all partitions
-#: changes at a time, within these bounds.
+#: begins to change at a time: one at least.
 _AT_ONCE_SHARE: Final = 0.02
-_AT_ONCE_MIN: Final = 2
 _AT_ONCE_MAX: Final = 200
+#: So many moves may always be under way, so that one long copy does not hold up the others.
+_MOVING_MIN: Final = 2
 #: Later plans take in the topics and nodes that came meanwhile. Those may never stop coming.
 _PLANS_MAX: Final = 3
 #: How long a node may need to catch up before it can vote or lead.
@@ -92,7 +93,7 @@ def _carry_out(
 ) -> None:
     for number in plan.new_voters:
         voter_changes.make_voter(invocation, admin, number, CATCH_UP_SECONDS)
-    at_once = min(max(int(_AT_ONCE_SHARE * len(parts)), _AT_ONCE_MIN), _AT_ONCE_MAX)
+    at_once = min(max(int(_AT_ONCE_SHARE * len(parts)), 1), _AT_ONCE_MAX)
     moves = _Moves(admin, plan.moves, at_once, rate)
     replica_moves.wait_for_moves(invocation, moves.advance, moves.waiting)
     _transfer_leaders(invocation, admin, at_once)
@@ -116,7 +117,8 @@ class _Moves:
         begun: Plan = {}
         now = time.monotonic()
         self._next_at = max(self._next_at, now - replica_moves.LOOK_SECONDS)
-        while self.waiting and len(moving) + len(begun) < self._at_once and self._next_at <= now:
+        room = min(self._at_once, max(self._at_once, _MOVING_MIN) - len(moving))
+        while self.waiting and len(begun) < room and self._next_at <= now:
             key, target = self.waiting.popleft()
             if part := parts.get(key):
                 begun[key] = target
