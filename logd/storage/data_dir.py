@@ -304,13 +304,19 @@ class DataDirectory:
         return purged
 
     def delete_partition(self, key: LogKey) -> None:
-        """Delete a closed partition log for good; a crash in between is finished by a start."""
+        """Delete a closed partition log for good. `unlink_deleted` or a start frees its space."""
         path = self.partition_path(key)
         if not self.files.exists(path):
             return
         self.files.rename(path, path + _DELETE_SUFFIX)
         self.files.sync_dir(PARTITIONS)
-        remove_tree(self.files, path + _DELETE_SUFFIX)
+
+    def unlink_deleted(self, key: LogKey) -> None:
+        """Unlink the files of a deleted log, before another log of this key is deleted.
+
+        Any thread. It takes a time that grows with the log's size.
+        """
+        remove_tree(self.files, self.partition_path(key) + _DELETE_SUFFIX)
 
     def _finish_deletions(self) -> None:
         for entry in self.files.list_dir(PARTITIONS):

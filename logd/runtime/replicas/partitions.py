@@ -118,6 +118,8 @@ class Partitions:
         self._in_step_with = ClusterImage()
         #: `follow` has begun, and did not come to the end yet.
         self._unfinished = False
+        #: One log at a time, or a deleted topic would take all threads that sync.
+        self._unlinking = asyncio.Lock()
 
     def take_part(
         self,
@@ -247,7 +249,7 @@ class Partitions:
         for one in list(self._missing(topics)):
             key = (one.key.topic_id, one.key.partition)
             if key in self._ledger.ends and not self._in_step_with.has_replica(one.key, node_id):
-                await self._driver.call(partial(self._delete, key))
+                await self._delete(key)
 
     async def _open_missing(self, topics: Iterable[TopicImage]) -> None:
         """Open or make logs side by side: each waits mostly for the disk, and nobody uses them
@@ -338,7 +340,7 @@ class Partitions:
         if partition is not None:
             _logger.info("%s has no replica here any more, its log is deleted", partition.name)
             await self._close(partition)
-        await self._driver.call(partial(self._delete, (key.topic_id, key.partition)))
+        await self._delete((key.topic_id, key.partition))
         del self._left[key]
 
     async def _close(self, partition: Partition) -> None:
@@ -355,7 +357,7 @@ class Partitions:
         await self._clock.sleep_ms(partition.config.file_delete_delay_ms)
         while True:
             try:
-                return await self._driver.call(partial(self._delete, partition.key))
+                return await self._delete(partition.key)
             except StorageFullError:
                 await self._clock.sleep_ms(DELETE_RETRY_MS)
 
@@ -366,7 +368,8 @@ class Partitions:
     def _make_anew(self, partition: Partition, offset: int) -> None:
         """On the writer. A crash in between leaves an old log, or none: it is done again."""
         partition.log.close(clean=False)
-        self._delete(partition.key)
+        self._forget(partition.key)
+        self._directory.unlink_deleted(partition.key)
         partition.log = create_log(
             self._directory.files,
             self._directory.partition_path(partition.key),
@@ -376,7 +379,18 @@ class Partitions:
             handles=HandleCache(self._directory.files, budget=self._driver.handles),
         )
 
-    def _delete(self, key: LogKey) -> None:
+    async def _delete(self, key: LogKey) -> None:
+        """Delete a closed log. Its files are unlinked beside the writer, which all logs share."""
+        await self._driver.call(partial(self._forget, key))
+        unlink = partial(self._directory.unlink_deleted, key)
+        async with self._unlinking:
+            try:
+                await self._disk.sync(unlink)
+            except OSError:
+                # The writer decides what an error of the disk means for the node.
+                await self._driver.call(unlink)
+
+    def _forget(self, key: LogKey) -> None:
         """On the writer."""
         forget_partition(self._directory, self._ledger, key, self._driver.journal)
 

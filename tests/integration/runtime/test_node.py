@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -165,6 +166,28 @@ async def test_a_deleted_topic_leaves_no_open_file(tmp_path: Path) -> None:
                 await asyncio.sleep(0.02)
         paths = [str(each.resolve()) for each in Path("/proc/self/fd").iterdir()]
         assert held and [each for each in paths if f"{tmp_path}/partitions/" in each] == []
+
+
+async def test_writes_go_on_while_the_files_of_a_deleted_log_are_unlinked(tmp_path: Path) -> None:
+    begun, may_end = threading.Event(), threading.Event()
+
+    class SlowUnlinks(RealFiles):
+        def unlink(self, path: str) -> None:
+            if "-delete/" in path:
+                begun.set()
+                may_end.wait()
+            super().unlink(path)
+
+    async with node_on(SlowUnlinks(tmp_path)) as node:
+        topics = node.broker.topics
+        await topics.create_topic("orders")
+        await topics.create_topic("large", config={"file.delete.delay.ms": "0"})
+        try:
+            await topics.delete_topic("large")
+            assert await asyncio.to_thread(begun.wait, 10)
+            assert await asyncio.wait_for(put(node.broker, "orders", b"a"), 10) == 0
+        finally:
+            may_end.set()
 
 
 async def test_a_start_finishes_the_deletion_of_a_topic(tmp_path: Path) -> None:

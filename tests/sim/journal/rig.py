@@ -274,7 +274,11 @@ class Rig:
         target = self.targets[key]
         values = self._give_up(key, range(self._ends[key]))
         await self.driver.call(partial(target.log.close, clean=False), target, sync=True)
-        forget = partial(forget_partition, self.directory, self.ledger, key, self.journal)
+
+        def forget():
+            forget_partition(self.directory, self.ledger, key, self.journal)
+            self.directory.unlink_deleted(key)
+
         await self.driver.call(forget)
         self.promises.gone |= values
         if comes_back:
