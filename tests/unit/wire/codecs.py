@@ -90,7 +90,7 @@ def same(call: Callable[..., object], *arguments: object) -> tuple[object, ...]:
     """Assert that `call(codec, *arguments)` does the same with both; return what it does."""
     pure, speed = both()
     expected, found = outcome(call, pure, *arguments), outcome(call, speed, *arguments)
-    assert found == expected
+    assert found == expected, f"compiled: {found!r:.500}\npure: {expected!r:.500}"
     return found
 
 

@@ -98,8 +98,9 @@ def test_a_sample_of_damaged_batches() -> None:
 def test_a_flood_of_damaged_batches(
     record_figure: Callable[[str, int | float | str], None],
 ) -> None:
-    inputs = 250_000
-    record_figure("still_batches", flood(inputs, random.SystemRandom().getrandbits(40)))
+    inputs, seed = 250_000, random.SystemRandom().getrandbits(40)
+    print(f"flood({inputs}, {seed}) repeats this run")
+    record_figure("still_batches", flood(inputs, seed))
     record_figure("damaged_batches", inputs)
 
 
