@@ -17,6 +17,7 @@ from logd_wire import (
     _pure_receipts,
     partitioner,
 )
+from logd_wire.compression import _DECOMPRESSORS
 from logd_wire.errors import LogdError
 
 NAMES = (
@@ -78,6 +79,8 @@ def both() -> tuple[SimpleNamespace, SimpleNamespace]:
 
 def outcome(call: Callable[..., object], *arguments: object, **named: object) -> tuple[object, ...]:
     """What `call` returns, or what it raises: class, and for errors of ours code and words."""
+    # zstd's words for a damaged frame depend on what its context has read before.
+    _DECOMPRESSORS.clear()
     try:
         return ("returned", call(*arguments, **named))
     except LogdError as error:
