@@ -19,7 +19,7 @@ from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
 from logd.queues.deduplication import Deduplication, Holding
-from logd.queues.dependencies import Dependencies, Dependency, Family, Terms, Tie
+from logd.queues.dependencies import Dependencies, Dependency, Family, Start, Terms, Tie
 from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, PendingForward
@@ -458,7 +458,7 @@ def _restore_dependencies(known: Dependencies, columns: _Columns) -> None:
     known.ties = {at: Tie(row[0], row[1], bool(row[2]), note) for (at, note), row in ties}
     known.terms = {row[0]: Terms(*row[1:]) for row in columns.rows("open.terms", 3)}
     known.doomed = columns.texts("open.doomed")
-    known.starting = {row[0]: bool(row[1]) for row in columns.rows("open.starting", 2)}
+    known.starting = {row[0]: Start(row[1]) for row in columns.rows("open.starting", 2)}
 
 
 def _restore_forwards(forwards: Forwards, columns: _Columns) -> None:

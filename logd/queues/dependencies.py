@@ -9,8 +9,8 @@ to a child that is pending, and to its parent:
     gone            failed, dooms   failed    failed, starts  forgotten  forgotten
     discarded       forgotten       forgotten forgotten       forgotten  forgotten
 
-A child that is retried is pending again. A held parent starts when no child is pending. A doomed
-one starts at once, also from a delay, and its worker fails it.
+A child that is retried is pending again. A held parent starts when no child is pending. A report
+that dooms a parent starts it too, also from a delay, and its worker fails it.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from enum import IntEnum
 from typing import Final, NamedTuple
 
 from logd.queues.steps import Member, Notice, Outcome
@@ -87,6 +88,15 @@ class Terms(NamedTuple):
     life_ms: int = 0
 
 
+class Start(IntEnum):
+    """What follows the end of a parent's hold. Checkpoints store these numbers."""
+
+    AT_ONCE = 0
+    #: As `AFTER_DELAY`, but a delay that has already begun ends.
+    DOOMED = 1
+    AFTER_DELAY = 2
+
+
 class Dependencies:
     """The jobs of one partition that are parents or children in open flows."""
 
@@ -96,8 +106,9 @@ class Dependencies:
         self.terms: dict[int, Terms] = {}
         #: For each parent that is to fail, the label and the id of the child that has failed.
         self.doomed: dict[int, bytes] = {}
-        #: The parents whose hold or delay is to end, and whether their own delay then begins.
-        self.starting: dict[int, bool] = {}
+        #: The parents whose hold or delay is to end. `Released` counts them, so a replay
+        #: depends on which are here, and on their order.
+        self.starting: dict[int, Start] = {}
         #: Parent and address of each child, by its listing and place.
         self.slots: dict[tuple[int, int], tuple[int, bytes]] = {}
         #: How many pending children each queue has.
@@ -182,10 +193,12 @@ class Dependencies:
             self.put(parent, address, child)
             if child.is_fatal:
                 self.doomed[parent] = child.label + b":" + address.split(b"/", 2)[2]
-            if child.is_fatal or child.policy == _CONTINUE:
-                self.starting[parent] = True
+                self.starting[parent] = Start.DOOMED
+            elif child.policy == _CONTINUE and self.starting.get(parent) is not Start.DOOMED:
+                self.starting[parent] = Start.AFTER_DELAY
         if not family.pending:
-            self.starting.setdefault(parent, outcome is not Outcome.DISCARDED)
+            start = Start.AT_ONCE if outcome is Outcome.DISCARDED else Start.AFTER_DELAY
+            self.starting.setdefault(parent, start)
 
     def give_up(self, queue_id: bytes) -> None:
         """Forget the pending children in a deleted queue."""

@@ -7,7 +7,7 @@ from itertools import compress, islice
 
 from logd.model.work import JobKin, JobRefusal, WorkRequest
 from logd.queues import steps
-from logd.queues.dependencies import DETACHED, NO_PARENT, Terms, Tie
+from logd.queues.dependencies import DETACHED, NO_PARENT, Start, Terms, Tie
 from logd.queues.forwards import DISCARDED, DUPLICATE, RETRIED, PendingForward
 from logd.queues.jobs import Jobs
 from logd.queues.steps import Kind, Member
@@ -114,11 +114,12 @@ def release(state: Jobs, at_ms: int, at_most: int) -> steps.Released:
     known = state.dependencies
     first = dict(islice(known.starting.items(), at_most))
     delays = {
-        offset: known.terms.get(offset, Terms()).delay_ms * is_delayed
-        for offset, is_delayed in first.items()
+        offset: 0 if start is Start.AT_ONCE else known.terms.get(offset, Terms()).delay_ms
+        for offset, start in first.items()
         if offset in state.flows.held
     }
-    if doomed := (first.keys() & known.doomed.keys()) - delays.keys():
+    reported = {offset for offset, start in first.items() if start is Start.DOOMED}
+    if doomed := (reported & known.doomed.keys()) - delays.keys():
         delays |= dict.fromkeys(sorted(state.timers.dues_of(doomed)), 0)
     return steps.Released(at_ms, tuple(delays), tuple(delays.values()), len(first))
 

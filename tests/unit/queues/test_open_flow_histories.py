@@ -232,6 +232,27 @@ def test_the_leader_fails_a_doomed_parent_for_a_worker_that_would_run_it():
     assert (rig.given(), rig.queue.state.state_of(parent)) == ([], "failed")
 
 
+@pytest.mark.parametrize(
+    ("later", "state"),
+    [
+        (["continue"], "delayed"),
+        (["ignore"], "delayed"),
+        (["fail"], "waiting"),
+        (["fail", "continue"], "waiting"),
+    ],
+)
+def test_only_a_fatal_report_ends_the_delay_of_a_doomed_parent(later, state):
+    rig = OpenRig()
+    children = [node(f"q/0/{name}", on_failure=name) for name in later]
+    first = node("q/0/first", on_failure="fail")
+    parent = rig.produce(open_flow(node("q/0/p", first, *children, delay=50)))
+    rig.move_all()
+    for names, expected in ((["first"], "delayed"), (later, state)):
+        rig.queue.cancel([rig.queue.state.ids[name.encode()] for name in names], rig.wall_ms)
+        rig.move_all()
+        assert rig.queue.state.state_of(parent) == expected
+
+
 def test_a_parent_forgets_its_children_in_a_deleted_queue():
     rig = OpenRig()
     parent = rig.produce(open_flow(node("q/0/p", node("other/0/c"))))
