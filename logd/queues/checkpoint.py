@@ -244,6 +244,8 @@ def _families(families: Mapping[int, Mapping[bytes, Dependency]]) -> Iterator[Pi
     yield "open.queues", b"".join(child.queue_id for child in children)
     rows = ((*child[:4], _OUTCOMES.index(child.outcome), child.report) for child in children)
     yield from _later("open.children", chain.from_iterable(rows))
+    changes = ((it.listing, it.place, it.next_policy) for it in children if it.next_policy)
+    yield from _later("open.next_policies", chain.from_iterable(changes))
     yield from _later("needed", (child.report for child in children if child.report))
 
 
@@ -448,11 +450,13 @@ def _restore_flows(flows: Flows, columns: _Columns) -> None:
 def _restore_dependencies(known: Dependencies, columns: _Columns) -> None:
     texts = (columns.texts(f"open.{name}").values() for name in ("addresses", "labels"))
     rows = zip(*texts, columns.ids("open.queues"), columns.rows("open.children", 6), strict=True)
+    next_policies = {row[:2]: row[2] for row in columns.rows("open.next_policies", 3)}
     for parent, size in columns.rows("open.parents", 2):
         known.families[parent] = Family()
         for address, label, queue_id, row in islice(rows, size):
             serial, listing, place, policy, outcome, report = row
-            terms = policy, _OUTCOMES[outcome], report, queue_id, label
+            next_policy = next_policies.get((listing, place), 0)
+            terms = policy, _OUTCOMES[outcome], report, queue_id, label, next_policy
             known.put(parent, address, Dependency(serial, listing, place, *terms))
     ties = zip(columns.texts("open.ties").items(), columns.rows("open.ties", 3), strict=True)
     known.ties = {at: Tie(row[0], row[1], bool(row[2]), note) for (at, note), row in ties}

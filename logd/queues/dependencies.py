@@ -48,6 +48,8 @@ class Dependency(NamedTuple):
     queue_id: bytes
     #: Its producer's name for its queue.
     label: bytes
+    #: From a list that has named it after a fatal failure, for its next run; 0: none.
+    next_policy: int = 0
 
     @property
     def is_fatal(self) -> bool:
@@ -158,9 +160,9 @@ class Dependencies:
             label = member.labels[queue]
             child = Dependency(serial, *slot, policy, Outcome.PENDING, 0, queue_id, label)
             if before := known.get(address):
-                child = (before if before.is_fatal else child)._replace(
-                    serial=before.serial, listing=child.listing, place=place
-                )
+                child = child._replace(serial=before.serial)
+                if before.is_fatal:
+                    child = before._replace(listing=child.listing, place=place, next_policy=policy)
             self.put(parent, address, child)
         return True
 
@@ -173,7 +175,8 @@ class Dependencies:
         child, outcome = family.children[address], notice.outcome
         if outcome is not Outcome.DISCARDED:
             # The report of a retry may have been replaced by that of the next end.
-            child = child._replace(outcome=Outcome.PENDING, report=0)
+            policy = child.next_policy or child.policy
+            child = child._replace(outcome=Outcome.PENDING, report=0, policy=policy, next_policy=0)
             self.put(parent, address, child)
         if child.outcome is Outcome.PENDING and outcome is not Outcome.PENDING:
             self._end(parent, address, notice)

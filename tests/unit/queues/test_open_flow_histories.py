@@ -253,6 +253,26 @@ def test_only_a_fatal_report_ends_the_delay_of_a_doomed_parent(later, state):
         assert rig.queue.state.state_of(parent) == expected
 
 
+def test_a_child_that_is_listed_after_a_fatal_failure_has_the_new_policy_at_its_retry():
+    rig = OpenRig()
+    parent = rig.produce(open_flow(node("q/0/p", node("q/0/c", on_failure="fail"))))
+    rig.move_all()
+    child = rig.queue.state.ids[b"c"]
+    rig.queue.cancel([child], rig.wall_ms)
+    rig.move_all()
+    again = node("q/0/p", node("q/0/c", join="note", on_failure="ignore"))
+    rig.produce(adoption(again, parent, 1))
+    rig.move_all()
+    rig.turn(checkpoints=True)
+    rig.fail_over()
+    assert rig.queue.state.dependencies.obstacle(parent) == "failed"
+    rig.queue.revive([child], [JobState.FAILED], rig.wall_ms)
+    rig.move_all()
+    rig.queue.cancel([child], rig.wall_ms)
+    rig.move_all()
+    assert rig.queue.state.dependencies.obstacle(parent) == ""
+
+
 def test_a_parent_forgets_its_children_in_a_deleted_queue():
     rig = OpenRig()
     parent = rig.produce(open_flow(node("q/0/p", node("other/0/c"))))
