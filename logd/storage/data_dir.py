@@ -304,14 +304,14 @@ class DataDirectory:
         return purged
 
     def delete_partition(self, key: LogKey) -> None:
-        """Delete a closed partition log for good. `unlink_deleted` or a start frees its space."""
+        """Delete a closed partition log for good. `unlink_deleted_log` or a start frees it."""
         path = self.partition_path(key)
         if not self.files.exists(path):
             return
         self.files.rename(path, path + _DELETE_SUFFIX)
         self.files.sync_dir(PARTITIONS)
 
-    def unlink_deleted(self, key: LogKey) -> None:
+    def unlink_deleted_log(self, key: LogKey) -> None:
         """Unlink the files of a deleted log, before another log of this key is deleted.
 
         Any thread. It takes a time that grows with the log's size.

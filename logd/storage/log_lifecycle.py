@@ -86,7 +86,7 @@ def forget_partition(
     """Delete a closed partition log, and its end in the ledger first; durable on return.
 
     A ledger that speaks of a log that is gone would have the next start take it for damaged. Raises
-    OSError; for want of space nothing has changed. `DataDirectory.unlink_deleted` has to follow.
+    OSError; for want of space nothing has changed. Call `DataDirectory.unlink_deleted_log` next.
     """
     if journal is not None:
         journal.void(key)

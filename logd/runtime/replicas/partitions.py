@@ -369,7 +369,7 @@ class Partitions:
         """On the writer. A crash in between leaves an old log, or none: it is done again."""
         partition.log.close(clean=False)
         self._forget(partition.key)
-        self._directory.unlink_deleted(partition.key)
+        self._directory.unlink_deleted_log(partition.key)
         partition.log = create_log(
             self._directory.files,
             self._directory.partition_path(partition.key),
@@ -382,7 +382,7 @@ class Partitions:
     async def _delete(self, key: LogKey) -> None:
         """Delete a closed log. Its files are unlinked beside the writer, which all logs share."""
         await self._driver.call(partial(self._forget, key))
-        unlink = partial(self._directory.unlink_deleted, key)
+        unlink = partial(self._directory.unlink_deleted_log, key)
         async with self._unlinking:
             try:
                 await self._disk.sync(unlink)

@@ -277,7 +277,7 @@ class Rig:
 
         def forget():
             forget_partition(self.directory, self.ledger, key, self.journal)
-            self.directory.unlink_deleted(key)
+            self.directory.unlink_deleted_log(key)
 
         await self.driver.call(forget)
         self.promises.gone |= values

@@ -427,7 +427,7 @@ def test_a_log_that_is_being_forgotten_is_whole_or_gone_and_never_damaged(seed: 
         crash_after(files, operations)
         try:
             forget_partition(directory, ledger, KEY)
-            directory.unlink_deleted(KEY)
+            directory.unlink_deleted_log(KEY)
             crashed = False
         except Crash:
             pass
