@@ -18,6 +18,7 @@ from logd_wire.errors import (
     LogdError,
     NetworkError,
     NotLeaderError,
+    OverloadedError,
     TlsError,
     UnknownTopicError,
     error_for,
@@ -362,7 +363,7 @@ class Cluster:
         all_topics: bool = False,
         timeout_ms: float,
     ) -> None:
-        """`refresh`, tried again while no node can be reached, for `timeout_ms`."""
+        """`refresh`, tried again for `timeout_ms` while no node is reached or has room."""
         names = list(topics)
         deadline_ms = self._clock.monotonic_ms() + timeout_ms
         attempt = 0
@@ -372,9 +373,9 @@ class Cluster:
                     names, allow_auto_create=allow_auto_create, all_topics=all_topics
                 )
                 return
-            except BootstrapError as error:
+            except (BootstrapError, OverloadedError) as error:
                 attempt += 1
-                if not self.metadata.cluster_id:
+                if isinstance(error, BootstrapError) and not self.metadata.cluster_id:
                     raise
                 delay_ms = self._backoff.delay_ms(attempt, self._rng)
                 if self._clock.monotonic_ms() + delay_ms > deadline_ms:

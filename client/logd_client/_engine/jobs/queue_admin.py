@@ -322,20 +322,22 @@ class QueueCalls:
         return sorted(topic.partitions)
 
     async def _at_leader(self, method: str, request: Any, wait_ms: int = 0) -> tuple[Any, bool]:
-        """The answer, and whether the request was sent more than once."""
+        """The answer, and whether an earlier try may have been carried out."""
         left_ms = self._cluster.config.request_timeout_ms + wait_ms
         deadline_ms = self.clock.monotonic_ms() + left_ms
-        attempt_ms, attempt, sent = ASK_TIMEOUT_MS, 0, 0
+        attempt_ms, attempt, resent = ASK_TIMEOUT_MS, 0, False
         if self._cluster.metadata.topic(self._name) is None:
             await self._partitions(left_ms)
         while True:
+            is_sent = False
             try:
                 connection = self._cluster.connection(self._leader(request.partition))
                 await connection.ready()
-                sent += 1
+                is_sent = True
                 timeout_ms = min(left_ms, attempt_ms + wait_ms)
-                return await connection.call(method, request, timeout_ms=timeout_ms), sent > 1
+                return await connection.call(method, request, timeout_ms=timeout_ms), resent
             except LogdError as error:
+                resent |= is_sent and error.code is not ErrorCode.OVERLOADED
                 if _is_too_old(request, error):
                     raise _too_old(request, error) from None
                 if isinstance(error, TimeoutError):
