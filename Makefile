@@ -111,7 +111,7 @@ bench: $(DEV) ## this project beside its peers, for hours; writes the figures in
 		$(BIN)/python -m bench.publish $${part:+--$$part} && [ $$status = 0 ] || failed="$$failed $$name"; \
 	done; [ -z "$$failed" ] || { echo "failed, or missed a goal:$$failed"; exit 1; }
 
-bench-full: $(DEV) ## the same with every setting, for about four hours, and what grows with size
+bench-full: $(DEV) ## the same with every setting and longer rounds, and what grows with size
 	$(BIN)/python -m bench --full
 	$(BIN)/python -m bench.jobs --seconds 5
 	$(BIN)/python -m bench.flows --rounds 7

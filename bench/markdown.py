@@ -95,9 +95,10 @@ def _other_peers(documents: Sequence[Document]) -> str:
 
 def _latencies(documents: Sequence[Document]) -> Iterator[str]:
     for group, title in _titles(documents, paced=True).items():
+        sent = figures_of(documents, group, "send")
         rows = [
             [
-                LANES[lane].client,
+                LANES[lane].client + " ‡" * sent[lane].compiling,
                 str(len(each.rounds)),
                 *(f"{each.latency_ms(p):.1f}" for p in ("p50", "p99")),
             ]

@@ -110,7 +110,9 @@ def _cells(runs: dict[str, _Figures], kind: str) -> dict[Cell, dict[str, _Figure
         its_kind, nodes, partitions, lane, *rate = name.split()
         if its_kind == kind:
             cells.setdefault(Cell(kind, *map(int, (nodes, partitions, *rate))), {})[lane] = found
-    return cells
+    # The session's rate, then the lower ones in falling order.
+    order = sorted(cells, key=lambda it: (it.nodes, it.partitions, bool(it.rate), -it.rate))
+    return {cell: cells[cell] for cell in order}
 
 
 def _size(cell: Cell) -> str:
@@ -121,7 +123,7 @@ def _size(cell: Cell) -> str:
 
 def _comparisons(runs: dict[str, _Figures]) -> Iterator[Comparison]:
     for kind, (about, figure) in _COMPARED.items():
-        for cell, row in sorted(_cells(runs, kind).items()):
+        for cell, row in _cells(runs, kind).items():
             for lane, peer in product(("logd", "confluent"), ("kafka", "kafka-sync")):
                 if lane in row and peer in row:
                     workload = f"{about}, {_size(cell)}, {LANES[lane].label}"
@@ -135,7 +137,7 @@ def _table(
     cells = _cells(runs, kind)
     lanes = [lane for lane in LANES if any(lane in found for found in cells.values())]
     timed, rows = "ms" in title, []
-    for cell, row in sorted(cells.items()):
+    for cell, row in cells.items():
         steal = [f"{max(found['steal'] for found in row.values()):.1f}"] if timed else []
         rows.append(
             [_size(cell), *(text(row[lane]) if lane in row else "" for lane in lanes), *steal]

@@ -148,6 +148,13 @@ def test_a_cold_jvm_is_flagged() -> None:
     assert "understates Kafka" in markdown.headline(documents)
 
 
+def test_the_latency_of_a_cold_jvm_is_flagged() -> None:
+    kafka = result("end-to-end", "confluent", 1_000, latency_ns=10**6)
+    assert "‡" not in markdown.details([kafka])
+    kafka["send"]["compiler_cpu_seconds"] = 0.22
+    assert "| Kafka, confluent-kafka ‡ |" in markdown.details([kafka])
+
+
 def everyday() -> list[dict[str, Any]]:
     rates = {"logd-each": 500, "logd-bulk": 900, "confluent-each": 250, "confluent": 250}
     documents = [result("everyday", lane, 1_000 * rate) for lane, rate in rates.items()]
