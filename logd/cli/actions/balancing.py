@@ -107,26 +107,33 @@ class _Moves:
         self._at_once = at_once
         self._rate = rate
         self._next_at = 0.0
+        #: None when it is outdated. A listing makes every node measure all its partitions.
+        self._listed: Parts | None = None
         # By partition number, so that the clients of one topic do not meet all its moves at once.
         self.waiting = deque(sorted(plan.items(), key=lambda move: move[0][1]))
 
     def advance(self) -> Parts:
         """Begin the moves that there is room for; returns the partitions that are moving."""
-        parts = parts_of(_topics(self._admin))
-        moving = {key: part for key, part in parts.items() if part.target}
+        moving = self._admin.list_reassignments()
+        if self._rate:
+            # The pauses follow the partitions' sizes, which change during a long balance.
+            self._listed = None
         begun: Plan = {}
         now = time.monotonic()
         self._next_at = max(self._next_at, now - replica_moves.LOOK_SECONDS)
         room = min(self._at_once, max(self._at_once, _MOVING_MIN) - len(moving))
         while self.waiting and len(begun) < room and self._next_at <= now:
             key, target = self.waiting.popleft()
-            if part := parts.get(key):
+            if self._listed is None:
+                self._listed = parts_of(_topics(self._admin))
+            if part := self._listed.get(key):
                 begun[key] = target
                 if self._rate:
                     self._next_at += copies_for(part, target) * part.size_bytes / self._rate
         with suppress(UnknownTopicError):
             return moving | self._admin.reassign_partitions(begun)
-        # A topic was deleted since the look. The other moves have begun.
+        # A topic was deleted since the listing. The other moves have begun.
+        self._listed = None
         return self._admin.list_reassignments()
 
 

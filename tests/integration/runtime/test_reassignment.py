@@ -10,6 +10,7 @@ from logd_client.values import PartitionInfo
 from logd_wire.errors import InvalidRequestError
 
 from logd.model.ids import TopicPartitionId
+from logd.node.topics import TopicService
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.sim.watch import read_segments
@@ -239,6 +240,28 @@ def test_how_far_it_is_can_be_asked() -> None:
         assert moving.factor == 2
         cluster.heal()
         await until(cluster, at_rest)
+
+    run(scenario, nodes=3)
+
+
+def test_a_listing_of_moves_asks_only_the_leaders_of_what_moves(monkeypatch) -> None:
+    measured, partitions_of = [], TopicService.partitions_of
+
+    def noting(self, topic):
+        measured.append(topic.name)
+        return partitions_of(self, topic)
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        await cluster.create_topic("rests", partitions=3, replication_factor=1)
+        (part,) = (await cluster.create_topic("t", replication_factor=1)).partitions
+        asked, cut_off = {1, 2, 3}.difference(part.replicas)
+        cluster.isolate(cut_off)
+        admin = cluster.admin(node=asked)
+        await admin.reassign_partitions({("t", 0): (cut_off,)})
+        monkeypatch.setattr(TopicService, "partitions_of", noting)
+        (moving,) = (await admin.list_reassignments()).values()
+        assert [each.node_id for each in moving.progress] == [cut_off]
+        assert sorted(measured) == ["rests", "t", "t"]
 
     run(scenario, nodes=3)
 

@@ -432,10 +432,19 @@ class AdminEngine:
         }
 
     async def list_reassignments(self) -> dict[tuple[str, int], PartitionInfo]:
-        """Every partition whose replicas are moving."""
+        """Every partition whose replicas are moving.
+
+        Commands poll this while clients write, so it asks only the leaders of those partitions.
+        """
+        request = admin_pb2.DescribeTopicsRequest(include_internal=True, brief=True)
+        response = await self.calls.read(methods.DESCRIBE_TOPICS, request)
+        moving = [
+            replace(topic, partitions=tuple(part for part in topic.partitions if part.target))
+            for topic in map(topic_info, response.topics)
+        ]
         return {
             (topic.name, part.partition): part
-            for topic in await self.describe_topics((), include_internal=True)
+            for topic in await self._measured(moving)
             for part in topic.partitions
             if part.target
         }
