@@ -1,12 +1,10 @@
 """How many moves of `logd cluster balance` begin at one look, and what a look asks for."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 from logd_wire.errors import UnknownTopicError
 
-from logd.cli.actions import balancing
 from logd.cli.actions.balancing import _Moves
 from tests.unit.reports.test_draining import part, topic
 
@@ -50,8 +48,7 @@ def test_the_moves_of_a_deleted_topic_are_dropped_together():
     assert (len(moves.waiting), admin.listings) == (0, 2)
 
 
-def test_a_rate_counts_the_size_that_a_partition_has_when_it_moves(monkeypatch):
-    monkeypatch.setattr(balancing, "time", SimpleNamespace(monotonic=lambda: 100.0))
+def test_a_rate_counts_the_size_that_a_partition_has_when_it_moves():
     admin = EndlessMoves()
     moves = _Moves(admin, dict.fromkeys(admin.parts, (2,)), 4, 1_000)
     assert len(moves.advance()) == 4
