@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.architecture.sources import ROOT
+from tests.support.needs import need_psutil
 from tools import proof
 from tools.proof_rows import Proof, of_folders, of_seeds
 from tools.proof_rows import tests as selected
@@ -195,6 +196,7 @@ def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
 
 
 def test_repeated_runs_begin_beside_a_busy_core_and_end_at_a_failure(capfd) -> None:
+    need_psutil()
     needs_a_spinner = (
         "import psutil; me = psutil.Process(); "
         "others = [each for each in me.parent().children() if each != me]; "

@@ -7,6 +7,7 @@ reads the skips of a green run. No test skips in another way: `tests/architectur
 import importlib.util
 import os
 import shutil
+import sys
 
 import pytest
 from logd_wire import CODEC
@@ -34,6 +35,14 @@ def need_linux(what):
     __tracebackhide__ = True
     if not IS_LINUX:
         pytest.skip(f"only Linux has {what}")
+
+
+def need_psutil():
+    """Return psutil. Only `tools.like_macos` hides it, because its build for Linux reads /proc."""
+    __tracebackhide__ = True
+    if "psutil" in sys.modules and sys.modules["psutil"] is None:
+        pytest.skip("the imitation of macOS has no psutil", allow_module_level=True)
+    return importlib.import_module("psutil")
 
 
 def need_program(name, package=None):

@@ -8,8 +8,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection
 from statistics import median
 
-import psutil
-
+from tests.support.needs import need_psutil
 from tests.support.quorum import LOOPBACK, PATIENCE_S
 
 #: The share by which the median of the run's last quarter may exceed that of the quarter before.
@@ -65,7 +64,7 @@ def growing(series):
 
 
 def _of_process(pid):
-    process = psutil.Process(pid)
+    process = need_psutil().Process(pid)
     return {
         "memory, MiB": process.memory_info().rss / 2**20,
         "descriptors": process.num_fds(),

@@ -5,7 +5,6 @@ import json
 import subprocess
 import sys
 
-import psutil
 import pytest
 from logd_wire.errors import OverloadedError, ShuttingDownError
 from logd_wire.limits import MIB
@@ -20,7 +19,10 @@ from logd.model.schemas import (
 )
 from logd.schemas.checker import Checker, Limits, missing_libraries
 from logd.testing.loop import VirtualLoop
+from tests.support.needs import need_psutil
 from tools import like_macos
+
+psutil = need_psutil()
 
 AVRO, JSON = SchemaType.AVRO, SchemaType.JSON
 
