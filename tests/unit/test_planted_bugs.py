@@ -1,7 +1,7 @@
 """Every bug planted into a copy of the source is seen by the tests that are there for it.
 
-The consensus core and the simulations have tables of their own, beside their tests; the compiled
-codec is built for each bug, in `tests/integration/codec`.
+The consensus core, the simulations and the soak have tables of their own, beside their tests; the
+compiled codec is built for each bug, in `tests/integration/codec`.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Iterable
 
 import pytest
 
+from tests.acceptance import test_soak_planted as soak
 from tests.sim import test_planted_bugs as node
 from tests.sim.groups import test_group_planted as groups
 from tests.sim.queues import test_flow_planted as flows
@@ -75,10 +76,11 @@ def test_the_anchor_is_there_once(table: Table, mutant: Mutant) -> None:
         *quorum.BUGS,
         *readers.BUGS,
         *replicas.BUGS,
+        *soak.BUGS,
     ],
     ids=lambda bug: bug.name,
 )
-def test_the_anchor_of_a_simulated_bug_is_there_once(bug) -> None:
+def test_the_anchor_of_a_bug_in_another_table_is_there_once(bug) -> None:
     assert (ROOT / bug.file).read_text().count(bug.anchor) == 1
 
 
