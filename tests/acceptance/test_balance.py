@@ -15,6 +15,7 @@ from logd_client import App, Producer, TopicPartition
 
 from logd.reports.balance import parts_of
 from tests.support.load import Load, find_losses, read_all, value_of
+from tests.support.needs import need
 from tests.support.nodes import environment, free_port
 from tests.support.quorum import (
     LONG_SESSIONS,
@@ -28,6 +29,8 @@ from tests.support.quorum import (
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(240)]
 
 PER_SECOND = 500
+#: A grown cluster whose p99 at rest is above this multiple of one node's saturates the machine.
+SATURATED_FROM = 5
 COMMITTED = {TopicPartition("t", 0): 1}
 
 
@@ -181,7 +184,7 @@ def test_three_nodes_that_grew_from_one_outlive_it(tmp_path):
 @pytest.mark.proof
 def test_one_node_grows_to_three_and_to_five(tmp_path, record_figure):
     """The usual p99 is that of the grown cluster at rest: three replicas take longer than one."""
-    partitions, filled, ratios = 24, 6_000, []
+    partitions, filled, ratios, at_rest = 24, 6_000, [], []
     with Growing(tmp_path, LONG_SESSIONS) as cluster:
         cluster.fill(partitions, filled)
         with SteadyLoad(cluster.bootstrap, partitions) as load:
@@ -201,6 +204,12 @@ def test_one_node_grows_to_three_and_to_five(tmp_path, record_figure):
                 for name, figure in figures.items():
                     record_figure(f"{count} nodes: {name}", round(figure, 2))
                 ratios.append(moving / usual)
+                at_rest.append(usual)
         cluster.check_records(load, partitions, filled)
         record_figure("records, none lost or doubled", filled + load.count)
     assert max(ratios) <= 3, ratios
+    need(
+        max(at_rest) <= SATURATED_FROM * alone,
+        "nothing is lost or doubled, but the nodes saturate it before a balance, so the bound on "
+        "the p99 shows nothing",
+    )
