@@ -85,7 +85,11 @@ def _columns(row: str) -> dict[str, Callable[[_Figures], str]]:
         case _:
             columns = {label: _show(f"{port}.p95", rounded) for port, label in _PORTS.items()}
             columns["neighbour served, a second"] = _show("served")
-    return columns | {"server + load, cores": _cores, "failed": _show("failed")}
+    return columns | {
+        "server + load, cores": _cores,
+        "steal time, %": _show("steal"),
+        "failed": _show("failed"),
+    }
 
 
 def _titles(load: Document) -> dict[str, str]:
