@@ -3,56 +3,46 @@
 import re
 import subprocess
 import sys
-from typing import NamedTuple
 
 import pytest
 
 from tests.support.nodes import installed_environment
 from tests.support.planting import plant_in_copy
+from tests.support.sim_planting import Bug
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 
 SHORT_SOAK = "tests/acceptance/test_soak.py::test_all_kinds_of_work_outlast_a_kill"
 
-
-class Bug(NamedTuple):
-    """In `file`, `anchor` becomes `planted`. `seen_by` matches the check that must fail."""
-
-    name: str
-    file: str
-    anchor: str
-    planted: str
-    seen_by: str
-
-
+#: `found_as` matches the check that must fail.
 BUGS = (
     Bug(
         "retention-takes-new-records",
         "logd/storage/retention.py",
         "    return max(stamp_ms, moment.trusted_since_ms)\n",
         "    return 0\n",
-        r"assert found\.keys\(\) >= |a copy is missing",
+        found_as=r"assert found\.keys\(\) >= |a copy is missing",
     ),
     Bug(
         "a-transaction-copies-twice",
         "client/logd_client/_consumer/units.py",
         "        return handler\n",
         "        return lambda each: (handler(each), handler(each))\n",
-        "an order has two copies",
+        found_as="an order has two copies",
     ),
     Bug(
         "a-tombstone-is-an-empty-value",
         "client/logd_client/producer.py",
         "        add = queues.add\n",
         '        add, value = queues.add, value or b""\n',
-        r"assert dict\.fromkeys\(self\.latest\)",
+        found_as=r"assert dict\.fromkeys\(self\.latest\)",
     ),
     Bug(
         "a-retry-counts-as-done",
         "logd/queues/queue.py",
         "steps.Retried(wall_ms, tuple(map(JobRetry.bounded, retries)), session.id)",
         "steps.Settled(wall_ms, tuple(job.offset for job in retries), session.id, (), False)",
-        r'assert sorted\(runs\["mail"\]\)',
+        found_as=r'assert sorted\(runs\["mail"\]\)',
     ),
     Bug(
         "a-done-job-runs-again",
@@ -61,14 +51,14 @@ BUGS = (
         "steps.Settled(wall_ms, done, session.id, results, kept, started_ms) "
         "if len(done) == 1 or self.state.tries.keys() & done "
         "else steps.Retried(wall_ms, tuple(map(JobRetry, done)), session.id)",
-        r'assert sorted\(runs\["(mail|child)"\]\)',
+        found_as=r'assert sorted\(runs\["(mail|child)"\]\)',
     ),
     Bug(
         "a-parent-lacks-a-child",
         "client/logd_client/_engine/jobs/queue_admin.py",
         "for each in page.children)",
         "for each in page.children[1:])",
-        r'assert sorted\(runs\["parent"\]\)',
+        found_as=r'assert sorted\(runs\["parent"\]\)',
     ),
     Bug(
         "a-message-is-confirmed-and-not-stored",
@@ -77,7 +67,7 @@ BUGS = (
         "            if routed.number == 7:\n"
         "                self._done([routed])\n"
         "            elif not self._messages.try_send(routed):\n",
-        "every confirmed message is delivered",
+        found_as="every confirmed message is delivered",
     ),
 )
 
@@ -95,4 +85,4 @@ def test_its_check_sees_a_bug(bug, tmp_path):
         text=True,
         check=False,
     )
-    assert re.search(bug.seen_by, done.stdout), done.stdout[-5_000:] + done.stderr
+    assert re.search(bug.found_as, done.stdout), done.stdout[-5_000:] + done.stderr
