@@ -46,6 +46,15 @@ def save_results(results: Mapping[str, Result]) -> None:
     (ROOT / PAGE).write_text(render(kept, PROOFS))
 
 
+def with_result(
+    results: Mapping[str, Result], proof: Proof, result: Result, proofs: Sequence[Proof]
+) -> dict[str, Result]:
+    """Add a result. A failure ends a streak, or repeating the failed run would hide a flake."""
+    ends_streak = proof.in_a_row and result["outcome"] != PASSED
+    void = {part.name for part in by_row(proofs)[proof.whole]} if ends_streak else set()
+    return {name: each for name, each in results.items() if name not in void} | {proof.name: result}
+
+
 def why_due(result: Result | None, root: Path = ROOT) -> str:
     """Say why a proof has to run for the checkout's product; empty if it need not."""
     if result is None:
@@ -162,14 +171,16 @@ def main() -> None:
         if not options.missing or results.get(proof.name, {}).get("outcome") != PASSED
         if not options.stale or why_due(results.get(proof.name))
     ]
+    failed = []
     for proof in chosen:
         print(f"--- {proof.name}: {proof.shows}", flush=True)
         result = run(proof, next_seeds(proof, PROOFS, results))
         # Each result is saved at once, so an interruption loses one at most. The file is read
         # anew, because a second run in this checkout may have added its own meanwhile.
-        results = load_results() | {proof.name: result}
+        results = with_result(load_results(), proof, result, PROOFS)
         save_results(results)
-    failed = [proof.name for proof in chosen if results[proof.name]["outcome"] != PASSED]
+        if result["outcome"] != PASSED:
+            failed.append(proof.name)
     print(f"{len(chosen) - len(failed)} passed, {len(failed)} failed {' '.join(failed)}".rstrip())
     sys.exit(1 if failed else 0)
 

@@ -35,6 +35,8 @@ class Proof:
     whole: str = ""
     #: Whether it is shown in one row with the other parts of its whole.
     shares_row: bool = False
+    #: Whether its failure discards the results of the other parts, which must then run again.
+    in_a_row: bool = False
     #: Of a part of a simulation: the seed of its row's first run.
     first_seed: int | None = None
     #: Explains its figures, above their table.
@@ -64,6 +66,14 @@ def of_folders(
     ignored = [f"--ignore={folder}" for group in groups for folder in group]
     selections = (*groups, (*rest, *ignored))
     return _parts([Proof(name, shows, tests(*each, mark=mark)) for each in selections])
+
+
+def of_runs(name: str, shows: str, command: tuple[str, ...], *, runs: int) -> tuple[Proof, ...]:
+    """Return a part for each run of a command. The first of every five is beside a busy core."""
+    busy = (sys.executable, "-m", "tools.busy_core", *command)
+    return _parts(
+        [Proof(name, shows, command if run % 5 else busy, in_a_row=True) for run in range(runs)]
+    )
 
 
 def _parts(proofs: Sequence[Proof]) -> tuple[Proof, ...]:

@@ -15,6 +15,7 @@ from tools.proof_rows import (
     of_both_kinds,
     of_folders,
     of_nodes,
+    of_runs,
     of_seeds,
     of_trials,
     tests,
@@ -478,14 +479,11 @@ PROOFS: tuple[Proof, ...] = (
         "throughput and latency beside a bare gRPC stream of the same payloads",
         (sys.executable, "-m", "bench.alone"),
     ),
-    *(
-        Proof(
-            f"ten-runs-{half}",
-            "`make test` and `make test-slow` pass five times in a row, once beside a busy core",
-            (sys.executable, "-m", "tools.repeat", "5"),
-            limit_s=3 * HOUR_S,
-            whole="ten-runs",
-        )
-        for half in (1, 2)
+    *of_runs(
+        "ten-runs",
+        "`make test` and `make test-slow` pass ten times in a row, twice beside a busy core",
+        # With CI set, a test that lacks a program fails. The figures of small tests are no proof's.
+        ("env", "CI=1", "PROOF_FIGURES=", "make", "test", "test-slow"),
+        runs=10,
     ),
 )

@@ -10,10 +10,9 @@ import pytest
 from tests.architecture.sources import ROOT
 from tests.support.needs import need_psutil
 from tools import proof
-from tools.proof_rows import Proof, of_folders, of_seeds
+from tools.proof_rows import Proof, of_folders, of_runs, of_seeds
 from tools.proof_rows import tests as selected
 from tools.proof_table import PROOFS
-from tools.repeat import repeat
 
 
 def selections(row: Proof) -> list[str]:
@@ -195,17 +194,29 @@ def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
     assert "| run in full, and passed | 0 |" in page
 
 
-def test_repeated_runs_begin_beside_a_busy_core_and_end_at_a_failure(capfd) -> None:
+def test_the_first_of_five_runs_is_beside_a_busy_core() -> None:
     need_psutil()
-    needs_a_spinner = (
+    fails_beside_a_spinner = (
         "import psutil; me = psutil.Process(); "
         "others = [each for each in me.parent().children() if each != me]; "
         "lines = [each.as_dict(['cmdline'])['cmdline'] for each in others]; "
-        "raise SystemExit(0 if 'getppid() == int' in str(lines) else 3)"
+        "raise SystemExit(3 if 'getppid() == int' in str(lines) else 0)"
     )
-    assert repeat((sys.executable, "-c", needs_a_spinner), 5) == 3
-    runs = [line.partition(" after")[0] for line in capfd.readouterr().out.splitlines()]
-    assert runs == ["run 1 of 5: exit 0", "run 2 of 5: exit 3"]
+    parts = of_runs("row", "shows it", (sys.executable, "-c", fails_beside_a_spinner), runs=6)
+    outcomes = [proof.run(part)["outcome"] for part in parts]
+    assert outcomes == ["FAILED: exit 3", *["passed"] * 4, "FAILED: exit 3"]
+
+
+def test_a_failed_run_discards_the_earlier_runs_of_its_row() -> None:
+    runs, sims = of_runs("row", "shows it", (), runs=3), of_seeds("sim", "", "shows it")
+    passed, failed = {"outcome": "passed"}, {"outcome": "FAILED: exit 1"}
+    before = {"row-1": passed, "sim-1": passed}
+    for part, result, kept in (
+        (runs[1], passed, before),
+        (runs[1], failed, {"sim-1": passed}),
+        (sims[1], failed, before),
+    ):
+        assert proof.with_result(before, part, result, runs + sims) == kept | {part.name: result}
 
 
 def test_the_page_shows_the_recorded_results() -> None:
