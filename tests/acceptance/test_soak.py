@@ -20,6 +20,7 @@ from tests.acceptance.soak.resources import Resources, growing, last_quarters
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
 from tests.acceptance.soak.visitors import Visitors, next_body
+from tests.support.needs import need_psutil
 from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.acceptance
@@ -114,6 +115,7 @@ def test_a_node_that_was_frozen_cancels_the_consumer_of_its_queue_in_memory(tmp_
 @pytest.mark.proof
 @pytest.mark.timeout(MINUTES * 60 + 900)
 def test_nothing_is_lost_and_nothing_grows(tmp_path, record_figure):
+    need_psutil()
     counts, series = soak(tmp_path / "soak", kills=MINUTES // 3, every_s=180)
     for name, count in {"minutes": MINUTES, **counts}.items():
         record_figure(name, count)

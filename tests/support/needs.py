@@ -37,11 +37,15 @@ def need_linux(what):
         pytest.skip(f"only Linux has {what}")
 
 
+#: Only `tools.like_macos` hides psutil, because its build for Linux reads /proc.
+PSUTIL_IS_HIDDEN = "psutil" in sys.modules and sys.modules["psutil"] is None
+
+
 def need_psutil():
-    """Return psutil. Only `tools.like_macos` hides it, because its build for Linux reads /proc."""
+    """Return psutil."""
     __tracebackhide__ = True
-    if "psutil" in sys.modules and sys.modules["psutil"] is None:
-        pytest.skip("the imitation of macOS has no psutil", allow_module_level=True)
+    if PSUTIL_IS_HIDDEN:
+        pytest.skip("the imitation of macOS has no psutil")
     return importlib.import_module("psutil")
 
 

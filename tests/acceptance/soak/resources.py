@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection
 from statistics import median
 
-from tests.support.needs import need_psutil
+from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
 from tests.support.quorum import LOOPBACK, PATIENCE_S
 
 #: The share by which the median of the run's last quarter may exceed that of the quarter before.
@@ -64,6 +64,8 @@ def growing(series):
 
 
 def _of_process(pid):
+    if PSUTIL_IS_HIDDEN:
+        return {}
     process = need_psutil().Process(pid)
     return {
         "memory, MiB": process.memory_info().rss / 2**20,

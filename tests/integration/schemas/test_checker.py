@@ -19,10 +19,8 @@ from logd.model.schemas import (
 )
 from logd.schemas.checker import Checker, Limits, missing_libraries
 from logd.testing.loop import VirtualLoop
-from tests.support.needs import need_psutil
+from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
 from tools import like_macos
-
-psutil = need_psutil()
 
 AVRO, JSON = SchemaType.AVRO, SchemaType.JSON
 
@@ -38,17 +36,18 @@ async def make():
     yield make
     for each in made:
         await each.close()
-    assert children() == []
+    assert PSUTIL_IS_HIDDEN or children() == []
 
 
 def children(of=None):
-    return [e for e in psutil.Process(of).children() if "logd.schemas.child" in command(e)]
+    found = need_psutil().Process(of).children()
+    return [each for each in found if "logd.schemas.child" in command(each)]
 
 
 def command(process):
     try:
         return process.cmdline()
-    except psutil.NoSuchProcess:
+    except need_psutil().NoSuchProcess:
         return []
 
 
@@ -150,6 +149,7 @@ async def test_a_hungry_schema_is_refused_at_the_cap_on_memory(make):
 
 
 async def test_a_killed_child_is_replaced_and_an_idle_one_ends(make):
+    psutil = need_psutil()
     checker = make()
     await parse(checker, '"int"')
     (child,) = children()
@@ -173,6 +173,7 @@ async def test_equal_questions_share_a_parse_and_the_queue_is_bounded(make):
 
 @pytest.mark.parametrize("environ", [None, like_macos.environment()], ids=["own", "macos"])
 async def test_a_child_does_not_outlive_its_node(environ):
+    need_psutil()
     program = """
 import asyncio, sys
 from logd.model.schemas import *
