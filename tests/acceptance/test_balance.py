@@ -181,10 +181,30 @@ def test_three_nodes_that_grew_from_one_outlive_it(tmp_path):
         wait_for("node 1 is back", lambda: all(1 in part.isr for part in cluster.parts()))
 
 
+def check_p99s(alone, p99s):
+    """`p99s` has a pair for each size of the cluster: during its balance, and at rest."""
+    ratios = [moving / usual for moving, usual in p99s]
+    assert max(ratios) <= 3, ratios
+    need(
+        max(usual for _, usual in p99s) <= SATURATED_FROM * alone,
+        "nothing is lost or doubled, but the nodes saturate it before a balance, so the bound on "
+        "the p99 shows nothing",
+    )
+
+
+def test_saturation_neither_passes_a_balance_nor_excuses_a_slow_one(monkeypatch):
+    monkeypatch.setenv("CI", "1")
+    check_p99s(5, [(20, 10), (75, 25)])
+    with pytest.raises(pytest.fail.Exception, match="saturate"):
+        check_p99s(5, [(20, 10), (26, 26)])
+    with pytest.raises(AssertionError):
+        check_p99s(5, [(31, 10), (80, 80)])
+
+
 @pytest.mark.proof
 def test_one_node_grows_to_three_and_to_five(tmp_path, record_figure):
     """The usual p99 is that of the grown cluster at rest: three replicas take longer than one."""
-    partitions, filled, ratios, at_rest = 24, 6_000, [], []
+    partitions, filled, p99s = 24, 6_000, []
     with Growing(tmp_path, LONG_SESSIONS) as cluster:
         cluster.fill(partitions, filled)
         with SteadyLoad(cluster.bootstrap, partitions) as load:
@@ -203,13 +223,7 @@ def test_one_node_grows_to_three_and_to_five(tmp_path, record_figure):
                 }
                 for name, figure in figures.items():
                     record_figure(f"{count} nodes: {name}", round(figure, 2))
-                ratios.append(moving / usual)
-                at_rest.append(usual)
+                p99s.append((moving, usual))
         cluster.check_records(load, partitions, filled)
         record_figure("records, none lost or doubled", filled + load.count)
-    assert max(ratios) <= 3, ratios
-    need(
-        max(at_rest) <= SATURATED_FROM * alone,
-        "nothing is lost or doubled, but the nodes saturate it before a balance, so the bound on "
-        "the p99 shows nothing",
-    )
+    check_p99s(alone, p99s)
