@@ -291,8 +291,8 @@ PROOFS: tuple[Proof, ...] = (
     ),
     of_nodes(
         "soak-planted",
-        "the soak's checks see planted bugs that lose or double records, keys, jobs, the results "
-        "of flows and AMQP messages",
+        "the soak's checks see planted bugs that lose or double records, keys, jobs, ticks, the "
+        "results of flows and AMQP messages",
         "test_soak_planted.py",
     ),
     of_nodes(

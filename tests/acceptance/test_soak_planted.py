@@ -61,6 +61,13 @@ BUGS = (
         found_as=r'assert sorted\(runs\["parent"\]\)',
     ),
     Bug(
+        "a-schedule-skips-ticks",
+        "logd/runtime/queues/schedules.py",
+        "0 if is_last else timing.after(passed_ms))",
+        "0 if is_last else timing.after(passed_ms + 1_000))",
+        found_as=r"assert \(lost, doubled\)",
+    ),
+    Bug(
         "a-message-is-confirmed-and-not-stored",
         "logd/amqp/publishing.py",
         "            if not self._messages.try_send(routed):\n",
