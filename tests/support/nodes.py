@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -24,23 +25,44 @@ START_S = 30.0
 STOP_S = 30.0
 
 
+#: A process claims a block of ports by binding the first one, and holds its latest claims.
+_BLOCK = 100
+_CLAIMS_MAX = 5
+
+
 def _ports_of_this_process() -> Iterator[int]:
-    """Ports below those that the kernel gives to outgoing connections, in order, round and round;
-    each worker of a test run has a stretch of its own."""
+    """Ports below those that the kernel gives to outgoing connections, in order, round and round.
+
+    Each worker of a test run has a stretch of its own. A node binds its port late, and not while
+    it restarts, so only a claim keeps a second run on this machine from taking the same one.
+    """
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    count = 20_000 // workers
-    return itertools.cycle(range(11_000 + worker * count, 11_000 + (worker + 1) * count))
+    blocks = range(11_000, 31_000, _BLOCK)
+    count = len(blocks) // workers
+    claims: list[int] = []
+    for first in itertools.cycle(blocks[worker * count : (worker + 1) * count]):
+        if len(claims) == min(count, _CLAIMS_MAX):
+            os.close(claims.pop(0))
+        with socket.socket() as claim:
+            try:
+                claim.bind(("127.0.0.1", first))
+            except OSError:
+                continue
+            claims.append(claim.detach())
+        yield from range(first + 1, first + _BLOCK)
 
 
 _PORTS = _ports_of_this_process()
+_PORTS_LOCK = threading.Lock()
 
 
 def free_port() -> int:
     """A port of the loopback interface that nobody listens on; the next call gives another, also
     while nothing uses this one yet."""
     while True:
-        port = next(_PORTS)
+        with _PORTS_LOCK:
+            port = next(_PORTS)
         with contextlib.suppress(OSError), socket.socket() as probe:
             probe.bind(("127.0.0.1", port))
             return port

@@ -1,0 +1,25 @@
+"""The ports that tests give to their nodes."""
+
+import subprocess
+import sys
+
+from tests.support.nodes import ROOT, environment
+
+TAKES_PORTS = """
+import sys
+from tests.support.nodes import free_port
+print(*(free_port() for _ in range(250)), flush=True)
+sys.stdin.read()
+"""
+
+
+def a_run():
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    alone = environment(PYTEST_XDIST_WORKER_COUNT="1", PYTEST_XDIST_WORKER="gw0")
+    return subprocess.Popen([sys.executable, "-c", TAKES_PORTS], cwd=ROOT, env=alone, **pipes)
+
+
+def test_two_runs_on_one_machine_get_different_ports_before_any_is_bound():
+    with a_run() as first, a_run() as second:
+        ports = first.stdout.readline().split() + second.stdout.readline().split()
+    assert len(set(ports)) == 500
