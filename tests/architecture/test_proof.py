@@ -164,12 +164,10 @@ def test_a_part_that_raises_is_repeated_up_to_that_seed(tmp_path: Path) -> None:
     assert proof.next_seeds(part, [part], {part.name: result}) == range(5, 9)
 
 
-def test_two_runs_in_one_checkout_keep_both_results(monkeypatch) -> None:
+@pytest.fixture
+def stored(monkeypatch):
+    """The results that `proof.main` reads and writes, in place of the checkout's."""
     stored = {}
-
-    def run_beside_another(*_):
-        stored["zones"] = {"outcome": "passed"}
-        return {"outcome": "passed"}
 
     def save(results):
         stored.clear()
@@ -177,11 +175,29 @@ def test_two_runs_in_one_checkout_keep_both_results(monkeypatch) -> None:
 
     monkeypatch.setattr(proof, "load_results", stored.copy)
     monkeypatch.setattr(proof, "save_results", save)
+    return stored
+
+
+def test_two_runs_in_one_checkout_keep_both_results(stored, monkeypatch) -> None:
+    def run_beside_another(*_):
+        stored["zones"] = {"outcome": "passed"}
+        return {"outcome": "passed"}
+
     monkeypatch.setattr(proof, "run", run_beside_another)
     monkeypatch.setattr(sys, "argv", ["proof", "--only", "codec"])
     with pytest.raises(SystemExit, match="0"):
         proof.main()
     assert set(stored) == {"codec", "zones"}
+
+
+def test_the_command_keeps_no_run_from_before_a_failure(stored, monkeypatch) -> None:
+    outcomes = iter(("passed", "FAILED: exit 1", "passed"))
+    parts = ["ten-runs-1", "ten-runs-2", "ten-runs-3"]
+    monkeypatch.setattr(proof, "run", lambda *_: {"outcome": next(outcomes)})
+    monkeypatch.setattr(sys, "argv", ["proof", "--only", *parts])
+    with pytest.raises(SystemExit, match="1"):
+        proof.main()
+    assert stored == {parts[1]: {"outcome": "FAILED: exit 1"}, parts[2]: {"outcome": "passed"}}
 
 
 def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
