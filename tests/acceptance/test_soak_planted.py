@@ -1,11 +1,14 @@
-"""The soak's checks see bugs that lose or double acknowledged work."""
+"""The soak's checks see bugs that lose or double acknowledged work, and leaks."""
 
+import json
 import re
 import subprocess
 import sys
 
 import pytest
 
+from tests.acceptance.soak.resources import GROWTH_MAX
+from tests.support.needs import need_psutil
 from tests.support.nodes import installed_environment
 from tests.support.planting import plant_in_copy
 from tests.support.sim_planting import Bug
@@ -78,18 +81,76 @@ BUGS = (
     ),
 )
 
+#: What node 1 keeps of each scrape of /metrics, far more than a warm-up adds meanwhile.
+LEAKED = {
+    "memory, MiB": 16,
+    "descriptors": 30,
+    "threads": 10,
+    "disk use, MiB": 10,
+    "files": 80,
+    "lines of /metrics": 500,
+}
+LEAKS = f"""
+import os, sys, threading, uuid
+from pathlib import Path
 
-@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
-def test_its_check_sees_a_bug(bug, tmp_path):
-    plant_in_copy(bug, bug.file, tmp_path)
-    # A short traceback quotes only the lines that raised, so a check that passed cannot match.
-    options = ("-q", "--tb=short", "--show-capture=no", f"--basetemp={tmp_path / 'run'}")
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", *options, SHORT_SOAK],
-        cwd=tmp_path,
-        env=installed_environment(PROOF_FIGURES="") | {"PYTHONPATH": str(tmp_path / "client")},
+LEAKED, kept = {LEAKED}, []
+
+def leak(requests):
+    if os.environ["LOGD__NODE__ID"] != "1":
+        return
+    kept.append(b"x" * LEAKED["memory, MiB"] * 2**20)
+    kept.extend(open(os.devnull) for _ in range(LEAKED["descriptors"]))
+    for _ in range(LEAKED["threads"]):
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+    folder = Path(sys.argv[sys.argv.index("--data-dir") + 1])
+    size = LEAKED["disk use, MiB"] * 2**20 // LEAKED["files"]
+    for _ in range(LEAKED["files"]):
+        (folder / uuid.uuid4().hex).write_bytes(b"x" * size)
+    requests.update({{(uuid.uuid4().hex, 200): 1 for _ in range(LEAKED["lines of /metrics"])}})
+"""
+A_SCRAPE_LEAKS = Bug(
+    "a-scrape-leaks",
+    "logd/http/endpoints.py",
+    "            counted = dict(self._requests)\n",
+    '            __import__("leaks").leak(self._requests)\n'
+    "            counted = dict(self._requests)\n",
+)
+PRINTS_GROWTH = """
+import json, pathlib
+from tests.acceptance.test_soak import growing, soak
+
+found = growing(soak(pathlib.Path("run").resolve(), kills=1, every_s=30)[1])
+print(json.dumps({name: b - a for (who, name), (a, b) in found.items() if who == "node 1"}))
+"""
+
+
+def run_with(bug, folder, *arguments):
+    plant_in_copy(bug, bug.file, folder)
+    return subprocess.run(
+        [sys.executable, *arguments],
+        cwd=folder,
+        env=installed_environment(PROOF_FIGURES="") | {"PYTHONPATH": str(folder / "client")},
         capture_output=True,
         text=True,
         check=False,
     )
+
+
+@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
+def test_its_check_sees_a_bug(bug, tmp_path):
+    # A short traceback quotes only the lines that raised, so a check that passed cannot match.
+    options = ("-q", "--tb=short", "--show-capture=no", f"--basetemp={tmp_path / 'run'}")
+    done = run_with(bug, tmp_path, "-m", "pytest", *options, SHORT_SOAK)
     assert re.search(bug.found_as, done.stdout), done.stdout[-5_000:] + done.stderr
+
+
+def test_a_leak_of_each_resource_is_seen(tmp_path):
+    need_psutil()
+    (tmp_path / "leaks.py").write_text(LEAKS)
+    done = run_with(A_SCRAPE_LEAKS, tmp_path, "-c", PRINTS_GROWTH)
+    assert done.returncode == 0, done.stderr
+    growth = json.loads(done.stdout)
+    assert growth.keys() == GROWTH_MAX.keys()
+    # The medians of the last two quarters are four scrapes apart.
+    assert all(growth[name] > 3 * LEAKED[name] for name in growth), growth

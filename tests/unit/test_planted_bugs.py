@@ -77,6 +77,7 @@ def test_the_anchor_is_there_once(table: Table, mutant: Mutant) -> None:
         *readers.BUGS,
         *replicas.BUGS,
         *soak.BUGS,
+        soak.A_SCRAPE_LEAKS,
     ],
     ids=lambda bug: bug.name,
 )
