@@ -292,7 +292,7 @@ PROOFS: tuple[Proof, ...] = (
     of_nodes(
         "soak-planted",
         "the soak's checks see planted bugs that lose or double records, keys, jobs, ticks, the "
-        "results of flows and AMQP messages",
+        "results of flows and AMQP messages, and a leak of each resource",
         "test_soak_planted.py",
     ),
     of_nodes(
