@@ -8,11 +8,13 @@ import queue
 import random
 import time
 from contextlib import ExitStack, suppress
+from types import SimpleNamespace
 
 import pytest
 from logd_client import Admin
 from pika.exceptions import ConsumerCancelled
 
+from tests.acceptance.soak import threads
 from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
 from tests.acceptance.soak.jobs import Jobs
 from tests.acceptance.soak.messages import Messages
@@ -80,6 +82,22 @@ def test_a_leak_is_told_from_a_warm_up_and_a_sawtooth():
         ("rolls segments", "disk use, MiB"): [10 + minute % 10 for minute in minutes],
     }
     assert list(growing(series)) == [("leaks", "memory, MiB")]
+
+
+def test_a_steady_client_makes_up_for_slow_turns(monkeypatch):
+    clock = SimpleNamespace(now=0)
+
+    def wait(seconds):
+        clock.now += seconds
+
+    monkeypatch.setattr(threads, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    clients = Threads(queue.Queue())
+    monkeypatch.setattr(clients, "_stopping", SimpleNamespace(wait=wait))
+    starts = []
+    for takes_s, _ in zip((1, 25, 1, 1, 1), clients.turns(10, steady=True), strict=False):
+        starts.append(clock.now)
+        wait(takes_s)
+    assert starts == [10, 20, 45, 46, 50]
 
 
 def test_all_kinds_of_work_outlast_a_kill(tmp_path):

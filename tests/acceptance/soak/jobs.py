@@ -47,7 +47,7 @@ class Jobs:
         with App(**self.cluster.login()) as app:
             mails, reports = app.queue("mails"), app.queue("reports")
             reports.schedule("second", "tick", {"queue": "reports"}, every=1)
-            for turn in turns(1):
+            for turn in turns(1, steady=True):
                 mails.add_many(
                     mails.job("mail", {"number": n}, id=f"m{n}", priority=n % 3, delay=n % 2 * 2)
                     for n in range(self.mails, self.mails + 30)

@@ -43,7 +43,7 @@ class Orders:
 
     def produce(self, turns):
         with Producer(**self.cluster.login()) as producer:
-            for _ in turns(0.5):
+            for _ in turns(0.5, steady=True):
                 numbers = range(self.end * PARTITIONS, (self.end + 50) * PARTITIONS)
                 sent = [
                     producer.send("orders", value_of(0, number), partition=number % PARTITIONS)
@@ -110,7 +110,7 @@ class Prices:
     def produce(self, turns):
         rng = random.Random(1)
         with Producer(compression_type="zstd", **self.cluster.login()) as producer:
-            for turn in turns(1):
+            for turn in turns(1, steady=True):
                 changes = {
                     b"%d" % key: value_of(key, turn) if rng.random() < 0.9 else None
                     for key in rng.sample(range(5_000), 50)

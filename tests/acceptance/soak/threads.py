@@ -3,6 +3,7 @@
 import itertools
 import queue
 import threading
+import time
 
 from tests.support.quorum import PATIENCE_S
 
@@ -27,9 +28,18 @@ class Threads:
             self._threads.append(thread)
             thread.start()
 
-    def turns(self, pause_s=0):
-        """Count from 0, with a pause before each number, until the stop."""
-        return itertools.takewhile(lambda _: not self._stopping.wait(pause_s), itertools.count())
+    def turns(self, pause_s=0, *, steady=False):
+        """Count from 0, with a pause before each number, until the stop.
+
+        `steady` shortens the pauses by what the turns take. Disk use follows the rate of writes,
+        so that rate must not follow the machine's speed.
+        """
+        began = time.monotonic()
+        for turn in itertools.count():
+            due_in_s = began + (turn + 1) * pause_s - time.monotonic()
+            if self._stopping.wait(max(due_in_s, 0) if steady else pause_s):
+                return
+            yield turn
 
     def stop(self):
         self._stopping.set()
