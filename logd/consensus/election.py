@@ -5,7 +5,7 @@
         +------ refused by so many that it is lost, a leader, or a later term --------------+
 
 A pre-vote [Raft thesis 9.6] asks before the term is raised, so that a member that was cut off does
-not disturb the others when it comes back. It changes nothing on either side.
+not disturb the others when it comes back. It changes no term and no vote.
 """
 
 from __future__ import annotations
@@ -49,6 +49,15 @@ def ask_for_votes(member: Member, *, pre_vote: bool, transfer: bool) -> None:
     for voter in member.voters:
         if voter.node_id != member.node_id:
             member.send(voter.node_id, request)
+
+
+def goes_first(member: Member, rival: NodeId, request: VoteRequest) -> bool:
+    """Whether a pre-candidate gives way to a rival: to a fresher log, or else to a lower id.
+
+    Two pre-candidates would otherwise grant each other's pre-vote, and then vote for themselves.
+    """
+    last = member.log.last
+    return rival < member.node_id if request.last == last else request.last > last
 
 
 def answer_vote(member: Member, candidate: NodeId, request: VoteRequest) -> None:

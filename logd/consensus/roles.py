@@ -10,6 +10,7 @@
 | follower, candidates | silence for an election timeout, and a voter | pre-candidate | asks all |
 | follower, candidates | the only voter, at the start or later | candidate | at once |
 | follower | TimeoutNow of the leader | candidate | asks all, against the live leader |
+| pre-candidate | a pre-vote request of a rival that goes first | follower | timer runs on |
 | pre-candidate | a majority would vote for it | candidate | term raised, own vote, asks all |
 | candidate | a majority did, its own vote durable | leader | no-op of its term |
 | candidates | so many refused that it is lost | follower | timer restarted |
@@ -171,6 +172,8 @@ class Roles:
                 return  # A live leader is not voted out [Raft thesis 4.2.3].
             if not request.pre_vote:
                 self._follow(request.term)
+            elif self.role is Role.PRE_CANDIDATE and election.goes_first(member, sender, request):
+                self.election = None
         if request.term < member.term:
             election.refuse_vote(member, sender, request)
         else:

@@ -138,7 +138,7 @@ SNAPSHOTS: tuple[Mutant, ...] = (
     Mutant(
         "a snapshot over committed entries",
         in_core("follower", "    if point.index > member.commit_index:\n", "    if point.index:\n"),
-        seed=75,
+        seed=140,
         focus=("compact", "crash"),
     ),
     Mutant(
@@ -182,7 +182,7 @@ SNAPSHOTS: tuple[Mutant, ...] = (
             "        if kept and kept[0].index == at:\n"
             "            self.append(kept)\n",
         ),
-        seed=225,
+        seed=230,
         focus=("compact", "cut"),
     ),
     Mutant(
