@@ -11,6 +11,7 @@ passed.
 from __future__ import annotations
 
 import argparse
+import gc
 import sys
 import tempfile
 import time
@@ -161,6 +162,17 @@ def topics(partitions: int) -> tuple[Topic, Topic]:
     return Topic("everywhere", partitions - third, 3), Topic("on-two", third, 2)
 
 
+@contextmanager
+def _without_collections() -> Iterator[None]:
+    """This process keeps every record for the checker. A full collection therefore stops its
+    clients for 0.2 s and more, which would count as a wait for the nodes."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
+
+
 def run_trial(chaos: Chaos, kind: Kind, turn: int) -> Waited:
     """One fault, from a cluster that is well to one that is well again."""
     chaos.wait_in_sync()
@@ -170,7 +182,7 @@ def run_trial(chaos: Chaos, kind: Kind, turn: int) -> Waited:
     places = _sort(chaos.partitions(), node)
     _wait_calm(chaos)
     chaos.waits.begin()
-    with kind.fault(chaos, node):
+    with _without_collections(), kind.fault(chaos, node):
         began = time.monotonic()
         one = kind.wait_s_max is not None
         if one:
