@@ -2,7 +2,8 @@
 
     follower -- silence --> pre-candidate -- majority would --> candidate -- majority did --> leader
         ^                        |                                  |
-        +------ refused by so many that it is lost, a leader, or a later term --------------+
+        +-- a rival goes first --+                                  |
+        +-- lost by refusals, or a leader, or a later term ---------+
 
 A pre-vote [Raft thesis 9.6] asks before the term is raised, so that a member that was cut off does
 not disturb the others when it comes back. It changes no term and no vote.
