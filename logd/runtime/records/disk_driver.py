@@ -194,9 +194,10 @@ class DiskDriver:
     ) -> asyncio.Future[T]:
         """Queue work for the writer: creating, trimming, rolling, closing a log.
 
+        Work on one log names it as `target`, and keeps its place among that log's operations. Work
+        without a target follows all that is queued, but later operations may pass it.
         `sync`: sync `target` afterwards and answer behind that. `apart`: it touches the log of
-        `target` alone and mostly waits for the disk: other logs do not wait for it, its order
-        within that log is kept.
+        `target` alone and mostly waits for the disk, so other logs do not wait for it.
         An OSError is fatal here too, except "no space", which is raised to the caller as
         StorageFullError.
         """

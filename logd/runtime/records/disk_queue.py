@@ -79,16 +79,21 @@ class DiskQueue:
         queued, room = self.batches, ROUND_BATCHES
         if (waited := BATCHES_PER_WAITED_MS * took_ms - self._work) > 0:
             room += waited
-        taken = self._take_oldest(room, logs_max, spawn)
+        postponed: list[Operation] = []
+        taken = self._take_oldest(room, logs_max, spawn, postponed)
+        self.put_first(postponed)
         self._work = queued - self.batches + _OPERATION_BATCHES * len(taken)
         return taken
 
-    def _take_oldest(self, room: int, logs_max: int, spawn: Spawn) -> list[Operation]:
+    def _take_oldest(
+        self, room: int, logs_max: int, spawn: Spawn, postponed: list[Operation]
+    ) -> list[Operation]:
         """Take operations from the head of the queue until the round is full.
 
         A call that may run apart from the rounds is started here, and later operations on its log
         are held until it ends. A call without a target may touch any log, so it never runs at the
-        same time as work apart.
+        same time as work apart: it goes to `postponed`. Later operations pass it, or all logs would
+        wait until the last partition of a failover has begun its epoch.
         """
         taken: list[Operation] = []
         queue, size = self.operations, 0
@@ -104,10 +109,12 @@ class DiskQueue:
             operation = queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None
-            if (target is None and apart) or (call is not None and None in touched):
+            if call is not None and None in touched:
                 break
             self._left(queue.popleft())
-            if apart and target is not None and self._apart.is_busy(target):
+            if apart and target is None:
+                postponed.append(operation)
+            elif apart and target is not None and self._apart.is_busy(target):
                 self._apart.hold(operation)
             elif call is not None and target not in touched:
                 self._apart.begin(call, spawn)

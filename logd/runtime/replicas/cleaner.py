@@ -311,7 +311,7 @@ class Cleaner:
         self._running = partition.id
         log = partition.log
         try:
-            plan = await self._driver.call(partial(self._plan, partition, log))
+            plan = await self._driver.call(partial(self._plan, partition, log), partition)
             if plan is None:
                 return
             result = await self._cleaning.clean(plan)
@@ -346,13 +346,14 @@ class Cleaner:
         self, partition: Partition, log: PartitionLog, result: CleaningResult
     ) -> bool:
         """Swap one file after the other; False: the log has changed meanwhile."""
+        call = self._driver.call
         for number in range(len(result.files)):
             if self._partitions.get(partition.id) is not partition:
                 return False
-            if not await self._driver.call(partial(_swap, partition, log, result, number)):
-                await self._driver.call(partial(log.cleaning.discard, result))
+            if not await call(partial(_swap, partition, log, result, number), partition):
+                await call(partial(log.cleaning.discard, result), partition)
                 return False
-        return await self._driver.call(lambda: partition.log is log and log.cleaning.finish(result))
+        return await call(lambda: partition.log is log and log.cleaning.finish(result), partition)
 
     def _note(self, partition: Partition, result: CleaningResult) -> None:
         self.passes += 1

@@ -444,7 +444,8 @@ class Partitions:
             if self._partitions.get(partition.id) is not partition:
                 continue
             if partition.log.retention.is_due(moment, limit):
-                removed = await self._driver.call(partial(retain, partition, moment, limit))
+                work = partial(retain, partition, moment, limit)
+                removed = await self._driver.call(work, partition)
                 report_removed(partition.name, removed)
                 if removed:
                     partition.start_moved()

@@ -407,7 +407,7 @@ class _Copying:
                 self._later(made, lambda _: self.handle(Restarted(offset)))
             case TrimTo():
                 offset = effect.offset
-                trimmed = self._driver.call(lambda: partition.log.trim(offset))
+                trimmed = self._driver.call(lambda: partition.log.trim(offset), partition)
                 trimmed.add_done_callback(self._trimmed)
             case RetryAt():
                 self._wake_at(effect.at_ms)

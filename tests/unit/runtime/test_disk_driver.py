@@ -393,6 +393,24 @@ async def test_the_ledger_does_not_wait_for_a_call_apart(bench: Bench) -> None:
     await bench.finish(apart, behind)
 
 
+async def test_appends_pass_a_call_that_waits_for_work_apart(bench: Bench) -> None:
+    """The high watermarks are stored every few seconds, also while many epochs begin."""
+    moved, other = Target(b"a"), Target(b"b")
+    seen: list[tuple[str, int]] = []
+    begun = bench.driver.call(lambda: None, moved, apart=True)
+    held = bench.append(moved)
+    first = bench.driver.call(lambda: seen.append(("first", moved.log.written)))
+    passing = bench.append(other)
+    second = bench.driver.call(lambda: seen.append(("second", moved.log.written)))
+    await settle()
+    assert other.log.written == 1
+    bench.disk.finish_sync()
+    await settle()
+    assert passing.done() and not begun.done() and seen == []
+    await bench.finish(begun, held, first, second)
+    assert seen == [("first", 1), ("second", 1)]
+
+
 async def test_few_calls_apart_run_at_once(bench: Bench) -> None:
     calls = [
         bench.driver.call(lambda: None, Target(b"%d" % number), apart=True)

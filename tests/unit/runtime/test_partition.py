@@ -17,7 +17,10 @@ from logd_wire.errors import (
 
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.topic_config import parse_topic_config
+from logd.runtime.adapters import SystemClock
+from logd.runtime.replicas.trimming import trim
 from tests.sim.rot import corrupt
+from tests.support.driver_bench import Target
 from tests.support.loops import settle
 from tests.support.partitions import LAG_MS, ReplicatedBench, led_by
 
@@ -468,3 +471,21 @@ async def test_a_leader_with_damage_leads_on_where_nobody_else_is_in_sync(
     assert bench.partition.read_failed(error) is error
     bench.partition.tick(bench.now_ms)
     assert bench.damage_reports == []
+
+
+async def test_a_trim_keeps_its_place_while_other_logs_begin_an_epoch(make: Make) -> None:
+    """The next leadership looks at the log behind all that the last one has queued."""
+    bench = make()
+    partition = await bench.lead()
+    bench.produce(3)
+    await bench.synced()
+    bench.followers_at(3, 2, 3)
+    bench.driver.call(lambda: None, Target(b"other"), apart=True)
+    trimming = asyncio.ensure_future(trim(partition, 2, bench.driver, SystemClock()))
+    await settle()
+    bench.follow(led_by(2, epoch=5))
+    look = bench.driver.call(lambda: partition.log.start_offset, partition)
+    await bench.finish(look)
+    assert look.result() == 2
+    with pytest.raises(NotLeaderError, match="was trimmed to 2 here"):
+        await trimming
