@@ -375,8 +375,8 @@ BUGS = (
     Bug(
         "followers do not trim as their leader does",
         FETCHER,
-        "                trimmed = self._driver.call(lambda: partition.log.trim(offset), partition)\n",
-        "                trimmed = self._driver.call(lambda: None, partition)\n",
+        "trimmed = self._driver.call(lambda: partition.log.trim(offset), partition)\n",
+        "trimmed = self._driver.call(lambda: None, partition)\n",
         RETAINED_TESTS,
     ),
     Bug(
