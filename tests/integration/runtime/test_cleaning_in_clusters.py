@@ -11,6 +11,7 @@ from logd_client.values import PartitionInfo
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
 from logd.model.ids import NO_NODE, NodeId
+from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.testing import MemoryCluster, run
 from tests.support.loops import until
@@ -166,3 +167,43 @@ def test_every_copy_says_how_long_ago_it_was_compacted() -> None:
         assert ["offset 1, 1m 40s ago" in copy.compaction for copy in copies] == [True] * 3
 
     run(scenario, nodes=3, config={"log.cleaner.backoff.ms": "1h"})
+
+
+@pytest.mark.parametrize("by", ["retention", "compaction", "trim"])
+def test_work_that_shortens_a_log_names_it_on_every_replica(
+    by: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Work without a target loses its place among the log's operations during a failover."""
+    replicas: dict[DiskDriver, Partition] = {}
+    targets: dict[Partition, set[object]] = {}
+    call = DiskDriver.call
+
+    def watched_call(driver, work, target=None, **options):
+        def watched():
+            replica = replicas[driver]
+            before = replica.view
+            result = work()
+            after = replica.view
+            if after.start_offset > before.start_offset or after.size_bytes < before.size_bytes:
+                targets.setdefault(replica, set()).add(target)
+            return result
+
+        return call(driver, watched if driver in replicas else work, target, **options)
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        config = COMPACT if by == "compaction" else SMALL
+        await cluster.create_topic("t", partitions=1, config=config, replication_factor=3)
+        await until(lambda: all(each.node._partitions.all() for each in cluster.processes.values()))
+        replicas.update({led(cluster, node)._driver: led(cluster, node) for node in NODES})
+        async with cluster.producer() as producer:
+            for number in range(RECORDS):
+                await producer.send_and_wait("t", b"%d " % number * 100, key=b"k")
+        if by == "retention":
+            await cluster.admin().alter_topic_config("t", {"retention.ms": "1s"})
+        elif by == "trim":
+            await cluster.admin().delete_records("t", {0: 5})
+        await until(lambda: len(targets) == len(NODES))
+        assert targets == {replica: {replica} for replica in replicas.values()}
+
+    monkeypatch.setattr(DiskDriver, "call", watched_call)
+    run(scenario, nodes=3, config=SETTINGS)
