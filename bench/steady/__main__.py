@@ -97,16 +97,23 @@ def _run(
             if arguments.pids:
                 runner.say(f"{name}: pids {rig.server(cell, lane).processes.pids}")
     rounds = arguments.restart_rounds if cell.kind == "restart" else arguments.rounds
+    skipped = runner.document["skipped"]
+    peers = {name for name, lane in named.items() if lane.server == "kafka"}.difference(skipped)
     runner.take_turns(named, partial(rig.measure, cell), rounds=rounds)
-    if again := lighter(cell, lanes, runner.document):
+    if again := lighter(cell, lanes, runner.document, peer_failed=not peers.isdisjoint(skipped)):
         _run(runner, rig, arguments, again, lanes)
 
 
-def lighter(cell: Cell, lanes: list[str], document: Document) -> Cell | None:
-    """The cell at a quarter of its rate, if that has saturated a peer and can be lowered."""
+def lighter(
+    cell: Cell, lanes: list[str], document: Document, *, peer_failed: bool = False
+) -> Cell | None:
+    """The cell at a quarter of its rate, if that has saturated a peer and can be lowered.
+
+    A peer that is far behind has no figure to show that: its requests time out, and fail a round.
+    """
     runs, rate = medians(document), (cell.rate or document["load"]["rate"]) // 4
     is_saturated = any(runs.get(cell.run_name(lane), {}).get("saturated") for lane in lanes)
-    return cell._replace(rate=rate) if is_saturated and rate >= _RATE_MIN else None
+    return cell._replace(rate=rate) if (is_saturated or peer_failed) and rate >= _RATE_MIN else None
 
 
 def main() -> None:

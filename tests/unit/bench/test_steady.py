@@ -2,13 +2,16 @@
 
 import json
 from collections import Counter
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from bench.drivers import steady
 from bench.drivers.worker import Measure
 from bench.publish import publish_part
-from bench.steady.__main__ import arguments_of, lighter, plan_of
+from bench.runner import Runner
+from bench.steady.__main__ import _run, arguments_of, lighter, plan_of
 from bench.steady.cells import Cell
 from bench.steady.tables import results
 from bench.task import Task
@@ -148,3 +151,28 @@ def test_a_saturated_peer_is_marked_and_gets_a_lower_rate():
     assert "| 3 nodes, 100 partitions |  | **900**; 999 ¶ |" in sheet.for_users[0]
     (lost,) = sheet.comparisons
     assert lost.peer_is_faster and "100 partitions, 1 000 a second" in lost.workload
+
+
+@pytest.mark.parametrize(
+    ("failing", "step", "rates"),
+    [("kafka", "measure", {0, 1_000}), ("kafka", "prepare", {0}), ("logd", "measure", {0})],
+)
+def test_only_a_peer_that_fails_under_the_load_gets_a_lower_rate(tmp_path, failing, step, rates):
+    arguments, tried = arguments_of([]), set()
+
+    def take(taken, cell, lane, *_):
+        tried.add(cell.rate)
+        if (lane.server, taken, cell.rate) == (failing, step, 0):
+            raise TimeoutError
+        return one_round(6, 9)
+
+    rig = SimpleNamespace(
+        switch_to=lambda *_: None,
+        prepare=partial(take, "prepare"),
+        measure=partial(take, "measure"),
+    )
+    document = {"runs": {}, "skipped": {}, "versions": {}, "load": {"rate": 4_000}}
+    runner = Runner(document, tmp_path / "steady.json", fleet=None)
+    _run(runner, rig, arguments, Cell("ack", 3, 1_000), ["logd", "kafka"])
+    assert tried == rates
+    assert list(document["skipped"]) == [f"ack 3 1000 {failing}"]
