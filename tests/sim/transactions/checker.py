@@ -138,8 +138,8 @@ class Checker:
                     yield f"untrue-answer: the last of {name} is {identity}, not {each.name}"
         for asked_s, name, offset in self._notes.fetched:
             own = [it for it in self._last_committed(name, NEVER) if it.group_offset is not None]
-            # A twin may commit meanwhile.
-            settled = [it.group_offset for it in own if it.told and it.began_s < asked_s]
+            # A twin may have a transaction under way, and send its offset after the fetch.
+            settled = [it.group_offset for it in own if it.told_s <= asked_s]
             allowed = [None, *(it.group_offset for it in own)]
             if offset not in allowed[allowed.index(settled[-1]) if settled else 0 :]:
                 yield f"wrong-offset: {offset} for {name} at {asked_s:.3f} s, of {allowed}"

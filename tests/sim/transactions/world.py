@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -47,6 +48,8 @@ class Attempt:
     asked_s: float | None = None
     #: Every answer about its outcome; True: committed.
     told: list[bool] = field(default_factory=list)
+    #: When the first of them came.
+    told_s: float = math.inf
     #: By value, where an acknowledgement said so.
     offsets: dict[bytes, int] = field(default_factory=dict)
     #: What it commits for the group that has the name of its transactional id.
@@ -111,6 +114,7 @@ class TransactionWorld(World):
         self.trace(f"{attempt.name} is told: {'committed' if committed else 'aborted'}")
         self.sometimes("committed" if committed else "aborted")
         attempt.told.append(committed)
+        attempt.told_s = min(attempt.told_s, self.loop.time())
 
     async def pause(self, rng: SimRng, mean_ms: float) -> None:
         """Often none, so that the next step meets what the last one has left under way."""
