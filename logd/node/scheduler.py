@@ -53,6 +53,7 @@ class Share(Account):
     def __init__(self, scheduler: Scheduler, peer: str, port: str) -> None:
         super().__init__("")
         self.peer, self.port = peer, port
+        self._has_session = False
         self.identify("", "")
         self.requests = self.bytes_in = self.bytes_out = self.writes = self.cost_ns = 0
         self.has_input = self.has_hung_up = self.is_paused = False
@@ -68,7 +69,11 @@ class Share(Account):
 
     def identify(self, user: str, client_id: str) -> None:
         self.user, self.client_id = user, client_id[:_NAME_CHARACTERS_MAX]
-        self.client = "\0".join((self.peer.rpartition(":")[0], self.port, user, self.client_id))
+        # A member's heartbeats come with its fetches and commits, so its connection is not light.
+        # In one line with its client's producers, it would be read once in a round of them all.
+        line = "sessions" if self._has_session else ""
+        host = self.peer.rpartition(":")[0]
+        self.client = "\0".join((line, host, self.port, user, self.client_id))
 
     @property
     def was_attached(self) -> bool:
@@ -104,6 +109,9 @@ class Share(Account):
         """Await `work`, and charge its steps. They wait for their slices, unless it is `urgent`."""
         if not self._scheduler.has_slices:
             return await work(*arguments)
+        if urgent and not self._has_session:
+            self._has_session = True
+            self.identify(self.user, self.client_id)
         result: T = await _Steps(self, work(*arguments).__await__(), urgent=urgent)
         return result
 

@@ -100,6 +100,27 @@ async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
 
 
 @on_both_loops
+async def test_a_member_passes_the_backlog_of_producers_with_its_client_id(rig):
+    crowd, member = [rig.connect() for _ in range(50)], rig.connect()
+    await member.share.run(asyncio.sleep, 0, urgent=True)
+    # Every call of gRPC names its client anew.
+    member.share.identify("ann", "app")
+    backlog, fetch_commit_heartbeat = bytes(100_000), 3 * REQUEST
+    while member.share.lightness > 0:
+        before = member.share.requests
+        member.client.send(fetch_commit_heartbeat)
+        await until(lambda before=before: member.share.requests > before)
+    for each in crowd:
+        each.client.sendall(backlog)
+    while len(rig.reads) < 100:
+        await asyncio.sleep(0)
+    rig.reads.clear()
+    member.client.send(fetch_commit_heartbeat)
+    await until(lambda: all(each.received == backlog for each in crowd))
+    assert rig.reads.index(("app", len(fetch_commit_heartbeat))) <= 5
+
+
+@on_both_loops
 async def test_a_backlog_of_small_requests_is_read_in_pieces(rig):
     edge = rig.connect()
     edge.client.sendall(REQUEST * 1_000)
