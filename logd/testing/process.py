@@ -210,9 +210,14 @@ class SimProcess:
         self._end("stopped", power_loss=False)
 
     async def _stop_node(self, grace_s: float) -> None:
+        served = [connection.server for connection in self.network.connections(self.address)]
         await self.network.shut_down(self.address, grace_s)
         await self.node.stop()
         self.network.unlisten(self.peer_address)
+        # A real server ends its handlers before the disks close. The reset of a simulated
+        # connection ends them only after a delay.
+        for side in served:
+            side.end()
         for disk in self._disks:
             await disk.close()
 

@@ -46,6 +46,8 @@ MORE = {
     "node": (*range(FEW_FROM, FEW_FROM + 20), FEW_FROM + 307),
     # In the last one, members hardly read before the faults end.
     "groups": (*range(FEW_FROM, FEW_FROM + 5), FEW_FROM + 100_048),
+    # A handler reads the log of a node that stops after a failed sync.
+    "flows": (FEW_FROM + 100_319,),
     "quorum": range(FEW_FROM, FEW_FROM + 20),
     # An answer lists a trimmed transaction, whose abort marker is not yet committed.
     "readers": (100_011, 100_048, 100_128),
@@ -61,7 +63,7 @@ SAMPLE = {
     "groups": (2, 4, 5, 6, 12, 32, FEW_FROM),
     "queues": range(30),
     "queue nodes": (0, 6, 16, 19),
-    "flows": (0,),
+    "flows": (0, FEW_FROM + 100_319),
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
     "readers": (*range(4), 100_011),
