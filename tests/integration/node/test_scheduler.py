@@ -84,18 +84,23 @@ def on_both_loops(scenario):
     return test
 
 
-@on_both_loops
-async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
-    crowd, quiet = [rig.connect("crowd") for _ in range(50)], rig.connect("quiet")
+async def reads_before(rig, crowd, edge, request):
+    """How many reads of the crowd's backlog come before a request that is sent amid them."""
     backlog = random.Random(0).randbytes(100_000)
     for each in crowd:
         each.client.sendall(backlog)
     while len(rig.reads) < 100:
         await asyncio.sleep(0)
     rig.reads.clear()
-    quiet.client.send(REQUEST)
+    edge.client.send(request)
     await until(lambda: all(each.received == backlog for each in crowd))
-    assert rig.reads.index(("quiet", len(REQUEST))) <= 5
+    return rig.reads.index((edge.share.client_id, len(request)))
+
+
+@on_both_loops
+async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
+    crowd, quiet = [rig.connect("crowd") for _ in range(50)], rig.connect("quiet")
+    assert await reads_before(rig, crowd, quiet, REQUEST) <= 5
     assert all(each.share.times_slowed for each in crowd) and not quiet.share.times_slowed
 
 
@@ -105,19 +110,12 @@ async def test_a_member_passes_the_backlog_of_producers_with_its_client_id(rig):
     await member.share.run(asyncio.sleep, 0, urgent=True)
     # Every call of gRPC names its client anew.
     member.share.identify("ann", "app")
-    backlog, fetch_commit_heartbeat = bytes(100_000), 3 * REQUEST
+    fetch_commit_heartbeat = 3 * REQUEST
     while member.share.lightness > 0:
         before = member.share.requests
         member.client.send(fetch_commit_heartbeat)
         await until(lambda before=before: member.share.requests > before)
-    for each in crowd:
-        each.client.sendall(backlog)
-    while len(rig.reads) < 100:
-        await asyncio.sleep(0)
-    rig.reads.clear()
-    member.client.send(fetch_commit_heartbeat)
-    await until(lambda: all(each.received == backlog for each in crowd))
-    assert rig.reads.index(("app", len(fetch_commit_heartbeat))) <= 5
+    assert await reads_before(rig, crowd, member, fetch_commit_heartbeat) <= 5
 
 
 @on_both_loops
