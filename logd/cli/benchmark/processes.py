@@ -16,7 +16,7 @@ from typing import Any
 
 from logd_wire.errors import BootstrapError, LogdError, NetworkError
 
-from logd.cli.process.signals import ends_at_once
+from logd.cli.process.signals import deferred, ends_at_once
 from logd.platform.alarms import known_signals
 
 _START_SECONDS = 30.0
@@ -44,17 +44,19 @@ def _child(module: str, *arguments: str, **streams: Any) -> Iterator[subprocess.
     """A Python process that is killed afterwards and imports nothing from the current folder.
 
     It inherits blocked signals: Ctrl-C goes to the whole process group, and clients would wait
-    for a node that ended before them.
+    for a node that ended before them. Other threads still take those signals, so their handlers
+    are deferred until the child is sure to be killed.
     """
     with contextlib.ExitStack() as stack:
-        before = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING)
-        try:
-            command = [sys.executable, "-P", "-m", module, *arguments]
-            process = stack.enter_context(subprocess.Popen(command, **streams))
-            stack.callback(process.wait)
-            stack.callback(process.kill)
-        finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        with deferred():
+            before = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING)
+            try:
+                command = [sys.executable, "-P", "-m", module, *arguments]
+                process = stack.enter_context(subprocess.Popen(command, **streams))
+                stack.callback(process.wait)
+                stack.callback(process.kill)
+            finally:
+                signal.pthread_sigmask(signal.SIG_SETMASK, before)
         yield process
 
 

@@ -71,8 +71,8 @@ def ended_in_order() -> Iterator[None]:
 
 @contextlib.contextmanager
 def deferred(wake: Callable[[], None] = lambda: None) -> Iterator[Callable[[], bool]]:
-    """Hold Ctrl-C, SIGTERM and --timeout back until the block ends, which gets a function that says
-    whether one is pending. `wake` is called when one arrives.
+    """Hold the handlers of Ctrl-C, SIGTERM, SIGHUP and --timeout back until the block ends, which
+    gets a function that says whether one is pending. `wake` is called when one arrives.
 
     A second signal, or the end of the grace time, interrupts a block that is stuck.
     """
@@ -83,8 +83,9 @@ def deferred(wake: Callable[[], None] = lambda: None) -> Iterator[Callable[[], b
     grace = threading.Timer(GRACE_SECONDS, lambda: interrupt(thread, pending[0]))
     handlers = {
         int(number): handler
-        for number in (signal.SIGINT, signal.SIGTERM, ALARM)
-        if callable(handler := signal.getsignal(number))
+        for number in (*known_signals("SIGINT", "SIGTERM", "SIGHUP"), ALARM)
+        # Handlers interrupt the main thread alone.
+        if thread == threading.main_thread().ident and callable(handler := signal.getsignal(number))
     }
 
     def hold(number: int, frame: FrameType | None) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import json
 import os
 import signal
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from bench.figures import load
+from logd.cli.benchmark.processes import bare_messages_per_second
 from tests.integration.cli.conftest import Shell
 from tests.support.needs import need_linux
 
@@ -92,6 +94,34 @@ def test_a_signal_ends_everything(
                 os.kill(pid, signal.SIGKILL)
     assert (process.returncode, errors.strip()) == (128 + number, b"")
     assert not list(tmp_path.glob("logd-bench-*"))
+
+
+@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP"])
+def test_a_signal_during_the_start_of_a_child_ends_it(
+    monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    """Another thread takes a signal that the main one blocks, and Python runs its handler in the
+    main one all the same."""
+    number = signal.Signals[name]
+    children = []
+
+    class Interrupted(subprocess.Popen):
+        def __init__(self, *arguments, **streams):
+            super().__init__(*arguments, **streams)
+            children.append(self)
+            _thread.interrupt_main(number)
+
+    monkeypatch.setattr(subprocess, "Popen", Interrupted)
+    before = signal.signal(number, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            bare_messages_per_second("push", "bytes", 1, 1)
+        assert [child.poll() for child in children] == [-signal.SIGKILL]
+    finally:
+        signal.signal(number, before)
+        for child in children:
+            with child:
+                child.kill()
 
 
 def test_our_everyday_lanes_fill_their_rounds(shell: Shell, tmp_path: Path) -> None:
