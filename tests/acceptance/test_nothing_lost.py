@@ -15,7 +15,7 @@ import pytest
 from logd_client import Admin, OutcomeUnknownError, Producer, TimeoutError
 
 from logd.storage.inspect import verify_directory
-from tests.support.load import Load, find_losses, read_all
+from tests.support.load import Load, find_losses, read_all, without_collections
 from tests.support.needs import lacking
 from tests.support.nodes import RealNode
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
@@ -211,24 +211,23 @@ def test_a_full_disk_refuses_reads_on_and_resumes(
         settings = {"LOGD__DISK__FREE_BYTES_MIN": "1MiB"}
         with RealNode(small / "data", log_folder=tmp_path, settings=settings) as node:
             _create_topic(node.address)
-            load = Load(node.address, TOPIC, 0).start()
-            load.wait_for(100)
-            node.freeze()
-            ballast.write_bytes(bytes(shutil.disk_usage(small).free - 1024 * 1024))
-            node.thaw()
-            refused_s = _time_to_refusal(node.address)
-            assert refused_s < 1.0
-            found = read_all(node.address, TOPIC, 1)
-            assert sum(map(len, found.values())) >= 100, "readers go on"
-            before = load.count
-            ballast.unlink()
-            freed = time.monotonic()
-            while load.count == before:
-                assert time.monotonic() - freed < 5.0, "writing resumes by itself"
-                time.sleep(0.01)
-            record_figure("full disk: seconds to a clear error", round(refused_s, 3))
-            record_figure("full disk: seconds to resume", round(time.monotonic() - freed, 3))
-            load.stop()
+            with Load(node.address, TOPIC, 0) as load:
+                load.wait_for(100)
+                node.freeze()
+                ballast.write_bytes(bytes(shutil.disk_usage(small).free - 1024 * 1024))
+                node.thaw()
+                refused_s = _time_to_refusal(node.address)
+                assert refused_s < 1.0
+                found = read_all(node.address, TOPIC, 1)
+                assert sum(map(len, found.values())) >= 100, "readers go on"
+                before = load.count
+                ballast.unlink()
+                freed = time.monotonic()
+                while load.count == before:
+                    assert time.monotonic() - freed < 5.0, "writing resumes by itself"
+                    time.sleep(0.01)
+                record_figure("full disk: seconds to a clear error", round(refused_s, 3))
+                record_figure("full disk: seconds to resume", round(time.monotonic() - freed, 3))
             assert load.failed == []
             assert find_losses([load], read_all(node.address, TOPIC, 1)) == []
             assert node.stop() == 0
@@ -236,7 +235,7 @@ def test_a_full_disk_refuses_reads_on_and_resumes(
 
 def _time_to_refusal(address: str) -> float:
     """How long an impatient producer waits for the error that says what is wrong."""
-    with Producer(address, delivery_timeout_ms=500) as producer:
+    with without_collections(), Producer(address, delivery_timeout_ms=500) as producer:
         begun = time.monotonic()
         # Whether the last attempt was answered when time was up is chance.
         refusals = (TimeoutError, OutcomeUnknownError)

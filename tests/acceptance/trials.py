@@ -11,7 +11,6 @@ passed.
 from __future__ import annotations
 
 import argparse
-import gc
 import sys
 import tempfile
 import time
@@ -23,6 +22,7 @@ from pathlib import Path
 from logd_client import PartitionInfo, TopicPartition
 
 from tests.support.chaos import NUMBERS, Chaos, Topic, why_not
+from tests.support.load import without_collections
 from tests.support.quorum import wait_for
 from tests.support.zombie import Zombie
 
@@ -162,17 +162,6 @@ def topics(partitions: int) -> tuple[Topic, Topic]:
     return Topic("everywhere", partitions - third, 3), Topic("on-two", third, 2)
 
 
-@contextmanager
-def _without_collections() -> Iterator[None]:
-    """This process keeps every record for the checker. A full collection therefore stops its
-    clients for 0.2 s and more, which would count as a wait for the nodes."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.enable()
-
-
 def run_trial(chaos: Chaos, kind: Kind, turn: int) -> Waited:
     """One fault, from a cluster that is well to one that is well again."""
     chaos.wait_in_sync()
@@ -182,7 +171,7 @@ def run_trial(chaos: Chaos, kind: Kind, turn: int) -> Waited:
     places = _sort(chaos.partitions(), node)
     _wait_calm(chaos)
     chaos.waits.begin()
-    with _without_collections(), kind.fault(chaos, node):
+    with without_collections(), kind.fault(chaos, node):
         began = time.monotonic()
         one = kind.wait_s_max is not None
         if one:

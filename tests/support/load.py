@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Self
 
@@ -30,6 +32,17 @@ def value_of(producer: int, number: int, size: int = 200) -> bytes:
     name = b"%d:%d:" % (producer, number)
     digest = hashlib.sha256(name).hexdigest().encode()
     return (name + digest * (size // len(digest) + 1))[:size]
+
+
+@contextmanager
+def without_collections() -> Iterator[None]:
+    """A process with load keeps every record for its check. A collection therefore stops its
+    clients for 0.2 s and more, which would count as a wait for the nodes."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
 
 
 class Load:
