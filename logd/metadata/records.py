@@ -27,7 +27,7 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 #: Every release reads this version. It is the lowest that is written, and a new cluster's level.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 16
+METADATA_VERSION: Final = 17
 #: Adds the schema registry.
 SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
