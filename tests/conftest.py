@@ -67,6 +67,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     tiers.register(config)
+    config.addinivalue_line(
+        "markers", "founded_at(level): clusters in this process start there, like upgraded ones"
+    )
 
 
 def pytest_collection() -> None:
@@ -91,6 +94,14 @@ def _collect_kafka_clients(request: pytest.FixtureRequest) -> Iterator[None]:
     yield
     if {"acceptance", "compat", "security"}.intersection(request.path.parts):
         gc.collect()
+
+
+@pytest.fixture(autouse=True)
+def _founded_at(request: pytest.FixtureRequest) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        if mark := request.node.get_closest_marker("founded_at"):
+            patch.setattr("logd.runtime.cluster.formation.METADATA_VERSION", *mark.args)
+        yield
 
 
 @pytest.fixture

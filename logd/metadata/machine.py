@@ -156,7 +156,7 @@ class MetadataMachine:
         outcome: Outcome[Reply]
         match command:
             case FormCluster():
-                return _form(image, command)
+                return _form(image, settings.founding_level, command)
             case RegisterNode():
                 outcome = register(image, settings, command)
             case CreateTopic() | AlterTopic() | CreateAssignedTopic() | AddAssignedPartitions():
@@ -224,12 +224,14 @@ def _shape_topic(
             return alter_topic(image, settings, command.change, command.assignment)
 
 
-def _form(image: ClusterImage, command: FormCluster) -> Outcome[ClusterId]:
+def _form(image: ClusterImage, level: int, command: FormCluster) -> Outcome[ClusterId]:
     check_id(command.cluster_id, "cluster id")
     formed = image.cluster_id
     if formed is None:
-        secured = within_level(image, Outcome(founding_records(command), None)).records
-        return Outcome((ClusterFormed(command.cluster_id), *secured), command.cluster_id)
+        access = founding_records(command)
+        needed = max([level, *(record.version for record in access)])
+        raised = raise_level(image, RaiseLevel(needed)).records
+        return Outcome((ClusterFormed(command.cluster_id), *raised, *access), command.cluster_id)
     if formed != command.cluster_id:
         raise LogdError(
             f"this is cluster {format_id(formed)}, not {format_id(command.cluster_id)}",

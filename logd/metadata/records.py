@@ -24,7 +24,7 @@ from logd.model.schemas import Schema
 from logd.model.topology import Binding, Exchange
 from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 
-#: Every release reads this version. It is the lowest that is written, and a new cluster's level.
+#: Every release reads this version. It is the lowest that is written.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
 METADATA_VERSION: Final = 17

@@ -20,6 +20,10 @@ class MetadataSettings:
     replication_factor: int = -1
     #: Nodes with which this process began the cluster: they vote as soon as they have joined.
     founders: frozenset[NodeId] = frozenset()
+    #: The nodes of `cluster.peers`.
+    peers: frozenset[NodeId] = frozenset()
+    #: A cluster that this process founds starts at this level, if that is above the base.
+    founding_level: int = 0
     topic_defaults: Mapping[str, str] = field(default_factory=dict)
     #: So many replicas of a partition are possible.
     replication_factor_max: int = 32_767

@@ -29,7 +29,7 @@ from logd.node.logins.founding import Founding
 from logd.node.services import Services
 from logd.node.shares import Shares
 from logd.observe import Meters, NodeFacts, Phase
-from logd.runtime.cluster.formation import Formation
+from logd.runtime.cluster.formation import Formation, founding_level
 from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.groups.coordinator import GroupCoordinator
@@ -255,6 +255,8 @@ class Node:
             partitions=config.topics.partitions,
             replication_factor=config.topics.replication_factor,
             founders=frozenset(peer.node_id for peer in config.cluster.peers if founds),
+            peers=frozenset(peer.node_id for peer in config.cluster.peers),
+            founding_level=founding_level(formation),
             topic_defaults=config.topic_defaults,
         )
         member = self._membership = Membership(

@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd.consensus.log_types import SnapshotMeta
 from logd.consensus.messages import Message
-from logd.metadata import Command, Reply
+from logd.metadata import METADATA_VERSION, Command, Reply
 from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
@@ -59,6 +59,8 @@ class Identified:
     leader_id: NodeId
     #: Peer address of the leader; empty: unknown.
     leader_address: str
+    #: The highest metadata version that the node reads; 0: its release does not say.
+    metadata_version: int = METADATA_VERSION
 
 
 @dataclass(frozen=True, slots=True)

@@ -190,16 +190,18 @@ class IdentifyRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
 
 class IdentifyResponse(_message.Message):
-    __slots__ = ("identity", "term", "leader_id", "leader_address")
+    __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     identity: PeerSender
     term: int
     leader_id: int
     leader_address: str
-    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ...) -> None: ...
+    metadata_version: int
+    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ..., metadata_version: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
     __slots__ = ("sender", "command")

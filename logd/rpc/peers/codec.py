@@ -418,6 +418,7 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
                 term=answer.term,
                 leader_id=answer.leader_id,
                 leader_address=answer.leader_address,
+                metadata_version=answer.metadata_version,
             )
         case Submitted():
             return pb.SubmitResponse(reply=encode_reply(answer.reply), index=answer.index)
@@ -444,6 +445,7 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
                 values.term(response.term),
                 values.node_id(response.leader_id, what="leader_id", or_none=True),
                 values.address(response.leader_address),
+                values.number("metadata_version", response.metadata_version),
             )
         case pb.SubmitResponse():
             reply = decode_reply(response.reply)

@@ -24,6 +24,7 @@ from typing import Final
 
 from logd_wire.errors import ConfigError, ErrorCode, LogdError
 
+from logd.metadata import METADATA_VERSION
 from logd.model.addresses import PeerAddress, PeerAddresses
 from logd.model.ids import ClusterId, NodeId, format_id
 from logd.runtime.peers import Identified, Identify, PeerTransport
@@ -74,6 +75,8 @@ class Formation:
         self._waiting = waiting
         #: Who answered last that nothing will come of it.
         self._refusals: dict[NodeId, LogdError] = {}
+        #: The highest metadata version that each other peer reads; 0: it has not said.
+        self.versions = {each.node_id: 0 for each in self._others}
 
     async def find_cluster(self, configured: bytes) -> ClusterId | None:
         """Return the cluster to join; None: found one. Waits as long as it takes.
@@ -142,7 +145,9 @@ class Formation:
     async def _ask(self, peers: Sequence[tuple[NodeId, str]]) -> list[Identified]:
         """Ask all of them who they are; those that do not answer are left out."""
         found = await asyncio.gather(*(self._identify(*peer) for peer in peers))
-        return [answer for answer in found if answer is not None]
+        answers = [answer for answer in found if answer is not None]
+        self.versions.update((each.identity.node_id, each.metadata_version) for each in answers)
+        return answers
 
     async def _identify(self, node_id: NodeId, address: str) -> Identified | None:
         answer = await self._answer(node_id, address)
@@ -191,6 +196,11 @@ class Formation:
             if answer.leader_address and answer.leader_id != self._node_id
         ]
         return max(answers, key=lambda answer: (answer.term, answer.leader_address), default=None)
+
+
+def founding_level(formation: Formation | None) -> int:
+    """The highest metadata version that this node and all its peers are known to read."""
+    return min([METADATA_VERSION, *(formation.versions.values() if formation else ())])
 
 
 def _only(clusters: set[ClusterId | None], configured: bytes) -> ClusterId | None:
