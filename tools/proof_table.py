@@ -237,8 +237,8 @@ PROOFS: tuple[Proof, ...] = (
     of_nodes(
         "overload",
         "ten minutes at three times the capacity of three nodes, on 300 connections to all ports: "
-        "no node is fenced, no member or lease expires, nothing is refused or lost, memory stays "
-        "within the budgets, and waits are normal 5 s later",
+        "no node is fenced or evicted, no member or lease expires, nothing is refused or lost, "
+        "memory stays within the budgets, and waits are normal 5 s later",
         "test_overload.py",
     ),
     of_nodes(
@@ -270,6 +270,29 @@ PROOFS: tuple[Proof, ...] = (
     ),
     of_trials("power", "as trials-kill, all three nodes without power at once", "power-all"),
     of_trials("restart", "every node stopped in good order and started: no send fails", "restart"),
+    of_nodes(
+        "sick-trials",
+        "one of three nodes has a slow, hung or full disk, a slow or lossy link, or almost no CPU, "
+        "five times each: no write waits over 8 s, after 15 s 99 % take under 100 ms, and nothing "
+        "is lost or doubled",
+        "test_sick_nodes.py",
+        "test_trial",
+    ),
+    of_nodes(
+        "sick-mixed",
+        "streams, groups, transactions, jobs, Kafka's clients and AMQP go on through each of those "
+        "faults, and lose nothing",
+        "test_sick_nodes.py",
+        "test_mixed_load",
+    ),
+    of_nodes(
+        "sick-alarms",
+        "ten minutes with syncs of 50 ms on all nodes evict nobody; a disk that alternates every "
+        "20 s is evicted at most three times in ten minutes",
+        "test_sick_nodes.py",
+        "test_equally_slow_disks_evict_nobody",
+        "test_an_alternating_disk_does_not_flap",
+    ),
     of_nodes(
         "transfers",
         "leaderships handed over twenty times under load, and how long writes waited",

@@ -21,14 +21,13 @@ TOPIC, GROUP = "events", "readers"
 PARTITIONS = range(3)
 PRODUCERS = ("confluent", "aiokafka", "kafka_python")
 LANES = list(itertools.product(PRODUCERS, PARTITIONS))
-_INTERVAL_S = 0.01
 
 
 class KafkaLoad:
     """Each client runs in a thread, with its library's default timeouts and retries."""
 
-    def __init__(self, bootstrap):
-        self.bootstrap = bootstrap
+    def __init__(self, bootstrap, interval_s=0.01):
+        self.bootstrap, self._interval_s = bootstrap, interval_s
         self.waits = Waits()
         #: Lane -> values, in the order of sending.
         self.sent = defaultdict(list)
@@ -84,7 +83,7 @@ class KafkaLoad:
         )
         for partition, value, done in self._records("confluent"):
             producer.produce(TOPIC, value, partition=partition, on_delivery=partial(report, done))
-            time.sleep(_INTERVAL_S)
+            time.sleep(self._interval_s)
             producer.poll(0)
         assert producer.flush(30) == 0
 
@@ -99,7 +98,7 @@ class KafkaLoad:
             for partition, value, done in self._records("aiokafka"):
                 sent = await producer.send(TOPIC, value, partition=partition)
                 sent.add_done_callback(partial(report, done))
-                await asyncio.sleep(_INTERVAL_S)
+                await asyncio.sleep(self._interval_s)
 
     def _kafka_python(self):
         with closing(
@@ -109,7 +108,7 @@ class KafkaLoad:
                 sent = producer.send(TOPIC, value, partition=partition)
                 sent.add_callback(lambda done, result: done(result.offset), done)
                 sent.add_errback(self.errors.append)
-                time.sleep(_INTERVAL_S)
+                time.sleep(self._interval_s)
             producer.flush(30)
 
     def _member(self, number):

@@ -35,7 +35,7 @@ PARTITIONS = 6
 BUDGETS_MIB = 128
 RECOVERY_S = 5
 LIGHT_RATE = 200
-_FENCED = re.compile(".*(?:is fenced|is out of service).*")
+_FENCED = re.compile(".*(?:is fenced|is evicted|is out of service).*")
 
 
 class Overload:
@@ -119,6 +119,7 @@ class Overload:
         self._record("records acknowledged", crowd.acknowledged)
         self._record("records stored", stored := self._stored())
         self._record("changes of leaders or in-sync sets", changes)
+        self._record("evictions", logs.count("is evicted"))
         self._record("largest growth of a node's memory, MiB", growth // MIB)
         assert _FENCED.findall(logs) == []
         assert "Traceback" not in logs

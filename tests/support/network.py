@@ -1,5 +1,5 @@
-"""Hosts of a test, each in a network namespace of its own, joined by a switch that can lose packets
-from one to another.
+"""Hosts of a test, each in a network namespace of its own, joined by a switch that can lose or
+delay packets from one to another.
 
 Every host has a TUN device whose other end is read here, so that a packet goes nowhere unless the
 switch passes it on. This machine is a host, too: clients of the test are cut off like nodes. Needs
@@ -9,13 +9,16 @@ root, `ip` and TUN devices; `why_not` says what is missing.
 from __future__ import annotations
 
 import fcntl
+import heapq
 import os
+import random
 import selectors
 import shutil
 import socket
 import struct
 import subprocess
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -60,6 +63,10 @@ class Switch:
         self._devices: dict[bytes, int] = {}
         self._cut: set[tuple[int, int]] = set()
         self._dropped: Counter[tuple[int, int]] = Counter()
+        #: Delay and share of losses, by source and target.
+        self._degraded: dict[tuple[int, int], tuple[float, float]] = {}
+        #: A heap of (when it is due, device, packet).
+        self._under_way: list[tuple[float, int, bytes]] = []
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._pass_on, daemon=True)
         self._made = ExitStack()
@@ -112,6 +119,18 @@ class Switch:
             self._cut -= pairs
         assert self._lost(pairs) > before, "no packet was lost: the cut has proven nothing"
 
+    @contextmanager
+    def degraded(
+        self, host: int, others: Iterable[int], *, delay_s: float = 0.0, loss: float = 0.0
+    ) -> Iterator[None]:
+        """Delay the packets between `host` and `others` in each direction, and lose a share."""
+        pairs = [pair for other in others for pair in ((host, other), (other, host))]
+        self._degraded = dict.fromkeys(pairs, (delay_s, loss))
+        try:
+            yield
+        finally:
+            self._degraded = {}
+
     def _lost(self, pairs: Iterable[tuple[int, int]]) -> int:
         return sum(self._dropped[pair] for pair in pairs)
 
@@ -150,7 +169,7 @@ class Switch:
             for descriptor in self._devices.values():
                 selector.register(descriptor, selectors.EVENT_READ)
             while not self._stopping.is_set():
-                for key, _ in selector.select(0.05):
+                for key, _ in selector.select(self._deliver_due()):
                     with suppress(BlockingIOError):
                         for _ in range(64):
                             self._pass_one(os.read(key.fd, _PACKET_BYTES_MAX))
@@ -161,11 +180,20 @@ class Switch:
             # Such as the kernel's own packets of IPv6.
             return
         pair = (packet[_SOURCE][-1], packet[_TARGET][-1])
-        if pair in self._cut:
+        delay_s, loss = self._degraded.get(pair, (0.0, 0.0))
+        if pair in self._cut or random.random() < loss:
             self._dropped[pair] += 1
-            return
-        with suppress(OSError):
-            os.write(target, packet)
+        else:
+            heapq.heappush(self._under_way, (time.monotonic() + delay_s, target, packet))
+
+    def _deliver_due(self) -> float:
+        """Return how long to wait for further packets."""
+        while self._under_way:
+            if (left_s := self._under_way[0][0] - time.monotonic()) > 0:
+                return left_s
+            with suppress(OSError):
+                os.write(*heapq.heappop(self._under_way)[1:])
+        return 0.05
 
 
 def _ip(*arguments: str) -> None:

@@ -1,0 +1,1 @@
+"""Three real nodes of which one is sick: the faults, and the loads that run through them."""
