@@ -1,10 +1,11 @@
-"""Syncs that reach the medium, reserved space, and reads that leave a file's times alone."""
+"""Syncs that reach the medium, reserved space, and reads that spare the disk."""
 
 from __future__ import annotations
 
 import errno
 import os
 import sys
+import threading
 from collections.abc import Callable
 from typing import Final
 
@@ -56,6 +57,33 @@ _FULL_SYNC: Final = _full_sync()
 sync: Final[Callable[[int], None]] = _FULL_SYNC or os.fsync
 #: Makes the bytes and the length of a file durable.
 sync_data: Final[Callable[[int], None]] = _FULL_SYNC or getattr(os, "fdatasync", os.fsync)
+
+
+class _Scratch(threading.local):
+    """A thread's buffer for `read_cached`. A new one for each read would have to be zeroed."""
+
+    buffer = memoryview(bytearray())
+
+
+_SCRATCH: Final = _Scratch()
+_CACHED_BYTES_MAX: Final = 4 << 20
+
+
+def read_cached(descriptor: int, size: int, position: int) -> bytes | None:
+    """Return these bytes if all are in the page cache.
+
+    None also after an error, and where that cannot be asked, as on macOS and on tmpfs.
+    """
+    if sys.platform == "linux" and hasattr(os, "RWF_NOWAIT") and size <= _CACHED_BYTES_MAX:
+        if len(_SCRATCH.buffer) < size:
+            _SCRATCH.buffer = memoryview(bytearray(size))
+        buffer = _SCRATCH.buffer[:size]
+        try:
+            if os.preadv(descriptor, (buffer,), position, os.RWF_NOWAIT) == size:
+                return buffer.tobytes()
+        except OSError:
+            pass
+    return None
 
 
 def allocate(descriptor: int, size: int) -> None:

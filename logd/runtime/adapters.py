@@ -24,6 +24,7 @@ from logd.platform.boot import BOOT_CLOCK, read_boot_id
 from logd.platform.children import child_environ
 from logd.runtime.ports import BootTime, WriteJob
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
+from logd.storage.no_wait import WouldWait, without_waiting
 
 T = TypeVar("T")
 
@@ -195,7 +196,9 @@ class ThreadDisk:
             return self._readers.do(work)
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         try:
-            future.set_result(work())
+            future.set_result(without_waiting(work))
+        except WouldWait:
+            return self._readers.do(work)
         except Exception as error:
             future.set_exception(error)
         return future

@@ -82,7 +82,8 @@ class Disk(Protocol):
     so that no reader waits behind a sync. Work starts with the call, not with the await.
 
     `recent`: what is read is one frame at most and was written a moment ago, so it is in memory.
-    It may be done at once, in the caller's thread: a change of threads and back takes longer.
+    It may be tried at once, in the caller's thread: a change of threads and back takes longer.
+    If it needs the disk after all, the work is repeated from its start on a reader's thread.
     """
 
     def write(self, work: Callable[[], T]) -> Awaitable[T]: ...

@@ -13,6 +13,7 @@ from itertools import islice
 from weakref import ref
 
 from logd.storage.files import File, Files
+from logd.storage.no_wait import THIS_THREAD, WouldWait
 from logd.storage.segment import Segment
 
 
@@ -47,6 +48,8 @@ class HandleCache:
 
     def acquire(self, segment: Segment) -> Handle:
         """Return the open file of a segment, pinned. OSError where it cannot be opened."""
+        if not THIS_THREAD.may_wait:
+            return self._acquire_at_once(segment)
         with self._lock:
             handle = self._handles.get(segment)
             is_new = handle is None
@@ -64,6 +67,19 @@ class HandleCache:
             self._budget.opened(handle, self)
         return handle
 
+    def _acquire_at_once(self, segment: Segment) -> Handle:
+        """Keep the lock until `release`, in place of a pin.
+
+        Other threads hold the lock while they open, rename or close a file, so that taking it
+        again could wait. The last pin of a dropped file would also have to close it.
+        """
+        if self._lock.acquire(blocking=False):
+            handle = self._handles.get(segment)
+            if handle is not None and segment.index is not None:
+                return handle
+            self._lock.release()
+        raise WouldWait
+
     def pin(self, handle: Handle) -> None:
         """Pin an acquired handle once more."""
         with self._lock:
@@ -71,6 +87,9 @@ class HandleCache:
 
     def release(self, handle: Handle) -> None:
         """Give a pin back."""
+        if not THIS_THREAD.may_wait:
+            self._lock.release()
+            return
         with self._lock:
             handle.pins -= 1
             if not handle.pins:

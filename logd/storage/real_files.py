@@ -14,8 +14,16 @@ from typing import cast
 
 from logd_wire.runs import pwrite_each
 
-from logd.platform.files import DIRECTORY_FLAGS, KEEP_ACCESS_TIME, allocate, sync, sync_data
+from logd.platform.files import (
+    DIRECTORY_FLAGS,
+    KEEP_ACCESS_TIME,
+    allocate,
+    read_cached,
+    sync,
+    sync_data,
+)
 from logd.storage.files import Entry, Write, parent_and_name
+from logd.storage.no_wait import THIS_THREAD, WouldWait
 
 # `logd backup` imports this package on Windows too.
 if sys.platform != "win32":
@@ -55,6 +63,10 @@ class RealFile:
         self._synced = synced
 
     def pread(self, size: int, position: int) -> bytes:
+        if not THIS_THREAD.may_wait:
+            if (cached := read_cached(self._fd, size, position)) is None:
+                raise WouldWait
+            return cached
         data = os.pread(self._fd, size, position)
         if len(data) == size or not data:
             return data
@@ -146,6 +158,8 @@ class _Directories:
 
     def get(self, path: str) -> _Directory:
         """Open the directory, component by component from the nearest one that is open."""
+        if not THIS_THREAD.may_wait:
+            raise WouldWait
         if not path:
             return self._root
         with self._lock:

@@ -12,6 +12,7 @@ from logd_wire.isolation import Aborted
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
 from logd.storage import LogView
+from logd.storage.no_wait import WouldWait, without_waiting
 
 
 class FetchFrame(NamedTuple):
@@ -90,7 +91,7 @@ def frame_of(
 def read_to_end(
     shared: SharedReads, partition: Partition, offset: int, committed: bool, bytes_max: int
 ) -> FetchFrame | None:
-    """All that a reader lacks, if that is something and about `bytes_max` at most.
+    """All that a reader lacks, if that is something, in memory, and about `bytes_max` at most.
 
     The frame belongs to no subscription.
     """
@@ -98,7 +99,10 @@ def read_to_end(
     end = partition.readable_end(committed)
     if offset >= end or view.size_from(offset, end) > bytes_max:
         return None
-    records, next_offset = shared.read(partition, view, offset, bytes_max, end)
+    try:
+        records, next_offset = without_waiting(shared.read, partition, view, offset, bytes_max, end)
+    except WouldWait:
+        return None
     if next_offset != end:
         return None
     aborted = tuple(view.aborted(offset, end)) if committed and view.has_aborted else ()

@@ -46,6 +46,7 @@ from logd.runtime.records.fetch_session import (
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
 from logd.storage import ReadResult
+from logd.storage.no_wait import WouldWait, without_waiting
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
@@ -308,7 +309,7 @@ class OnceFetcher:
     def _read_fresh(
         self, reads: list[Read], bytes_max: int
     ) -> Generator[None, None, Results | None]:
-        """Read on the loop, within the reserve. None: the first batch is larger."""
+        """Read on the loop, within the reserve. None: the first batch is larger, or on disk."""
         readers, room, size = self._readers, min(RESERVE_BYTES, bytes_max), 0
         results: Results = {}
         for at in range(0, len(reads), STEP_POSITIONS):
@@ -316,7 +317,10 @@ class OnceFetcher:
                 self._queue(self)
                 yield
             step = reads[at : at + STEP_POSITIONS]
-            size = read_all(readers.reads, step, room, results, size)
+            try:
+                size = without_waiting(read_all, readers.reads, step, room, results, size)
+            except WouldWait:
+                return None
             readers.work += len(step) + size // BYTES_PER_WORK
             if len(results) < at + len(step):
                 break

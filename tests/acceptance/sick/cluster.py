@@ -25,6 +25,8 @@ class SickCluster(RealCluster):
     """Three nodes with all ports and faulty disks. It has the logins that the soak's loads use."""
 
     def __init__(self, folder, switch=None, settings=None):
+        if switch is not None:
+            settings = {"LOGD__SECURITY__INSECURE": "true", **(settings or {})}
         super().__init__(folder, switch=switch, settings=settings)
         self.switch = switch
         self.disks = {
