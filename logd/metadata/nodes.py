@@ -30,6 +30,7 @@ from logd.metadata.elections import is_last, settled, some_changes, without
 from logd.metadata.image import ClusterImage, NodeImage
 from logd.metadata.levels import check_reads_level
 from logd.metadata.records import (
+    VACANCY_VERSION,
     MetadataRecord,
     NodeFenced,
     NodeRegistered,
@@ -176,7 +177,9 @@ def _and_elections(
 def remove(image: ClusterImage, command: RemoveNode) -> Outcome[NodeRemoval]:
     """Let a node go that holds nothing: out of the voters, then out of the cluster."""
     if _is_gone(image, command.node_id, command.directory_id):
-        return Outcome((), NodeRemoval(command.node_id, done=True))
+        return Outcome(
+            _end_vacancy(image, command.node_id), NodeRemoval(command.node_id, done=True)
+        )
     node = _meant(image, command.node_id, command.directory_id)
     held = [
         f"{image.topic(partition.topic_id).name}-{partition.partition}"
@@ -214,7 +217,18 @@ def replace_node(
     if more:
         # The registration must not end before every partition knows that this copy is gone.
         return Outcome(struck, NodeRemoval(node.node_id, done=False))
-    return Outcome((*struck, _removed(node)), NodeRemoval(node.node_id, done=True))
+    # A replacement must not raise the level.
+    removed = replace(_removed(node), replaced=image.level >= VACANCY_VERSION)
+    return Outcome((*struck, removed), NodeRemoval(node.node_id, done=True))
+
+
+def _end_vacancy(image: ClusterImage, node_id: NodeId) -> tuple[NodeRemoved, ...]:
+    """Stop expecting the replacement of a node."""
+    return tuple(
+        replace(each, replaced=False)
+        for each in image.removed.values()
+        if each.replaced and each.node_id == node_id and node_id not in image.nodes
+    )
 
 
 def _is_gone(image: ClusterImage, node_id: NodeId, directory_id: DirectoryId) -> bool:

@@ -28,6 +28,8 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
 METADATA_VERSION: Final = 17
+#: Adds `NodeRemoved.replaced`.
+VACANCY_VERSION: Final = 17
 #: Adds the schema registry.
 SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
@@ -143,12 +145,16 @@ class NodeRemoved:
     The node id may be registered again, with another directory.
     """
 
-    version: ClassVar[int] = BASE_VERSION
-
     node_id: NodeId
     directory_id: DirectoryId
     #: Of the registration that ended: later ones go on from it.
     node_epoch: int
+    #: Another directory is expected under this id. The same record without it withdraws that.
+    replaced: bool = False
+
+    @property
+    def version(self) -> int:
+        return VACANCY_VERSION if self.replaced else BASE_VERSION
 
 
 @dataclass(frozen=True, slots=True)

@@ -234,7 +234,8 @@ class _Draft:
 
     def _remove(self, record: NodeRemoved) -> None:
         """End a registration. In a snapshot it may be missing: removed nodes are listed alone."""
-        if record.directory_id in self._removed.now or any(
+        before = self._removed.now.get(record.directory_id)
+        if (before and (record.replaced or not before.replaced)) or any(
             (node.node_id == record.node_id) != (node.directory_id == record.directory_id)
             for node in self._nodes.now.values()
         ):

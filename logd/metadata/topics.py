@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final
 
 from logd_wire.errors import (
     ErrorCode,
@@ -38,8 +37,9 @@ from logd.metadata.replay import replay
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topic_levels import level_for
+from logd.metadata.vacancies import default_replicas, unjoined, vacancies
 from logd.model.access import Mode
-from logd.model.ids import NodeId, TopicId, format_id
+from logd.model.ids import TopicId, format_id
 from logd.model.names import (
     INTERNAL_PREFIX,
     INTERNAL_TOPICS,
@@ -56,9 +56,6 @@ from logd.model.topic_config import (
     check_topic_setting_name,
     parse_topic_config,
 )
-
-#: A new topic gets so many replicas where there are so many voters and nothing else is said.
-REPLICATION_FACTOR_AIM: Final = 3
 
 
 def create_topic(
@@ -135,8 +132,7 @@ def _replication_factor(
         wanted = settings.replication_factor
     most = settings.replication_factor_max
     if wanted == -1:
-        voters = {voter.node_id for voter in image.voters} | _founders(image, settings)
-        wanted = min(REPLICATION_FACTOR_AIM, max(1, len(voters)), most)
+        wanted = min(default_replicas(image, settings.peers, settings.founders), most)
     if wanted > most:
         raise InvalidRequestError(
             f"topic {command.name}: replication factor {wanted}; this version keeps "
@@ -147,22 +143,18 @@ def _replication_factor(
     return wanted
 
 
-def _founders(image: ClusterImage, settings: MetadataSettings) -> set[NodeId]:
-    """The nodes that began the cluster and are in it, or about to join: all of them are to vote."""
-    left = {node.node_id for node in image.removed.values()}
-    left |= {node.node_id for node in image.nodes.values() if node.vote_withdrawn}
-    return {*settings.founders} - left
-
-
 def _nodes_for(
     image: ClusterImage, settings: MetadataSettings, name: str, replicas: int
 ) -> list[NodeImage]:
     """The nodes to place replicas on; raises where these are too few, or none is in service."""
     every = [node for _, node in sorted(image.nodes.items())]
     in_service = image.nodes_in_service
+    if len(every) < replicas:
+        # Founders are about to join. Waiting for them lets each lead its part of the topic.
+        every += vacancies(image, settings.peers - settings.founders)
     if in_service and 1 <= replicas <= len(every):
         return every
-    joining = sorted(_founders(image, settings) - image.nodes.keys())
+    joining = sorted(unjoined(image, settings.founders))
     if len(every) < replicas <= len(every) + len(joining):
         # Whoever asks waits for a moment, as for a leader.
         raise NotLeaderError(

@@ -155,14 +155,16 @@ class NodeUnfenced(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class NodeRemoved(_message.Message):
-    __slots__ = ("node_id", "directory_id", "node_epoch")
+    __slots__ = ("node_id", "directory_id", "node_epoch", "replaced")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     node_epoch: int
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., node_epoch: _Optional[int] = ...) -> None: ...
+    replaced: bool
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., node_epoch: _Optional[int] = ..., replaced: bool = ...) -> None: ...
 
 class VoterState(_message.Message):
     __slots__ = ("node_id", "directory_id", "address")

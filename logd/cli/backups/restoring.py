@@ -35,7 +35,7 @@ from logd.metadata.records import (
     UserSet,
 )
 from logd.metadata.restore import RESTORE_LEVEL, RestoreStep, is_portable
-from logd.metadata.topics import REPLICATION_FACTOR_AIM
+from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.access import Secret
 from logd.model.ids import TopicId
 from logd.model.topic_config import MIN_ISR

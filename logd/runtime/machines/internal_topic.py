@@ -1,8 +1,7 @@
 """An internal topic that spreads keys over nodes: the leader of a key's partition coordinates it.
 
 The first search for a coordinator creates the topic, with one replica for each configured voter and
-three at most. Creation waits until so many nodes are in service, because the topic would otherwise
-keep fewer replicas for ever.
+three at most. Creation needs a majority of them in service; the others copy their replicas later.
 """
 
 from __future__ import annotations
@@ -22,13 +21,13 @@ from logd_wire.errors import (
 )
 
 from logd.metadata import CreateTopic, PartitionImage, TopicImage
+from logd.metadata.vacancies import default_replicas
 from logd.model.ids import NO_NODE, TopicId
 from logd.model.node_config import NodeConfig
 from logd.runtime.machines.drivers import D, Drivers
 from logd.runtime.ports import Clock, Rng
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 
-REPLICAS_MAX: Final = 3
 #: How long a request waits for a coordinator that is loading, and how often it looks.
 LOAD_WAIT_MS: Final = 1_000
 _LOAD_POLL_MS: Final = 10
@@ -89,13 +88,14 @@ class Coordinators(Generic[D]):
         image = self._metadata.image
         if name in image.topic_ids:
             return image.topic_named(name)
-        replicas = min(REPLICAS_MAX, max(len(self._config.cluster.peers), len(image.voters), 1))
+        peers = [peer.node_id for peer in self._config.cluster.peers]
+        replicas = default_replicas(image, peers, founders=peers)
         in_service = len(image.nodes_in_service)
-        if in_service < replicas:
+        if 2 * in_service <= replicas:
             raise CoordinatorLoadingError(
-                f"{noun}s are kept by {replicas} nodes, and {in_service} are in service: nobody "
+                f"{noun}s are kept by {replicas} nodes, with {in_service} in service: nobody "
                 "coordinates yet",
-                hint=f"start the others; later {name} does with fewer",
+                hint="start the others",
             )
         command = CreateTopic(
             topic_id=self._topic.topic_id or TopicId(self._rng.randbytes(16)),

@@ -219,24 +219,22 @@ def test_a_coordinator_out_of_service_tells_nothing_though_all_it_knows_is_commi
     run(scenario, nodes=3)
 
 
-def test_groups_wait_until_so_many_nodes_are_there_as_keep_them() -> None:
+def test_groups_wait_for_a_majority_of_the_nodes_that_keep_them() -> None:
     async def scenario(cluster: MemoryCluster) -> None:
-        await cluster.crash(3)
-        await asyncio.sleep(5)
+        await cluster.crash(1)
+        await cluster.add(1, peers=(1, 2, 3), files=cluster.files)
         caller = GroupCaller(cluster)
         find = pb.FindCoordinatorRequest(group_id="mailers")
-        with pytest.raises(CoordinatorLoadingError, match="3 nodes, and 2 are in service") as why:
+        with pytest.raises(CoordinatorLoadingError, match="3 nodes, with 1 in service") as why:
             await caller.at(1, methods.FIND_COORDINATOR, find)
         assert why.value.retriable and "start the others" in why.value.hint
-        await cluster.restart(3)
+        await cluster.add(2, peers=(1, 2, 3))
         await caller.coordinator()
         (info,) = await cluster.admin().describe_topics([GROUP_TOPIC])
         assert info.internal and len(info.partitions) == 16
         assert all(len(each.replicas) == 3 for each in info.partitions)
-        await cluster.crash(3)
-        await caller.coordinator()
 
-    run(scenario, nodes=3)
+    run(scenario)
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
