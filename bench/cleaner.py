@@ -88,7 +88,7 @@ async def retention_check_ms(directory: Path) -> float:
         times = []
         for _ in range(RUNS):
             begin = time.perf_counter()
-            await node._partitions.enforce_retention()
+            await node._partitions.reclaimer.enforce_retention()
             times.append((time.perf_counter() - begin) * 1000)
     return statistics.median(times)
 

@@ -107,7 +107,8 @@ class Node:
             await ports.disk.write(partial(self._directory.close, clean=False))
             raise
         self._partitions.start()
-        self._retention = self._spawn(self._retention_loop(), "retention")
+        check_ms = self.config.log.retention_check_interval_ms
+        self._retention = self._spawn(self._partitions.reclaimer.run(check_ms), "retention")
         self._cleaner.start(self._spawn)
         self._groups.start()
         self._queues.start()
@@ -414,11 +415,6 @@ class Node:
             free_bytes_needed=shortage.free_bytes_needed,
             is_out_of_space=shortage.is_out_of_space(self._steady.wall_ms()),
         )
-
-    async def _retention_loop(self) -> None:
-        while True:
-            await self.ports.clock.sleep_ms(self.config.log.retention_check_interval_ms)
-            await self._partitions.enforce_retention()
 
     # --- the end -----------------------------------------------------------------------------
 

@@ -418,8 +418,7 @@ class QueueService:
             case "retry":
                 count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
             case "discard" | "discard_failed":
-                kept = queue.state.alive if action == "discard" else queue.state.failed
-                count = queue.discard([each for each in offsets if each in kept], wall_ms)
+                count = _discard(dispatcher, offsets, only_failed=action != "discard")
             case "purge":
                 count = sum([await dispatcher.purge(state) for state in which])
             case "cancel":
@@ -441,6 +440,16 @@ class QueueService:
         queue.annotate(notes, wall_ms)
         await dispatcher.commit()
         return count
+
+
+def _discard(dispatcher: Dispatcher, offsets: Sequence[int], *, only_failed: bool) -> int:
+    queue = dispatcher.queue
+    kept = queue.state.failed if only_failed else queue.state.alive
+    count = queue.discard([each for each in offsets if each in kept], dispatcher.clock.wall_ms())
+    if count > 1 and not queue.count(JobState.WAITING):
+        # At a terminal, `logd queue purge` names the jobs that it has asked about.
+        dispatcher.note_purge()
+    return count
 
 
 def _checked_terms(action: str, delay_ms: int | None, priority: int | None) -> tuple[int, int]:

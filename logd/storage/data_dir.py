@@ -289,19 +289,31 @@ class DataDirectory:
 
         Nothing counts as set aside before `trusted_since_ms`.
         """
-        purged = []
-        for entry in self.files.list_dir(QUARANTINE):
-            since = entry.name.partition("-")[0]
-            path = join(QUARANTINE, entry.name)
-            if not since.isdecimal():
-                continue
-            if now_ms - max(int(since), trusted_since_ms) > QUARANTINE_MS:
-                if entry.is_dir:
-                    remove_tree(self.files, path)
-                else:
-                    self.files.unlink(path)
-                purged.append(entry.name)
-        return purged
+        return [
+            self._purge(name, is_dir)
+            for since_ms, name, is_dir in self._quarantined()
+            if now_ms - max(since_ms, trusted_since_ms) > QUARANTINE_MS
+        ]
+
+    def purge_oldest_in_quarantine(self) -> str | None:
+        """Delete one entry whatever its age, and return its name; None: there is none."""
+        entries = self._quarantined()
+        return self._purge(*entries[0][1:]) if entries else None
+
+    def _quarantined(self) -> list[tuple[int, str, bool]]:
+        """The time and name of each entry that a node has made, and whether it is a directory."""
+        return sorted(
+            (int(since), entry.name, entry.is_dir)
+            for entry in self.files.list_dir(QUARANTINE)
+            if (since := entry.name.partition("-")[0]).isdecimal()
+        )
+
+    def _purge(self, name: str, is_dir: bool) -> str:
+        if is_dir:
+            remove_tree(self.files, join(QUARANTINE, name))
+        else:
+            self.files.unlink(join(QUARANTINE, name))
+        return name
 
     def delete_partition(self, key: LogKey) -> None:
         """Delete a closed partition log for good. `unlink_deleted_log` or a start frees it."""

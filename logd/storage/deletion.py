@@ -13,6 +13,10 @@ from logd.storage.layout import DELETED_SUFFIX
 from logd.storage.log_context import LogContext
 from logd.storage.segment import LOG_SUFFIX, SIDECAR_SUFFIXES, Segment
 
+_REMOVED_READ_MS = 500
+#: A segment that the cleaner has replaced stays longer, because its readers still need its offsets.
+_REPLACED_READ_MS = 10_000
+
 
 class Deletion:
     """Segments on their way out. `leftovers` are names that an earlier process left."""
@@ -47,6 +51,19 @@ class Deletion:
                     files.unlink(segment.sidecar(sidecar))
         if segments:
             files.sync_dir(self._context.directory)
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether a file waits to be unlinked."""
+        return bool(self._due)
+
+    def hurry(self, now_ms: int) -> None:
+        """Shorten every delay to what the reads that are under way need."""
+        for index, (due_ms, path, segment) in enumerate(self._due):
+            is_removed = path.endswith(LOG_SUFFIX + DELETED_SUFFIX)
+            latest_ms = now_ms + (_REMOVED_READ_MS if is_removed else _REPLACED_READ_MS)
+            if due_ms is None or due_ms > latest_ms:
+                self._due[index] = latest_ms, path, segment
 
     def is_due(self, now_ms: int) -> bool:
         """Whether `unlink_due` has something to do."""

@@ -42,14 +42,14 @@ class RetentionCheck:
     `limit_offset`, the high watermark, expires.
     """
 
-    __slots__ = ("_context", "_deletion", "_log", "_segments")
+    __slots__ = ("_context", "_log", "_segments", "deletion")
 
     def __init__(
         self, context: LogContext, segments: SegmentList, deletion: Deletion, log: RetainedLog
     ) -> None:
         self._context = context
         self._segments = segments
-        self._deletion = deletion
+        self.deletion = deletion
         self._log = log
 
     def is_due(self, moment: Moment, limit_offset: int) -> bool:
@@ -57,7 +57,7 @@ class RetentionCheck:
         segments, config = self._segments, self._log.config
         return not self._log.failed and (
             roll_is_due(segments.active, config, moment.now_ms)
-            or self._deletion.is_due(moment.now_ms)
+            or self.deletion.is_due(moment.now_ms)
             or may_have_expired(segments.all, config, self._bounds(limit_offset), moment)
         )
 
@@ -80,6 +80,11 @@ class RetentionCheck:
     def is_summarized(self) -> bool:
         """Whether `status` knows all that it needs without looking at the disk."""
         return all(segment.summarized or not segment.size for segment in self._segments.all)
+
+    @property
+    def active_bytes(self) -> int:
+        """The size of the segment that is written to."""
+        return self._segments.active.size
 
     def _bounds(self, limit_offset: int) -> Bounds:
         log = self._log

@@ -138,9 +138,9 @@ BUGS = (
     ),
     Bug(
         "retention goes by the wall clock",
-        "logd/runtime/replicas/partitions.py",
-        "        moment = self._steady.check()\n        for partition",
-        "        moment = Moment(self._clock.wall_ms())\n        for partition",
+        "logd/runtime/replicas/reclaimer.py",
+        "clear()\n        moment = self._steady.check()\n",
+        "clear()\n        moment = Moment(self._clock.wall_ms())\n",
         "wall_jump",
         "retention-early",
     ),

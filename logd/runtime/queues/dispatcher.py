@@ -100,6 +100,8 @@ class Dispatcher:
         self.queue = queue
         self.clock = clock
         self.led_ms = led_ms
+        #: The time of the first purge since the last checkpoint.
+        self.purged_ms: int | None = None
         self._store = store
         self._request_tick = request_tick
         self._listeners: list[QueueListener] = []
@@ -337,7 +339,16 @@ class Dispatcher:
         if left and steps:
             await self.commit()
         self._notify_watchers()
+        if steps:
+            self.note_purge()
         return count - left
+
+    def note_purge(self) -> None:
+        """Ask for an early checkpoint, behind which the log can let go of removed jobs."""
+        if self.purged_ms is None:
+            self.purged_ms = self.clock.monotonic_ms()
+        if self._request_tick is not None:
+            self._request_tick()
 
     @contextlib.contextmanager
     def watching(self, offsets: Sequence[int], notify: Callable[[int], None]) -> Iterator[None]:

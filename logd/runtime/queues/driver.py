@@ -56,6 +56,9 @@ CHECKPOINT_MS_MAX: Final = 600_000
 _CHECKPOINT_MS_MIN: Final = 1_000
 #: A new leader serves for so long before it makes a checkpoint that is overdue.
 _CHECKPOINT_GRACE_MS: Final = 60_000
+#: A checkpoint follows a purge so much later. By then a node with a full disk has closed the
+#: segment of the purged jobs, which the checkpoint would otherwise keep alive.
+_AFTER_PURGE_MS: Final = 2_000
 
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
@@ -75,6 +78,7 @@ class _SinceCheckpoint:
     #: Of the checkpoint, before compression.
     size_bytes: int = 0
     under_way: bool = False
+    follows_purge: bool = False
 
 
 class QueueDriver(Leadership[Dispatcher]):
@@ -339,6 +343,8 @@ class QueueDriver(Leadership[Dispatcher]):
             self._notice_deleted_queues(machine)
         self._watch.changed(machine.queue)
         due_ms = self._checkpoint_due_ms(machine.queue.state.work)
+        if machine.purged_ms is not None and not self._since.under_way:
+            due_ms = machine.purged_ms + _AFTER_PURGE_MS
         is_due = due_ms is not None and due_ms <= now_ms
         self._set_alarm(None if is_due else due_ms)
         if is_due and self.write_error() is None:
@@ -394,6 +400,7 @@ class QueueDriver(Leadership[Dispatcher]):
         dispatcher.turn(everything=True)
         state, before = dispatcher.queue.state, self._since
         self._since = _SinceCheckpoint(now_ms, state.work, under_way=True)
+        self._since.follows_purge, dispatcher.purged_ms = dispatcher.purged_ms is not None, None
         encode = partial(_encoded, checkpoint.dump(state), self._context.clock.wall_ms())
         encoding = self._encoding = asyncio.ensure_future(self._context.disk.read(encode))
         encoding.add_done_callback(partial(self._on_encoded, dispatcher, before))
@@ -420,6 +427,8 @@ class QueueDriver(Leadership[Dispatcher]):
             offsets.append(offset)
             if len(offsets) == count:
                 self._since.under_way = False
+                if self._since.follows_purge:
+                    self.partition.is_purged = True
                 dispatcher.queue.checkpointed(min(offsets))
                 dispatcher.wake()
 

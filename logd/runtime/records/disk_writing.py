@@ -85,6 +85,8 @@ class Writing:
             except (LogdError, OSError) as error:
                 written.refused.append((operation, self._refusal(error, size, room, now_ms)))
         written.room = room
+        lacking = self.shortage.free_bytes_needed - self.free_bytes_min
+        self.shortage.is_below_floor = room < 0 or room < lacking
 
     def prepare(self, written: Written) -> None:
         """Put what is staged into one frame; every other log gets a sync of its own."""

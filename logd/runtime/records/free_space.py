@@ -26,6 +26,11 @@ class Shortage:
     free_bytes_needed: int = 0
     #: When the file system last refused a write for which it had reported room; wall clock.
     no_space_ms: int | None = None
+    #: Whether the last round found too little free space for records.
+    is_below_floor: bool = False
+
+    def is_full(self, now_ms: int) -> bool:
+        return self.is_below_floor or self.is_out_of_space(now_ms)
 
     def is_out_of_space(self, now_ms: int) -> bool:
         return self.no_space_ms is not None and abs(now_ms - self.no_space_ms) < _NO_SPACE_MS

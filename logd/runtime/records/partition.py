@@ -96,6 +96,8 @@ class Partition(Replica):
         self.write_listeners: list[WriteListener] = []
         self.run_listeners: list[RunListener] = []
         self.decider: Decider | None = None
+        #: Set by a queue once a checkpoint follows its purge, and cleared by the `Reclaimer`.
+        self.is_purged = False
 
     def reconfigure(self, config: TopicConfig) -> None:
         self.checks_records = config.validates_records or bounds_ages(config)

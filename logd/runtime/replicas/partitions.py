@@ -24,14 +24,13 @@ from logd.runtime.records.housekeeping import (
     configure,
     log_config_of,
     report_recovery,
-    report_removed,
-    retain,
 )
 from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.records.refusals import not_led_here, not_open_yet
 from logd.runtime.replicas.log_copies import LogCopies
 from logd.runtime.replicas.partition_stats import PartitionStats, stats_of
 from logd.runtime.replicas.queue_needs import FindNeeded, QueueNeeds
+from logd.runtime.replicas.reclaimer import Reclaimer
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
 from logd.runtime.replicas.ticks import Ticks
 from logd.runtime.replicas.trimming import trim
@@ -41,7 +40,6 @@ from logd.storage import (
     HandleCache,
     Ledger,
     LogKey,
-    Moment,
     PartitionLog,
     create_log,
     forget_partition,
@@ -101,6 +99,15 @@ class Partitions:
         self.copies = LogCopies(driver, disk, clock)
         self._partitions: dict[TopicPartitionId, Partition] = {}
         self.get: Callable[[TopicPartitionId], Partition | None] = self._partitions.get
+        self.reclaimer = Reclaimer(
+            self._partitions,
+            lacks_follower=self._lacks_follower,
+            directory=directory,
+            driver=driver,
+            needs=self.needs,
+            clock=clock,
+            steady=steady,
+        )
         self._context: PartitionContext | None = None
         self._fetcher: ReplicaFetcher | None = None
         self._high_watermarks = HighWatermarkCheckpoint(directory.files, driver, clock)
@@ -170,7 +177,12 @@ class Partitions:
         )
         await self._high_watermarks.load()
         for name in unknown:
-            _logger.warning("partition directory set aside: the metadata does not know %s", name)
+            _logger.warning(
+                "partition directory set aside: the metadata does not know %s; it stays in "
+                "quarantine/ for a day, or until the disk is full",
+                name,
+            )
+        await self.reclaimer.empty_quarantine_while_full()
         try:
             await self._open_missing(image.topics_by_name())
         except StorageFullError as error:
@@ -327,6 +339,7 @@ class Partitions:
         await asyncio.gather(*(told for _, _, told in changes))
         for partition, config, _ in changes:
             partition.reconfigure(config)
+            self.reclaimer.reconfigured(partition)
             self._flush_by_interval(partition)
 
     async def _drop(self, partition: Partition) -> None:
@@ -354,7 +367,7 @@ class Partitions:
     async def _delete_later(self, partition: Partition) -> None:
         with suppress(StorageFullError):
             await self._driver.call(partial(self._directory.note_topic_deleted, partition.key))
-        await self._clock.sleep_ms(partition.config.file_delete_delay_ms)
+        await self.reclaimer.wait_unless_full(partition.config.file_delete_delay_ms)
         while True:
             try:
                 return await self._delete(partition.key)
@@ -435,34 +448,9 @@ class Partitions:
         partition.check_led_here()
         return await trim(partition, offset, self._driver, self._clock)
 
-    async def enforce_retention(self) -> None:
-        """One round of retention over every partition; the writer serves appends in between."""
-        moment = self._steady.check()
-        for partition in self.all():
-            await self.needs.update_if_expired(partition, moment)
-            limit = partition.removal_limit
-            if self._partitions.get(partition.id) is not partition:
-                continue
-            if partition.log.retention.is_due(moment, limit):
-                work = partial(retain, partition, moment, limit)
-                removed = await self._driver.call(work, partition)
-                report_removed(partition.name, removed)
-                if removed:
-                    partition.start_moved()
-            if partition.view.written_end_offset > partition.view.durable_end_offset:
-                # A topic that never syncs is synced now and then all the same: a start after a
-                # crash has to copy what lies beyond the ledger.
-                await self._driver.call(lambda: None, partition, sync=True)
-        await self._driver.call(partial(self._finish_retention, moment))
-
-    def _finish_retention(self, moment: Moment) -> None:
-        """On the writer."""
-        self._steady.save()
-        if self._driver.journal is not None:
-            # Else a quiet node would keep deleted records in it for ever.
-            self._driver.journal.seal()
-        if not moment.brake:
-            self._directory.purge_quarantine(moment.now_ms, moment.trusted_since_ms)
+    def _lacks_follower(self, partition: Partition) -> bool:
+        state = partition.state
+        return any(node in self._nodes and node not in state.isr for node in state.replicas)
 
     def start(self) -> None:
         """Begin what goes on in the background while the node serves."""

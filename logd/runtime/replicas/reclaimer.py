@@ -1,0 +1,204 @@
+"""Gives disk space back: by retention, and by unlinking what was trimmed or deleted.
+
+With room to spare, each step waits for its interval or delay, so that readers can finish and a
+mistaken setting can be taken back. On a full disk nothing waits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import LogdError, StorageFullError
+from logd_wire.limits import MIB
+
+from logd.model.ids import TopicPartitionId
+from logd.runtime.ports import Clock
+from logd.runtime.records.disk_driver import DiskDriver
+from logd.runtime.records.housekeeping import report_removed, retain
+from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.queue_needs import QueueNeeds
+from logd.runtime.signal import until_either_ends
+from logd.runtime.steady_clock import SteadyClock
+from logd.storage import DataDirectory, Moment
+
+_logger = logging.getLogger("logd.partitions")
+
+TICK_MS: Final = 1_000
+#: With room to spare, the partitions are looked at once in so many ticks.
+_RELAXED_TICKS: Final = 5
+#: On a full disk a queue's active segment is closed at this size, so that a purge can free it.
+_QUEUE_SEGMENT_BYTES: Final = MIB
+
+
+class Reclaimer:
+    """The part of a node that removes the segments and directories that it need not keep.
+
+    `lacks_follower` says whether a running node is out of a partition's in-sync set. Its disk may
+    be full, and only the leader can move the start of the log for it.
+    """
+
+    def __init__(
+        self,
+        partitions: Mapping[TopicPartitionId, Partition],
+        *,
+        lacks_follower: Callable[[Partition], bool],
+        directory: DataDirectory,
+        driver: DiskDriver,
+        needs: QueueNeeds,
+        clock: Clock,
+        steady: SteadyClock,
+    ) -> None:
+        self._partitions = partitions
+        self._lacks_follower = lacks_follower
+        self._directory = directory
+        self._driver = driver
+        self._needs = needs
+        self._clock = clock
+        self._steady = steady
+        self._full = asyncio.Event()
+        #: The partitions whose settings have changed since the last regular check.
+        self._reconfigured: set[TopicPartitionId] = set()
+        self._must_measure = False
+
+    def reconfigured(self, partition: Partition) -> None:
+        self._reconfigured.add(partition.id)
+        self._must_measure = True
+
+    async def wait_unless_full(self, delay_ms: int) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(delay_ms / 1000):
+                await self._full.wait()
+
+    async def run(self, check_interval_ms: int) -> None:
+        """Runs until it is cancelled, which must come before the logs are closed."""
+        await until_either_ends(self._check_regularly(check_interval_ms), self._watch())
+
+    async def _check_regularly(self, interval_ms: int) -> None:
+        while True:
+            await self._clock.sleep_ms(interval_ms)
+            await self.enforce_retention()
+
+    async def _watch(self) -> None:
+        for tick in itertools.count(1):
+            await self._clock.sleep_ms(TICK_MS)
+            with suppress(StorageFullError):
+                if await self._is_full():
+                    await self._make_room()
+                elif not tick % _RELAXED_TICKS:
+                    await self._tidy()
+
+    async def _is_full(self) -> bool:
+        shortage = self._driver.shortage
+        if self._must_measure or shortage.is_full(self._steady.wall_ms()):
+            # The writer measures the free space in each round, and may have been idle for long.
+            self._must_measure = False
+            await self._driver.call(lambda: None)
+        if shortage.is_full(self._steady.wall_ms()):
+            self._full.set()
+        else:
+            self._full.clear()
+        return self._full.is_set()
+
+    async def enforce_retention(self) -> None:
+        """The regular check of every partition; the writer serves appends in between."""
+        self._reconfigured.clear()
+        moment = self._steady.check()
+        for partition in list(self._partitions.values()):
+            await self._retain(partition, moment)
+            view = partition.view
+            if self._is_open(partition) and view.written_end_offset > view.durable_end_offset:
+                # A topic that never syncs is synced now and then all the same: a start after a
+                # crash has to copy what lies beyond the ledger.
+                await self._driver.call(lambda: None, partition, sync=True)
+        await self._driver.call(partial(self._finish_retention, moment))
+
+    def _finish_retention(self, moment: Moment) -> None:
+        """On the writer."""
+        self._steady.save()
+        if self._driver.journal is not None:
+            # Else a quiet node would keep deleted records in it for ever.
+            self._driver.journal.seal()
+        if not moment.brake:
+            self._directory.purge_quarantine(moment.now_ms, moment.trusted_since_ms)
+
+    async def _tidy(self) -> None:
+        now_ms = self._steady.wall_ms()
+        for partition in list(self._partitions.values()):
+            is_changed = partition.is_purged or partition.id in self._reconfigured
+            if is_changed and self._lacks_follower(partition):
+                await self._drop_purged(partition)
+                await self._retain(partition, self._steady.check())
+            partition.is_purged = False
+            if partition.log.retention.deletion.is_due(now_ms) and self._is_open(partition):
+                await self._driver.call(partial(_unlink, partition, now_ms), partition)
+
+    async def _make_room(self) -> None:
+        moment = self._steady.check()
+        for partition in list(self._partitions.values()):
+            await self._drop_purged(partition)
+            await self._retain(partition, moment)
+            has_work = partition.log.retention.deletion.is_pending or _should_roll(partition)
+            if has_work and self._is_open(partition):
+                await self._driver.call(partial(_hurry, partition, moment.now_ms), partition)
+        if self._driver.journal is not None:
+            await self._driver.call(self._driver.journal.seal)
+        await self.empty_quarantine_while_full()
+
+    async def empty_quarantine_while_full(self) -> None:
+        while await self._is_full():
+            name = await self._driver.call(self._directory.purge_oldest_in_quarantine)
+            if name is None:
+                return
+            _logger.warning("quarantine/%s is deleted early, because the disk is full", name)
+
+    async def _retain(self, partition: Partition, moment: Moment) -> None:
+        await self._needs.update_if_expired(partition, moment)
+        limit = partition.removal_limit
+        if self._is_open(partition) and partition.log.retention.is_due(moment, limit):
+            removed = await self._driver.call(partial(retain, partition, moment, limit), partition)
+            report_removed(partition.name, removed)
+            if removed:
+                partition.start_moved()
+
+    async def _drop_purged(self, partition: Partition) -> None:
+        """Trim a purged queue to the first offset that it needs, ahead of its retention."""
+        if not partition.is_purged:
+            return
+        partition.is_purged = False
+        try:
+            await self._needs.update(partition)
+            offset = min(partition.log.cleaning.needed.first, partition.removal_limit)
+            if self._is_open(partition) and offset > partition.view.start_offset:
+                await self._driver.call(partial(partition.log.trim, offset), partition)
+                partition.start_moved()
+                _logger.info("%s: offsets below %d removed after a purge", partition.name, offset)
+        except LogdError as error:
+            _logger.warning("%s: the purged jobs stay on disk: %s", partition.name, error)
+
+    def _is_open(self, partition: Partition) -> bool:
+        return self._partitions.get(partition.id) is partition and not partition.log.closed
+
+
+def _should_roll(partition: Partition) -> bool:
+    if partition.config.queue is None or partition.log.failed:
+        return False
+    return partition.log.retention.active_bytes >= _QUEUE_SEGMENT_BYTES
+
+
+def _unlink(partition: Partition, now_ms: int) -> None:
+    """On the writer, with the log that the partition has by then."""
+    partition.log.unlink_deleted(now_ms)
+
+
+def _hurry(partition: Partition, now_ms: int) -> None:
+    """On the writer."""
+    partition.log.retention.deletion.hurry(now_ms)
+    if _should_roll(partition):
+        with suppress(StorageFullError):
+            partition.log.roll()
