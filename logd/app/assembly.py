@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -108,6 +109,7 @@ def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) ->
         clock=clock,
         rng=rng,
         spawn=TaskSpawn,
+        cpu_ms=lambda: time.process_time_ns() // 1_000_000,
         transport=None if network is None else RpcPeerTransport(network, clock, rng),
         cleaning=ChildCleaning(root.resolve(), config.cleaner.io_bytes_per_second),
         open_segments_max=file_shares(config).segments,

@@ -42,7 +42,7 @@ from logd.consensus.log_types import (
 from logd.consensus.member import Member
 from logd.consensus.messages import Message
 from logd.consensus.reads import ReadQueue
-from logd.consensus.ready import PeerProgress, Proposal, Ready
+from logd.consensus.ready import PeerProgress, Proposal, ReadState, Ready
 from logd.consensus.roles import Roles
 from logd.consensus.timing import RaftTiming
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
@@ -301,6 +301,13 @@ class RaftCore:
         if self._roles.leader is not None:
             self._roles.leader.flush()
         return self._member.outgoing.take_now()
+
+    def take_confirmed(self, contexts: Collection[int]) -> tuple[ReadState, ...]:
+        """Return the reads among `contexts` that a majority has confirmed, also during a save.
+
+        They prove that this node led, and not that it has applied their index. No ready has them.
+        """
+        return self._reads.take_unapplied(contexts)
 
     def has_ready(self) -> bool:
         """Whether `ready` would return work. False while a ready is being worked on."""

@@ -13,6 +13,7 @@ A read's index is the commit index when its round begins.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Collection
 
 from logd.consensus.ready import ReadState
 from logd.model.ids import LogIndex
@@ -66,6 +67,13 @@ class ReadQueue:
         while self._confirmed and self._confirmed[0].index <= applied_index:
             reads.append(self._confirmed.popleft())
         return tuple(reads)
+
+    def take_unapplied(self, contexts: Collection[int]) -> tuple[ReadState, ...]:
+        """Return the confirmed reads among `contexts`, however far the log is applied."""
+        reads = tuple(read for read in self._confirmed if read.context in contexts)
+        if reads:
+            self._confirmed = deque(it for it in self._confirmed if it.context not in contexts)
+        return reads
 
     def take_failed(self) -> tuple[int, ...]:
         failed, self._failed = tuple(self._failed), []

@@ -420,6 +420,17 @@ class FenceNode(Command[NodeImage]):
 
 
 @dataclass(frozen=True, slots=True)
+class EvictNode(Command[NodeImage]):
+    """Route around this process of a sick node. An empty `cause` readmits it."""
+
+    node_id: NodeId
+    incarnation_id: bytes
+    cause: str
+
+    repeatable = True
+
+
+@dataclass(frozen=True, slots=True)
 class UnfenceNode(Command[NodeImage]):
     """Count on this process of a node. Answer: the node; still fenced: ask again."""
 

@@ -11,6 +11,8 @@
                                    that a reassignment takes away
     the ISR is empty               a member of the ELR in service leads and is the ISR, the last
                                    known leader before others; else nobody leads
+    a member is evicted            it leaves the ISR unless that would be too small then, and leads
+                                   only where no admitted member can
     the ISR is large enough        the ELR and the last known leader are forgotten
     a log is found damaged         its replica leaves both sets until it is in sync again
     a log may have lost its end    likewise (`logd.metadata.ends`); when nobody is in either set any
@@ -42,6 +44,7 @@ class Situation:
 
     in_service: frozenset[NodeId]
     min_isr: int
+    evicted: frozenset[NodeId] = frozenset()
 
 
 #: Returns the state that should follow; the same one when nothing should.
@@ -49,6 +52,21 @@ Change = Callable[[PartitionImage, Situation], PartitionImage]
 
 
 def settled(state: PartitionImage, situation: Situation) -> PartitionImage:
+    """Bring the in-sync set and the leader in line with who is fenced or evicted."""
+    after = _without_fenced(state, situation)
+    if situation.evicted.isdisjoint(after.isr):
+        return after
+    admitted = [node for node in state.preference if node in {*after.isr} - situation.evicted]
+    leader_id = admitted[0] if admitted and after.leader_id not in admitted else after.leader_id
+    by_need = sorted(after.isr, key=lambda node: (node not in admitted, node != leader_id))
+    kept = by_need[: max(len(admitted), situation.min_isr)]
+    isr = tuple(node for node in after.isr if node in kept)
+    if (isr, leader_id) == (after.isr, after.leader_id):
+        return after
+    return with_isr(state, isr, leader_id, situation)
+
+
+def _without_fenced(state: PartitionImage, situation: Situation) -> PartitionImage:
     """Take members out of service out of the in-sync set, and elect a leader where none is left."""
     in_service = situation.in_service
     if state.leader_id in state.isr and in_service.issuperset(state.isr):
@@ -90,7 +108,7 @@ def _longest(state: PartitionImage, in_service: Set[NodeId]) -> NodeId:
 def preferred(state: PartitionImage, situation: Situation) -> PartitionImage:
     """Let the first replica lead, if it is in sync and another one leads."""
     first = state.preference[0]
-    if state.leader_id in {NO_NODE, first}:
+    if state.leader_id in {NO_NODE, first} or first in situation.evicted:
         return state
     if first not in state.isr or first not in situation.in_service:
         return state
@@ -232,9 +250,9 @@ def changes(
     image: ClusterImage, settings: MetadataSettings, change: Change
 ) -> Iterator[PartitionChanged]:
     """Yield what becomes of the partitions of all topics, each at its next partition epoch."""
-    in_service = image.nodes_in_service
+    in_service, evicted = image.nodes_in_service, image.evicted_nodes
     for topic in image.topics_by_name():
-        situation = Situation(in_service, settings.min_insync_replicas(topic))
+        situation = Situation(in_service, settings.min_insync_replicas(topic), evicted)
         for before in topic.partitions:
             after = change(before, situation)
             # Most partitions stay as they are, and comparing their fields would take longest.

@@ -187,6 +187,11 @@ class ClusterImage:
         """The nodes that are registered and not fenced."""
         return frozenset(node.node_id for node in self.nodes.values() if not node.fenced)
 
+    @property
+    def evicted_nodes(self) -> frozenset[NodeId]:
+        """The sick nodes that the cluster routes around, in service or not."""
+        return frozenset(node.node_id for node in self.nodes.values() if node.evicted_for)
+
     def group_config(self, group_id: str) -> dict[str, str]:
         """The settings that a group has been given."""
         found = self.group_configs.get(group_id)

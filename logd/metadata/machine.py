@@ -36,6 +36,7 @@ from logd.metadata.commands import (
     CreateTopic,
     DeleteTopic,
     ElectLeaders,
+    EvictNode,
     FenceNode,
     FormCluster,
     Outcome,
@@ -59,7 +60,15 @@ from logd.metadata.ends import report_ends
 from logd.metadata.group_configs import ConfigureGroup, configure_group
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import raise_level, within_level
-from logd.metadata.nodes import fence, register, remove, replace_node, report_version, unfence
+from logd.metadata.nodes import (
+    evict,
+    fence,
+    register,
+    remove,
+    replace_node,
+    report_version,
+    unfence,
+)
 from logd.metadata.partitions import change_leaders, change_partition, transfer_leader
 from logd.metadata.reassignment import reassign
 from logd.metadata.records import (
@@ -107,6 +116,7 @@ AnyCommand = (
     | ReplaceNode
     | FenceNode
     | UnfenceNode
+    | EvictNode
     | ElectLeaders
     | BalanceLeaders
     | RaiseLevel
@@ -185,6 +195,8 @@ class MetadataMachine:
                 outcome = unfence(image, settings, command)
             case ReportDamage():
                 outcome = report_damage(image, settings, command)
+            case EvictNode():
+                outcome = evict(image, settings, command)
             case ReportEnds():
                 outcome = report_ends(image, settings, command)
             case ElectLeaders():

@@ -1,4 +1,4 @@
-"""Decisions about nodes: registration, fencing, removal.
+"""Decisions about nodes: registration, fencing, eviction, removal.
 
     (unknown) -- register --> fenced <-- fence / register again -- unfenced
                                  \\-- unfence: it has caught up -->/
@@ -17,6 +17,7 @@ from typing import Final
 from logd_wire.errors import InvalidRequestError, StaleEpochError
 
 from logd.metadata.commands import (
+    EvictNode,
     FenceNode,
     NodeRemoval,
     Outcome,
@@ -32,6 +33,7 @@ from logd.metadata.levels import check_reads_level
 from logd.metadata.records import (
     VACANCY_VERSION,
     MetadataRecord,
+    NodeEvicted,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -74,6 +76,7 @@ def register(
         fenced=before.fenced,
         metadata_version=before.metadata_version,
         kafka_address=before.kafka_address,
+        evicted_for=before.evicted_for,
     ):
         return Outcome((), before)
     return Outcome(_and_elections(image, settings, node), node)
@@ -136,6 +139,18 @@ def unfence(
         return Outcome(left_over, node)
     record = NodeUnfenced(node.node_id, node.incarnation_id)
     return Outcome(_and_elections(image, settings, record), replace(node, fenced=False))
+
+
+def evict(
+    image: ClusterImage, settings: MetadataSettings, command: EvictNode
+) -> Outcome[NodeImage]:
+    """Take a sick node out of the partitions that can spare it, or readmit it."""
+    node = registered(image, command.node_id, command.incarnation_id)
+    if node.evicted_for == command.cause:
+        return Outcome((), node)
+    record = NodeEvicted(node.node_id, node.incarnation_id, command.cause)
+    after = replace(node, evicted_for=command.cause)
+    return Outcome(_and_elections(image, settings, record), after)
 
 
 def report_version(image: ClusterImage, command: ReportVersion) -> Outcome[NodeImage]:

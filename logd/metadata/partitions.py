@@ -36,6 +36,7 @@ from logd.metadata.records import PartitionImage
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings
 from logd.model.ids import NodeId
+from logd.model.vitals import sickness_in_words
 
 
 def change_partition(
@@ -123,6 +124,11 @@ def transfer_leader(
     _check_successor(command.node_id, state, situation, f"{topic.name}-{state.partition}")
     if command.node_id == state.leader_id:
         return Outcome((), state)
+    if cause := image.nodes[command.node_id].evicted_for:
+        raise InvalidRequestError(
+            f"node {command.node_id} is evicted and cannot lead: {sickness_in_words(cause)}",
+            hint="see `logd cluster health`",
+        )
     after = with_isr(state, state.isr, command.node_id, situation)
     changed = partition_changed(settings, topic, after)
     return Outcome(noted(changed.records, command.request_id, topic.topic_id), changed.reply)

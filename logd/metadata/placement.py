@@ -6,13 +6,14 @@ of the topic; among those to the next one round from the leader, a step further 
 that the partitions of a lost node spread over all that remain.
 
 Nodes that are fenced come last: they get what the others are too few for, lead nothing, and begin
-out of sync.
+out of sync. So do evicted nodes, unless no other is in service.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import chain, zip_longest
 from operator import add
 
@@ -41,6 +42,8 @@ def place_partitions(
     `start` says where the leaders of a new topic begin; those of an existing one go on where they
     are. Needs 1 <= replication_factor <= len(nodes), a node in service, and ids that differ.
     """
+    if any(not (node.fenced or node.evicted_for) for node in nodes):
+        nodes = [replace(node, fenced=True) if node.evicted_for else node for node in nodes]
     order = _alternating_racks(nodes)
     in_service = [node for node in order if not node.fenced]
     if existing:

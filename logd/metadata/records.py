@@ -30,6 +30,8 @@ BASE_VERSION: Final = 6
 METADATA_VERSION: Final = 17
 #: Adds `NodeRemoved.replaced`.
 VACANCY_VERSION: Final = 17
+#: Adds the eviction of sick nodes.
+EVICTION_VERSION: Final = 17
 #: Adds the schema registry.
 SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
@@ -80,10 +82,8 @@ class NodeRegistered:
     """A node took part under this identity; it replaces the node's earlier registration.
 
     In an image this is the node as it is now: `fenced` follows NodeFenced and NodeUnfenced,
-    `vote_withdrawn` VotersChanged.
+    `vote_withdrawn` VotersChanged, and `evicted_for` NodeEvicted.
     """
-
-    version: ClassVar[int] = BASE_VERSION
 
     node_id: NodeId
     directory_id: DirectoryId
@@ -107,6 +107,12 @@ class NodeRegistered:
     #: `host:port` that Kafka clients are told to connect to. Empty: it has no such listener, or
     #: the field was dropped likewise. No decision depends on it.
     kafka_address: str = ""
+    #: The `Sickness` for which the cluster routes around this process; empty: it is admitted.
+    evicted_for: str = ""
+
+    @property
+    def version(self) -> int:
+        return EVICTION_VERSION if self.evicted_for else BASE_VERSION
 
     @property
     def reads(self) -> int:
@@ -136,6 +142,18 @@ class NodeUnfenced:
     metadata_version: int = 0
     #: The same for `kafka_address`; empty: unchanged.
     kafka_address: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeEvicted:
+    """The node is sick: it leads and is in sync only where a partition cannot do without it."""
+
+    version: ClassVar[int] = EVICTION_VERSION
+
+    node_id: NodeId
+    incarnation_id: bytes
+    #: A `Sickness`; empty: the node is readmitted.
+    cause: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -546,6 +564,7 @@ MetadataRecord = (
     | PartitionChanged
     | NodeFenced
     | NodeUnfenced
+    | NodeEvicted
     | NodeRemoved
     | VotersChanged
     | RequestDone

@@ -22,6 +22,7 @@ from logd.metadata.records import (
     GroupConfigured,
     LevelRaised,
     MetadataRecord,
+    NodeEvicted,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -130,6 +131,9 @@ class _Draft:
             case NodeUnfenced():
                 self._fence(record.node_id, record.incarnation_id, False)
                 self._complete_registration(record)
+            case NodeEvicted():
+                node = self._process(record.node_id, record.incarnation_id)
+                self._nodes.own[node.node_id] = replace(node, evicted_for=record.cause)
             case NodeRemoved():
                 self._remove(record)
             case VotersChanged():
@@ -211,10 +215,14 @@ class _Draft:
         self._nodes.own[record.node_id] = record
         self._topology.drop_queues_of(record.node_id)
 
-    def _fence(self, node_id: NodeId, incarnation_id: bytes, fenced: bool) -> None:
+    def _process(self, node_id: NodeId, incarnation_id: bytes) -> NodeRegistered:
         node = self._nodes.now.get(node_id)
         if node is None or node.incarnation_id != incarnation_id:
             raise InconsistentLogError(f"node {node_id} is not registered as this incarnation")
+        return node
+
+    def _fence(self, node_id: NodeId, incarnation_id: bytes, fenced: bool) -> None:
+        node = self._process(node_id, incarnation_id)
         self._nodes.own[node_id] = replace(node, fenced=fenced)
         if fenced:
             self._topology.drop_queues_of(node_id)

@@ -47,6 +47,7 @@ _LOCAL: Final = (
     kinds.NodeRegistered,
     kinds.NodeFenced,
     kinds.NodeUnfenced,
+    kinds.NodeEvicted,
     kinds.NodeRemoved,
     kinds.VotersChanged,
     kinds.TopicCreated,

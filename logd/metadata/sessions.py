@@ -157,6 +157,12 @@ class NodeSessions:
             return Heartbeat(fenced=True)
         return Heartbeat(fenced=True, unfence=UnfenceNode(node_id, incarnation_id))
 
+    def excuse(self, absent_ms: int) -> None:
+        """The controller could not listen for so long, which counts against no session."""
+        for session in self._sessions.values():
+            if session.deadline_ms is not None and not session.is_over:
+                session.deadline_ms += absent_ms
+
     def can_wait(self, node_id: NodeId) -> bool:
         """Whether the node can do without an answer until its next heartbeat.
 

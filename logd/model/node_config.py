@@ -50,6 +50,8 @@ class NodeSection:
     #: Of its session with the controller.
     heartbeat_ms: int
     session_ms: int
+    eviction: bool
+    slow_ms: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,28 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=_HOUR_MS,
         ),
     ),
+    (
+        "node.eviction",
+        Setting(
+            "node.eviction",
+            Kind.BOOLEAN,
+            "true",
+            "Whether the node probes its disk, links and event loop, so that the cluster can route "
+            "around it when it is sick. Set it alike on all nodes.",
+        ),
+    ),
+    (
+        "node.slow_ms",
+        Setting(
+            "node.slow_ms",
+            Kind.DURATION,
+            "80ms",
+            "A node is evicted as slow if a quarter of its probes take this long, and four times "
+            "as long as its peers' probes. The controller's value counts.",
+            minimum=10,
+            maximum=_HOUR_MS,
+        ),
+    ),
     *((setting.name, setting) for setting in (*LISTENER_SETTINGS, *SECURITY_SETTINGS)),
     (
         "cluster.id",
@@ -91,7 +113,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "replication.lag_ms_max",
             Kind.DURATION,
             "3s",
-            "A follower that has not caught up for this long leaves the in-sync set.",
+            "A follower that has not caught up for this long leaves the in-sync set. One that "
+            "min.insync.replicas needs stays until it has copied nothing for four times as long.",
             minimum=100,
             maximum=_HOUR_MS,
         ),

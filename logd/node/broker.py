@@ -93,6 +93,7 @@ class Broker:
         metadata: MetadataDriver,
         partitions: Partitions,
         serving: Callable[[], bool],
+        stalled: Callable[[], bool],
         consensus: ConsensusDriver,
         cleaner: Cleaner,
         groups: GroupCoordinator,
@@ -111,7 +112,7 @@ class Broker:
         self.copies = partitions.copies
         self.local_partitions = partitions.all
         self.steady_ms = steady.wall_ms
-        self._serving = serving
+        self._serving, self._stalled = serving, stalled
         self._consensus = consensus
         self.groups = groups
         self.queues = queues
@@ -179,6 +180,11 @@ class Broker:
     def serving(self) -> bool:
         """Whether the controller counts on this node: else it leads and acknowledges nothing."""
         return self._serving()
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the node is out of service with a hung disk, so that its image is outdated."""
+        return self._stalled()
 
     async def submit(self, command: Command[R]) -> R:
         """Have the cluster decide on a command, for tools; raises what it is refused with."""

@@ -24,6 +24,8 @@ class Assignment:
     #: Of the nodes in service, as they registered.
     node_epochs: Mapping[NodeId, int]
     min_isr: int
+    #: Sick nodes. One of them joins the in-sync set only if that is too small without it.
+    evicted: frozenset[NodeId] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,9 @@
     one in sync has not for `lag_ms_max`, went back, or   proposed without it; counts until
     is not the process that the controller knows          that is committed
 
+Slow writes are better than none. Where the set would be smaller than `min_isr`, a member that lags
+stays as long as it makes progress, and an evicted follower that has caught up joins.
+
 The high watermark is the least durable end among all that count. It never goes back, and stands
 still while fewer than `min_isr` are in sync or the end of one that counts is not known.
 
@@ -41,6 +44,8 @@ from logd.replication.events import (
 
 #: How long after an answer that did not help the controller is asked again.
 PROPOSAL_RETRY_MS: Final = 200
+#: A member that the set needs may copy nothing for this many times `lag_ms_max`.
+NEEDED_PATIENCE: Final = 4
 
 #: An offset or a node epoch that is not known in this leadership.
 _UNKNOWN: Final = -1
@@ -59,6 +64,8 @@ class _Follower:
     #: When it was heard last on its present stream, and where the leader's log ended then.
     heard_ms: int | None = None
     heard_end: int = 0
+    #: When its log was last known to grow.
+    grown_ms: int = 0
     #: It counted, and lost something that it had said to have.
     went_back: bool = False
 
@@ -106,6 +113,8 @@ class PartitionLeader:
         self._pause_ms: int | None = None
         #: Until then the committed set stays right, if nothing happens but progress.
         self._settled_ms = 0
+        #: The followers that are wanted in the set only because it would be too small.
+        self._needed: Collection[NodeId] = ()
         self._follow_replicas(now_ms)
 
     @property
@@ -187,7 +196,9 @@ class PartitionLeader:
         for node_id, follower in self._followers.items():
             if node_id not in self.isr or self._is_level(follower):
                 continue
-            if follower.caught_up_ms is not None:
+            if node_id in self._needed:
+                yield self._patience_end_ms(follower)
+            elif follower.caught_up_ms is not None:
                 yield follower.caught_up_ms + self._lag_ms_max
 
     # --- what is known ---------------------------------------------------------------------------
@@ -229,6 +240,8 @@ class PartitionLeader:
             follower.caught_up_ms = max(follower.heard_ms, follower.caught_up_ms or 0)
         follower.heard_ms = event.now_ms
         follower.heard_end = self._end_offset
+        if goes_on:
+            follower.grown_ms = event.now_ms
         return goes_on and event.node_id in self._assignment.isr
 
     def _is_level(self, follower: _Follower) -> bool:
@@ -314,27 +327,44 @@ class PartitionLeader:
         if self._pause_ms is not None and now_ms < self._pause_ms:
             return None
         self._pause_ms = None
-        if self._is_as_committed(now_ms):
+        in_sync = self._wanted(now_ms)
+        if {self._own_id, *in_sync} == {*self.isr}:
             self._settled_ms = min([now_ms + self._lag_ms_max, *self._out_of_time_ms()])
             return None
         if not self._is_in_service:
             return None
         node_epochs = self._assignment.node_epochs
-        in_sync = [
-            node_id
-            for node_id, follower in self._followers.items()
-            if self._belongs(node_id, follower, now_ms)
-        ]
         members = [self._own_id, *in_sync]
         return _Proposal(tuple((node_id, node_epochs[node_id]) for node_id in members))
 
-    def _is_as_committed(self, now_ms: int) -> bool:
-        """Whether the committed set is the one that should be."""
-        isr = self._assignment.isr
+    def _wanted(self, now_ms: int) -> list[NodeId]:
+        """The followers that should be in sync. The controller takes evicted members out."""
+        wanted: list[NodeId] = []
+        spare: list[NodeId] = []
         for node_id, follower in self._followers.items():
-            if self._belongs(node_id, follower, now_ms) != (node_id in isr):
-                return False
-        return self._own_id in isr
+            if self._belongs(node_id, follower, now_ms):
+                is_kept_out = node_id in self._assignment.evicted and node_id not in self.isr
+                (spare if is_kept_out else wanted).append(node_id)
+            elif self._is_only_slow(node_id, follower, now_ms):
+                spare.append(node_id)
+        spare.sort(key=lambda node_id: -self._followers[node_id].end_offset)
+        self._needed = spare[: max(self._assignment.min_isr - 1 - len(wanted), 0)]
+        return [*wanted, *self._needed]
+
+    def _is_only_slow(self, node_id: NodeId, follower: _Follower, now_ms: int) -> bool:
+        """Whether a member lags, but is connected, has lost nothing, and keeps copying."""
+        return (
+            node_id in self.isr
+            and follower.node_epoch == self._assignment.node_epochs.get(node_id)
+            and follower.heard_ms is not None
+            and follower.caught_up_ms is not None
+            and not follower.went_back
+            and now_ms < self._patience_end_ms(follower)
+        )
+
+    def _patience_end_ms(self, follower: _Follower) -> int:
+        since_ms = max(follower.grown_ms, follower.caught_up_ms or 0)
+        return since_ms + NEEDED_PATIENCE * self._lag_ms_max
 
     @property
     def _is_in_service(self) -> bool:

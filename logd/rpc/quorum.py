@@ -192,6 +192,7 @@ def _members(edge: Edge, view: ClusterView) -> Iterator[admin_pb2.NodeDescriptio
             described.peer_address = node.peer_address
             described.rack = node.rack
             described.fenced = node.fenced
+            described.evicted_for = node.evicted_for
             described.directory_id = node.directory_id
             described.incarnation_id = node.incarnation_id
             described.metadata_version = node.reads

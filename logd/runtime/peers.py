@@ -19,6 +19,7 @@ from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
+from logd.model.vitals import Vitals
 from logd.runtime.relay_frames import RelaySource, RelayStream
 from logd.runtime.replica_frames import ReplicaSource, ReplicaStream
 
@@ -91,6 +92,8 @@ class NodeHeartbeat:
     kafka_address: str = ""
     #: The nodes that have a Kafka address in its image.
     kafka_nodes: tuple[NodeId, ...] = ()
+    #: None: the node measures nothing.
+    vitals: Vitals | None = None
 
 
 @dataclass(frozen=True, slots=True)

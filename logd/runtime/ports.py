@@ -164,3 +164,5 @@ class Ports:
     open_segments_max: int = 65_536
     #: Its one writing thread derives keys from passwords. None: the event loop does.
     hashing: Disk | None = None
+    #: The CPU time that the process has used.
+    cpu_ms: Callable[[], int] = lambda: 0

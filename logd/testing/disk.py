@@ -21,6 +21,8 @@ T = TypeVar("T")
 
 #: How often `close` looks whether everything was answered; virtual seconds.
 CLOSE_POLL_S = 0.0005
+#: How often a stalled call looks whether the disk has recovered.
+STALL_POLL_MS = 250
 
 
 class CrashError(BaseException):
@@ -39,6 +41,10 @@ class DiskLatency:
     sync_ms: float = 1.0
     read_ms: float = 0.2
     factor_max: float = 20.0
+    #: What a sick disk adds to each call of the kinds in `stalled`. `math.inf` hangs them, until
+    #: the disk gets another latency.
+    stall_ms: float = 0.0
+    stalled: tuple[str, ...] = ("write", "sync", "read")
 
 
 @dataclass(slots=True)
@@ -87,7 +93,7 @@ class SimDisk:
         return item.future
 
     def sync(self, work: Callable[[], T]) -> Awaitable[T]:
-        return self._begin(self._accept(work, self.latency.sync_ms, _nothing))
+        return self._stall(self._accept(work, self.latency.sync_ms, _nothing), "sync")
 
     def write_then_sync(self, job: WriteJob) -> None:
         def written(write: asyncio.Future[Any]) -> None:
@@ -110,7 +116,7 @@ class SimDisk:
 
     def read(self, work: Callable[[], T], *, recent: bool = False) -> Awaitable[T]:
         del recent  # It takes its time all the same: more can happen meanwhile.
-        return self._begin(self._accept(work, self.latency.read_ms, _nothing))
+        return self._stall(self._accept(work, self.latency.read_ms, _nothing), "read")
 
     async def close(self) -> None:
         self._closed = True
@@ -126,7 +132,7 @@ class SimDisk:
     def _next_write(self) -> None:
         self._writing = bool(self._queue)
         if self._queue:
-            self._begin(self._queue.popleft())
+            self._stall(self._queue.popleft(), "write")
 
     def _accept(self, work: Callable[[], Any], mean_ms: float, then: Callable[[], None]) -> _Work:
         if self._closed:
@@ -137,6 +143,13 @@ class SimDisk:
         if not self._dead:
             self._pending[future] = None
         return _Work(work, future, total * share, total * (1.0 - share), then)
+
+    def _stall(self, item: _Work, kind: str, waited_ms: float = 0.0) -> asyncio.Future[Any]:
+        pause_ms = min(self.latency.stall_ms - waited_ms, STALL_POLL_MS)
+        if pause_ms <= 0 or kind not in self.latency.stalled or self._dead:
+            return self._begin(item)
+        self._loop.call_later(pause_ms / 1000, self._stall, item, kind, waited_ms + pause_ms)
+        return item.future
 
     def _begin(self, item: _Work) -> asyncio.Future[Any]:
         if not self._dead:

@@ -145,7 +145,8 @@ class SimConnection:
         """Pass something without a body: an opening, an end, a credit."""
         if self.open:
             pipe = self._to_server if to_server else self._to_client
-            pipe.send(self.network.draw_delay(), deliver)
+            slowed = self.network.extra_delay
+            pipe.send(self.network.draw_delay() + (slowed(self) if slowed else 0.0), deliver)
 
     def send(
         self, to_server: bool, method: str, data: bytes, deliver: Callable[[bytes], None]
@@ -309,6 +310,8 @@ class SimNetwork:
         self.context = copy_context()
         self.link = link or LinkProfile()
         self.interceptor: Interceptor | None = None
+        #: The seconds that a bad link adds to the next message of a connection.
+        self.extra_delay: Callable[[SimConnection], float] | None = None
         self.failures: list[str] = []
         self._rng = rng
         self._cut: Cut | None = None

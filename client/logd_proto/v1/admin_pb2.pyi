@@ -374,7 +374,7 @@ class DescribeClusterResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., node_id: _Optional[int] = ..., version: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[_common_pb2.Node, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[NodeDescription, _Mapping]]] = ..., metadata_index: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., level: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("id", "address", "peer_address", "rack", "fenced", "directory_id", "incarnation_id", "voter", "controller", "lag", "heard", "metadata_version", "kafka_address")
+    __slots__ = ("id", "address", "peer_address", "rack", "fenced", "directory_id", "incarnation_id", "voter", "controller", "lag", "heard", "metadata_version", "kafka_address", "evicted_for")
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -388,6 +388,7 @@ class NodeDescription(_message.Message):
     HEARD_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    EVICTED_FOR_FIELD_NUMBER: _ClassVar[int]
     id: int
     address: str
     peer_address: str
@@ -401,7 +402,8 @@ class NodeDescription(_message.Message):
     heard: bool
     metadata_version: int
     kafka_address: str
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., fenced: bool = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., voter: bool = ..., controller: bool = ..., lag: _Optional[int] = ..., heard: bool = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
+    evicted_for: str
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., fenced: bool = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., voter: bool = ..., controller: bool = ..., lag: _Optional[int] = ..., heard: bool = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., evicted_for: _Optional[str] = ...) -> None: ...
 
 class DescribeQuorumRequest(_message.Message):
     __slots__ = ()

@@ -220,7 +220,7 @@ class SubmitResponse(_message.Message):
     def __init__(self, reply: _Optional[_Union[Reply, _Mapping]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes")
+    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes", "vitals")
     SENDER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -228,6 +228,7 @@ class HeartbeatRequest(_message.Message):
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     KAFKA_NODES_FIELD_NUMBER: _ClassVar[int]
+    VITALS_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
     node_id: int
     incarnation_id: bytes
@@ -235,7 +236,42 @@ class HeartbeatRequest(_message.Message):
     metadata_version: int
     kafka_address: str
     kafka_nodes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ...) -> None: ...
+    vitals: NodeVitals
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ..., vitals: _Optional[_Union[NodeVitals, _Mapping]] = ...) -> None: ...
+
+class ProbeDelay(_message.Message):
+    __slots__ = ("usual_ms", "high_ms")
+    USUAL_MS_FIELD_NUMBER: _ClassVar[int]
+    HIGH_MS_FIELD_NUMBER: _ClassVar[int]
+    usual_ms: int
+    high_ms: int
+    def __init__(self, usual_ms: _Optional[int] = ..., high_ms: _Optional[int] = ...) -> None: ...
+
+class ProbedLink(_message.Message):
+    __slots__ = ("node_id", "delay")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    DELAY_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    delay: ProbeDelay
+    def __init__(self, node_id: _Optional[int] = ..., delay: _Optional[_Union[ProbeDelay, _Mapping]] = ...) -> None: ...
+
+class NodeVitals(_message.Message):
+    __slots__ = ("disk", "loop", "links", "stalled_ms", "is_full", "cpu_percent", "knows_eviction")
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    LOOP_FIELD_NUMBER: _ClassVar[int]
+    LINKS_FIELD_NUMBER: _ClassVar[int]
+    STALLED_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_FULL_FIELD_NUMBER: _ClassVar[int]
+    CPU_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_EVICTION_FIELD_NUMBER: _ClassVar[int]
+    disk: ProbeDelay
+    loop: ProbeDelay
+    links: _containers.RepeatedCompositeFieldContainer[ProbedLink]
+    stalled_ms: int
+    is_full: bool
+    cpu_percent: int
+    knows_eviction: bool
+    def __init__(self, disk: _Optional[_Union[ProbeDelay, _Mapping]] = ..., loop: _Optional[_Union[ProbeDelay, _Mapping]] = ..., links: _Optional[_Iterable[_Union[ProbedLink, _Mapping]]] = ..., stalled_ms: _Optional[int] = ..., is_full: bool = ..., cpu_percent: _Optional[int] = ..., knows_eviction: bool = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
     __slots__ = ("fenced", "behind_ms")
@@ -353,7 +389,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group", "register_schema", "delete_schemas", "configure_subject")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group", "register_schema", "delete_schemas", "configure_subject", "evict_node")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -392,6 +428,7 @@ class Command(_message.Message):
     REGISTER_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     DELETE_SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     CONFIGURE_SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    EVICT_NODE_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -430,7 +467,8 @@ class Command(_message.Message):
     register_schema: RegisterSchemaCommand
     delete_schemas: DeleteSchemasCommand
     configure_subject: ConfigureSubjectCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ...) -> None: ...
+    evict_node: EvictNodeCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change", "schema_change")
@@ -788,6 +826,16 @@ class UnfenceNodeCommand(_message.Message):
     node_id: int
     incarnation_id: bytes
     def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ...) -> None: ...
+
+class EvictNodeCommand(_message.Message):
+    __slots__ = ("node_id", "incarnation_id", "cause")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    incarnation_id: bytes
+    cause: str
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cause: _Optional[str] = ...) -> None: ...
 
 class ElectLeadersCommand(_message.Message):
     __slots__ = ()

@@ -31,7 +31,7 @@ GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -64,6 +64,7 @@ class MetadataRecord(_message.Message):
     SUBJECT_CONFIGURED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_ID_RETIRED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_IDS_RESERVED_FIELD_NUMBER: _ClassVar[int]
+    NODE_EVICTED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -96,7 +97,8 @@ class MetadataRecord(_message.Message):
     subject_configured: SubjectConfigured
     schema_id_retired: SchemaIdRetired
     schema_ids_reserved: SchemaIdsReserved
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ...) -> None: ...
+    node_evicted: NodeEvicted
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -109,7 +111,7 @@ class LevelRaised(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeRegistered(_message.Message):
-    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn", "metadata_version", "kafka_address")
+    __slots__ = ("node_id", "directory_id", "incarnation_id", "address", "rack", "peer_address", "fenced", "node_epoch", "vote_withdrawn", "metadata_version", "kafka_address", "evicted_for")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -121,6 +123,7 @@ class NodeRegistered(_message.Message):
     VOTE_WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    EVICTED_FOR_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     directory_id: bytes
     incarnation_id: bytes
@@ -132,7 +135,18 @@ class NodeRegistered(_message.Message):
     vote_withdrawn: bool
     metadata_version: int
     kafka_address: str
-    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
+    evicted_for: str
+    def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., fenced: bool = ..., node_epoch: _Optional[int] = ..., vote_withdrawn: bool = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., evicted_for: _Optional[str] = ...) -> None: ...
+
+class NodeEvicted(_message.Message):
+    __slots__ = ("node_id", "incarnation_id", "cause")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    incarnation_id: bytes
+    cause: str
+    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cause: _Optional[str] = ...) -> None: ...
 
 class NodeFenced(_message.Message):
     __slots__ = ("node_id", "incarnation_id")

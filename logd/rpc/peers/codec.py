@@ -36,6 +36,7 @@ from logd.model.ids import LogIndex, NodeId, Term
 from logd.rpc.peers import transaction_codec, values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
+from logd.rpc.peers.vitals_codec import decode_vitals, encode_vitals
 from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
@@ -335,6 +336,7 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 metadata_version=call.metadata_version,
                 kafka_address=call.kafka_address,
                 kafka_nodes=call.kafka_nodes,
+                vitals=encode_vitals(call.vitals) if call.vitals else None,
             )
         case SnapshotChunk():
             return SNAPSHOT_CHUNK, pb.SnapshotChunkRequest(
@@ -378,6 +380,7 @@ def decode_call(request: CallRequest) -> PeerCall:
                 values.number("metadata_version", request.metadata_version),
                 values.address(request.kafka_address, what="kafka_address"),
                 tuple(map(values.node_id, request.kafka_nodes)),
+                decode_vitals(request.vitals) if request.HasField("vitals") else None,
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)

@@ -30,16 +30,19 @@ from logd.metadata import (
 from logd.model.addresses import PeerAddress
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.node_config import NodeConfig
+from logd.model.vitals import WITNESSES
 from logd.runtime.addresses import AddressBook
 from logd.runtime.cluster.formation import RETRY_MS, Formation, may_pass
 from logd.runtime.cluster.incarnations import Incarnations
 from logd.runtime.cluster.peer_service import Member, PeerService
+from logd.runtime.cluster.probes import Probes, Writer
 from logd.runtime.cluster.relocation import relocation_of, stored_addresses
 from logd.runtime.cluster.session_keeper import SessionKeeper
 from logd.runtime.peers import Identified, PeerIdentity
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.controller import Controller
+from logd.runtime.quorum.evictor import Evictor
 from logd.runtime.quorum.leader_calls import LeaderCalls
 from logd.runtime.quorum.log_member import LogMember
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -72,6 +75,7 @@ class Membership:
         directory: DataDirectory,
         machine: MetadataMachine,
         partitions: Partitions,
+        writer: Writer,
         follow: Callable[[ClusterImage], None],
         formation: Formation | None,
         founding: Callable[[ClusterId], FormCluster],
@@ -127,7 +131,7 @@ class Membership:
             transport=ports.transport,
             address_of=self.addresses.of,
         )
-        self._make_sessions()
+        self._make_sessions(writer)
         self.bounds = self._make_bounds()
 
     def _make_bounds(self) -> LogBounds:
@@ -160,12 +164,31 @@ class Membership:
             ),
         )
 
-    def _make_sessions(self) -> None:
+    def _make_sessions(self, writer: Writer) -> None:
         config, ports = self._config, self._ports
         timing = SessionTiming(
             heartbeat_ms=config.node.heartbeat_ms,
             session_ms=config.node.session_ms,
             fenced_heartbeat_ms=min(FENCED_HEARTBEAT_MS, config.node.heartbeat_ms),
+        )
+        self.probes = Probes(
+            node_id=self._node_id,
+            image=lambda: self.metadata.image,
+            address_of=self.addresses.of,
+            writer=writer,
+            saving_ms=self.consensus.saving_ms,
+            serving=lambda: self.session.serving,
+            ports=ports,
+        )
+        evictor = Evictor(
+            node_id=self._node_id,
+            incarnation_id=self.incarnation_id,
+            slow_ms=config.node.slow_ms,
+            own_vitals=self.probes.vitals,
+            consensus=self.consensus,
+            metadata=self.metadata,
+            clock=ports.clock,
+            spawn=self._spawn,
         )
         self.controller = Controller(
             node_id=self._node_id,
@@ -177,6 +200,7 @@ class Membership:
             transport=ports.transport,
             clock=ports.clock,
             spawn=self._spawn,
+            evictor=evictor,
             is_left_behind=self.addresses.is_left_behind,
         )
         self._leader_calls = LeaderCalls(ports.transport, self._leader_address, ports.clock)
@@ -188,6 +212,7 @@ class Membership:
             image=lambda: self.metadata.image,
             consensus=self.consensus,
             controller=self.controller,
+            vitals=self.probes.vitals,
             transport=ports.transport,
             leader_address=self._leader_address,
             clock=ports.clock,
@@ -429,8 +454,16 @@ class Membership:
         self.controller.may_serve()
         self.session.start()
         self._spawn(self._stay_registered(), "registration")
+        if self._config.node.eviction:
+            self._spawn(self._start_probes(), "probes")
         self.metadata.begin_to_follow(self._spawn)
         await self.session.wait_serving()
+
+    async def _start_probes(self) -> None:
+        """Begin to measure once the cluster has enough nodes to spare one."""
+        while len(self.metadata.image.nodes) <= WITNESSES:
+            await self._news.next.wait()
+        self.probes.start(self._spawn)
 
     # --- the way out -------------------------------------------------------------------------
 
@@ -440,7 +473,8 @@ class Membership:
         others = [each for each in status.progress if each.is_voter and each.active]
         if status.role is not Role.LEADER or not others:
             return
-        freshest = max(others, key=lambda each: each.match_index)
+        evicted = self.metadata.image.evicted_nodes
+        freshest = max(others, key=lambda each: (each.node_id not in evicted, each.match_index))
         deadline_ms = self._ports.clock.monotonic_ms() + self._config.raft.election_timeout_ms_max
         with contextlib.suppress(LogdError):
             self.consensus.transfer(freshest.node_id)

@@ -15,6 +15,7 @@ from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import METADATA_VERSION, ClusterImage, NodeSession, SessionTiming
 from logd.model.ids import NodeId
+from logd.model.vitals import Vitals
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -38,6 +39,7 @@ class SessionKeeper:
         kafka_address: str,
         timing: SessionTiming,
         image: Callable[[], ClusterImage],
+        vitals: Callable[[], Vitals | None],
         consensus: ConsensusDriver,
         controller: Controller,
         transport: PeerTransport | None,
@@ -50,6 +52,7 @@ class SessionKeeper:
         self._kafka_address = kafka_address
         self._timing = timing
         self._image = image
+        self._vitals = vitals
         self._consensus = consensus
         self._controller = controller
         self._transport = transport
@@ -60,7 +63,7 @@ class SessionKeeper:
         self._news = Signal()
         self._changed = Signal()
         self._was_serving = False
-        self._is_behind = False
+        self._last_answer = NodeHeartbeatAnswer(fenced=False)
         self._started = False
         #: How many wait, by the address that was asked.
         self._unanswered: Counter[str] = Counter()
@@ -135,6 +138,7 @@ class SessionKeeper:
             METADATA_VERSION,
             self._kafka_address,
             tuple(node.node_id for node in self._image().nodes.values() if node.kafka_address),
+            self._vitals(),
         )
         number = self._session.begin_heartbeat(now_ms)
         if self._consensus.leads and self._consensus.is_sole_voter:
@@ -158,7 +162,7 @@ class SessionKeeper:
             self._news.set()
             self._refused(error)
         else:
-            now_ms, self._is_behind = self._clock.monotonic_ms(), answer.behind_ms > 0
+            now_ms, self._last_answer = self._clock.monotonic_ms(), answer
             self._session.on_answer(number, answer.fenced, now_ms, answer.behind_ms)
             self._tell()
             self._news.set()
@@ -192,6 +196,10 @@ class SessionKeeper:
             self._told = ""
             _logger.info("node %d is in service", self._node_id)
         else:
-            why = "it lacks a change of rights" if self._is_behind else "the controller is silent"
+            why = "the controller is silent"
+            if self._last_answer.behind_ms:
+                why = "it lacks a change of rights"
+            elif self._last_answer.fenced:
+                why = "the controller has fenced or evicted it; `logd cluster health` says why"
             _logger.warning("node %d is out of service: %s", self._node_id, why)
         self._changed.set()

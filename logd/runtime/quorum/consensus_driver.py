@@ -116,6 +116,9 @@ class ConsensusDriver:
         self._applied_index = LogIndex(0)
         self._is_saving = False
         self._closing = False
+        self._saving_from_ms: int | None = None
+        #: The reads of `confirm_lead`.
+        self._lead_reads: set[int] = set()
 
     async def start(self, spawn: Spawn) -> None:
         """Open the log, restore the snapshot, begin. Raises StorageFailedError, ConfigError."""
@@ -195,6 +198,11 @@ class ConsensusDriver:
         """Whether nobody else's vote is needed for anything."""
         return [voter.node_id for voter in self._core.voters] == [self._member.identity.node_id]
 
+    def saving_ms(self) -> int:
+        """How long the save under way has been waiting for the disk, or for space."""
+        began_ms = self._saving_from_ms
+        return 0 if began_ms is None else self._clock.monotonic_ms() - began_ms
+
     def status(self) -> ConsensusStatus:
         """What there is to tell about the quorum."""
         core = self._core
@@ -245,6 +253,21 @@ class ConsensusDriver:
         self._core.read_index(context, patience_ms=patience_ms)
         self._wake.set()
         return await self._pending.read(context, timeout_ms=timeout_ms)
+
+    async def confirm_lead(self, *, timeout_ms: int, patience_ms: int = 0) -> None:
+        """Wait until a majority has confirmed this leader. Raises as `read_barrier`.
+
+        Once the earlier leaders' entries are applied, this does not wait for the node's own disk.
+        """
+        context = self._pending.new_read()
+        self._core.read_index(context, patience_ms=patience_ms)
+        if self.leads:
+            self._lead_reads.add(context)
+        self._wake.set()
+        try:
+            await self._pending.read(context, timeout_ms=timeout_ms)
+        finally:
+            self._lead_reads.discard(context)
 
     async def wait_applied(self, index: LogIndex, *, timeout_ms: float) -> None:
         """Wait until everything below `index` is applied here. Raises TimeoutError."""
@@ -345,6 +368,9 @@ class ConsensusDriver:
             if self._core.is_installing:
                 self._receiver.hold()
             self._tell_role()
+        if self._lead_reads:
+            for read in self._core.take_confirmed(self._lead_reads):
+                self._pending.confirmed(read.context, read.index)
 
     async def _pause(self) -> None:
         """Wait until there is something to do, or time has come."""
@@ -383,6 +409,7 @@ class ConsensusDriver:
     async def _save(self, ready: Ready) -> bool:
         """Make a ready durable; False: closing, and there is no room to, or the disk failed."""
         is_full = False
+        self._saving_from_ms = self._clock.monotonic_ms()
         while True:
             save = partial(
                 self._store.save,
@@ -394,6 +421,7 @@ class ConsensusDriver:
             saving = asyncio.ensure_future(self._disk.write(save))
             try:
                 await (saving if is_full else self._beside(saving))
+                self._saving_from_ms = None
                 return True
             except StorageFullError as error:
                 if self._closing:

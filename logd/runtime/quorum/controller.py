@@ -36,6 +36,7 @@ from logd.model.ids import LogIndex, NodeId, Term
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
+from logd.runtime.quorum.evictor import Evictor
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.signal import Signal, wait_until
 
@@ -66,6 +67,7 @@ class Controller:
         timing: SessionTiming,
         consensus: ConsensusDriver,
         metadata: MetadataDriver,
+        evictor: Evictor,
         transport: PeerTransport | None,
         clock: Clock,
         spawn: Spawn,
@@ -79,6 +81,7 @@ class Controller:
         self._timing = timing
         self._consensus = consensus
         self._metadata = metadata
+        self._evictor = evictor
         #: None: there are no other nodes.
         self._transport = transport
         self._clock = clock
@@ -91,6 +94,7 @@ class Controller:
         self._deciding: dict[NodeId, None] = {}
         #: The nodes when partitions were settled last.
         self._settled_nodes: dict[NodeId, NodeImage] = {}
+        self._settled_topics: object = None
         self._balance_ms = 0
         self._may_serve = False
 
@@ -127,7 +131,8 @@ class Controller:
         """
         arrived_ms = self._clock.monotonic_ms()
         patience_ms = self._timing.heartbeat_ms if self._can_wait(call.node_id) else 0
-        await self._consensus.read_barrier(timeout_ms=timeout_ms, patience_ms=patience_ms)
+        self._evictor.hear(call)
+        await self._consensus.confirm_lead(timeout_ms=timeout_ms, patience_ms=patience_ms)
         return self.heartbeat(call, arrived_ms)
 
     def _can_wait(self, node_id: NodeId) -> bool:
@@ -145,7 +150,11 @@ class Controller:
         now_ms = self._clock.monotonic_ms()
         arrived_ms = now_ms if arrived_ms is None else arrived_ms
         behind_ms = self._access_changes.behind_ms(call.applied_index, arrived_ms)
-        answer = self._lead(now_ms).heartbeat(
+        sessions, verdict = self._lead(now_ms), self._evictor.verdict
+        if call.node_id in verdict.hung and call.node_id != self._node_id:
+            # Its session runs out, because it would serve from metadata that it cannot update.
+            return NodeHeartbeatAnswer(fenced=True)
+        answer = sessions.heartbeat(
             call.node_id, call.incarnation_id, call.applied_index, arrived_ms, behind_ms
         )
         due = (
@@ -154,7 +163,7 @@ class Controller:
         if due is not None and due.node_id not in self._deciding:
             self._deciding[due.node_id] = None
             self._spawn(self._decide_for_node(due), f"unfence {due.node_id}")
-        return NodeHeartbeatAnswer(answer.fenced, behind_ms)
+        return NodeHeartbeatAnswer(answer.fenced or call.node_id in verdict.unaware, behind_ms)
 
     def _dropped_here(self, call: NodeHeartbeat) -> ReportVersion | None:
         """An older release drops newer fields from registrations that it decides or snapshots."""
@@ -246,7 +255,13 @@ class Controller:
                 except LogdError as error:
                     _logger.info("not decided, trying again: %s", error)
                     deadline_ms = self._clock.monotonic_ms() + RETRY_MS
+            began_ms = self._clock.monotonic_ms()
             await wait_until(news, deadline_ms, self._clock)
+            if deadline_ms is not None and self._sessions is not None:
+                late_ms = self._clock.monotonic_ms() - max(deadline_ms, began_ms)
+                if late_ms > self._timing.heartbeat_ms:
+                    # This process stood still, and the heartbeats of that time are unread.
+                    self._sessions.excuse(late_ms)
 
     async def _look_after(self) -> int | None:
         """Decide what is due; returns when to look again."""
@@ -267,7 +282,9 @@ class Controller:
         for fence in sessions.due(now_ms):
             await self._decide(fence)
             # Only a committed fence is told: a controller that wakes from a freeze commits none.
-            _logger.warning("node %d is fenced: it is not heard of any more", fence.node_id)
+            is_hung = fence.node_id in self._evictor.verdict.hung
+            why = "its disk does not answer" if is_hung else "it is not heard of any more"
+            _logger.warning("node %d is fenced: %s", fence.node_id, why)
         await self._settle_partitions(now_ms)
         change = self._voter_change()
         if change is not None:
@@ -295,10 +312,12 @@ class Controller:
     async def _settle_partitions(self, now_ms: int) -> None:
         """Elect what fencing left over, and now and then give leadership back."""
         nodes = dict(self._metadata.image.nodes)
-        if nodes != self._settled_nodes:
+        # Any change of a topic may let a partition do without an evicted node.
+        topics = self._metadata.image.topics if self._metadata.image.evicted_nodes else None
+        if nodes != self._settled_nodes or topics is not self._settled_topics:
             while (await self._decide(ElectLeaders())).more:
                 pass
-            self._settled_nodes = nodes
+            self._settled_nodes, self._settled_topics = nodes, topics
         if now_ms >= self._balance_ms and len(nodes) > 1:
             has_more = (await self._decide(BalanceLeaders())).more
             self._balance_ms = now_ms + (BALANCE_STEP_MS if has_more else BALANCE_MS)

@@ -27,6 +27,7 @@ from logd.metadata.records import (
     LevelRaised,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
+    NodeEvicted,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -49,6 +50,7 @@ from logd.metadata.records import (
     VotersChanged,
 )
 from logd.model.ids import format_id
+from logd.model.vitals import sickness_in_words
 from logd.runtime.quorum.record_codec import decode_metadata_record
 
 
@@ -119,6 +121,11 @@ def _node_fenced(record: NodeFenced) -> str:
 
 def _node_unfenced(record: NodeUnfenced) -> str:
     return f"node {record.node_id} is in service{_optional_fields(record)}"
+
+
+def _node_evicted(record: NodeEvicted) -> str:
+    change = f"evicted: {sickness_in_words(record.cause)}" if record.cause else "readmitted"
+    return f"node {record.node_id} is {change}"
 
 
 def _optional_fields(record: NodeRegistered | NodeUnfenced) -> str:
@@ -291,6 +298,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     NodeRegistered: _node_registered,
     NodeFenced: _node_fenced,
     NodeUnfenced: _node_unfenced,
+    NodeEvicted: _node_evicted,
     NodeRemoved: _node_removed,
     VotersChanged: _voters_changed,
     TopicCreated: _topic_created,

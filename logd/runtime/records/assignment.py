@@ -10,7 +10,10 @@ from logd.replication import Assignment
 
 
 def assignment_of(
-    state: PartitionImage, node_epochs: Mapping[NodeId, int], min_isr: int
+    state: PartitionImage,
+    node_epochs: Mapping[NodeId, int],
+    min_isr: int,
+    evicted: frozenset[NodeId],
 ) -> Assignment:
     """`node_epochs` has the nodes that are in service."""
     return Assignment(
@@ -20,4 +23,5 @@ def assignment_of(
         isr=state.isr,
         node_epochs={node: node_epochs[node] for node in state.replicas if node in node_epochs},
         min_isr=min_isr,
+        evicted=evicted,
     )

@@ -140,6 +140,26 @@ class DiskDriver:
         begun_ms = self._round_from_ms
         return 0 if begun_ms is None else self._clock.monotonic_ms() - begun_ms
 
+    def is_full(self, free_bytes: int) -> bool:
+        """Whether records are refused with this much space free."""
+        needed = max(self._rounds.writing.free_bytes_min, self.shortage.free_bytes_needed)
+        return free_bytes < needed or self.shortage.is_out_of_space(self._clock.wall_ms())
+
+    def abandon_appends(self) -> None:
+        """Tell the producers that wait for the disk to try another node. Their batches stay queued.
+
+        The machines of groups, transactions and queues keep waiting: after an error they would
+        reload a log that lacks their last decision yet.
+        """
+        unknown = OutcomeUnknownError(
+            "the node is out of service, and its disk has not finished this write",
+            hint="send it again; a producer id makes that safe",
+        )
+        self._queue.open_runs.clear()
+        for each in (*self._rounds.operations, *self._apart.held(), *self._queue.operations):
+            if isinstance(each, QueuedAppend) and each.takes_more and not each.target.uses_reserve:
+                each.abandon(unknown)
+
     def start(self, spawn: Spawn, name: str) -> None:
         """Comes before all else. Cancelling the task that this spawns stops the rounds."""
         self._spawn = spawn

@@ -115,6 +115,7 @@ class QueuedAppend:
     __slots__ = (
         "_batches",
         "_plan",
+        "_unanswered",
         "control",
         "count",
         "entries",
@@ -139,6 +140,8 @@ class QueuedAppend:
         #: A control batch is a run of its own.
         self.takes_more = control is None and not first[1].attributes & CONTROL_BIT
         self.entries = [first]
+        #: The loop's own reference, because the writer's thread replaces `entries`.
+        self._unanswered = self.entries
         self.count, self.size = 1, len(first[0])
         #: `perform` moves refused batches out of `entries`, and gives the others a result each.
         self.refused: list[tuple[Reply[Any], LogdError]] = []
@@ -209,6 +212,9 @@ class QueuedAppend:
         return passed
 
     def answer_refused(self) -> None:
+        if not self._unanswered:
+            return
+        self._unanswered = self.entries
         refused, self.refused = self.refused, []
         for reply, error in refused:
             reply(error)
@@ -223,6 +229,14 @@ class QueuedAppend:
             self.is_answered = True
             self.answer_refused()
             for entry in self.entries:
+                entry[3](error)
+
+    def abandon(self, error: LogdError) -> None:
+        """As `fail`, although the writer may be at work on the run, or have yet to write it."""
+        if not self.is_answered:
+            self.is_answered = True
+            entries, self._unanswered = self._unanswered, []
+            for entry in entries:
                 entry[3](error)
 
 

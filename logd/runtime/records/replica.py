@@ -77,6 +77,8 @@ class Replica(ABC):
 
     #: As it was committed; `follow` sets it.
     state: PartitionImage
+    #: The sick nodes; it is set before each `follow`.
+    evicted: frozenset[NodeId] = frozenset()
 
     def __init__(
         self,
@@ -252,7 +254,7 @@ class Replica(ABC):
             return
         self._leader = PartitionLeader(
             self._context.own_id,
-            assignment_of(self.state, self._node_epochs, self.min_isr),
+            assignment_of(self.state, self._node_epochs, self.min_isr, self.evicted),
             start_offset=began.result(),
             end_offset=self.own_end,
             high_watermark=min(self.high_watermark, self.own_end),
@@ -268,7 +270,7 @@ class Replica(ABC):
         leader = self._leader
         if leader is None:
             return
-        assignment = assignment_of(self.state, self._node_epochs, self.min_isr)
+        assignment = assignment_of(self.state, self._node_epochs, self.min_isr, self.evicted)
         self._tell_leader(Assigned(assignment, self._context.monotonic_ms()))
         if not leader.may_acknowledge:
             self._waiting.fail(self._too_few(after=True))

@@ -39,7 +39,10 @@ class WorkApart:
     @property
     def waiting(self) -> int:
         """How much is held."""
-        return sum(each.count or 1 for held in self._held.values() for each in held)
+        return sum(each.count or 1 for each in self.held())
+
+    def held(self) -> list[Operation]:
+        return [each for held in self._held.values() for each in held]
 
     def is_busy(self, log: WrittenLog) -> bool:
         return id(log) in self._held

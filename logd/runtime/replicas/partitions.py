@@ -112,6 +112,7 @@ class Partitions:
         self._fetcher: ReplicaFetcher | None = None
         self._high_watermarks = HighWatermarkCheckpoint(directory.files, driver, clock)
         self._nodes: dict[NodeId, int] = {}
+        self._evicted: frozenset[NodeId] = frozenset()
         self._ticks = Ticks(clock)
         self._config_of: tuple[TopicImage, TopicConfig] | None = None
         #: The newest image: a log that took long to open is led as it says.
@@ -195,7 +196,8 @@ class Partitions:
         nodes = {
             node_id: node.node_epoch for node_id, node in after.nodes.items() if not node.fenced
         }
-        same_nodes, self._nodes = nodes == self._nodes, nodes
+        same_nodes = (nodes, after.evicted_nodes) == (self._nodes, self._evicted)
+        self._nodes, self._evicted = nodes, after.evicted_nodes
         if not self._partitions:
             return
         for topic_id, topic in after.topics.items():
@@ -221,6 +223,7 @@ class Partitions:
             return
         if own_id not in state.replicas:
             self._left[partition.id] = None
+        partition.evicted = self._evicted
         partition.follow(state, self._nodes, min_isr)
         self._ticks.watch(partition)
         if self._fetcher is None:

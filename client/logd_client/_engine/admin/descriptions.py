@@ -187,6 +187,7 @@ def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
         heard=node.heard if node.HasField("heard") else None,
         metadata_version=node.metadata_version or None,
         kafka_address=node.kafka_address,
+        evicted_for=node.evicted_for,
     )
 
 

@@ -1,0 +1,184 @@
+"""Which nodes are sick, judged by comparing their vitals. See decision 99.
+
+    admitted -- much worse than its peers, of which a majority is admitted --> evicted
+    evicted  -- no worse than its peers for a whole probation --> admitted
+
+The state is volatile, like that of sessions: a new controller starts each probation again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from statistics import median_high
+from typing import Final, NamedTuple
+
+from logd.metadata.commands import EvictNode
+from logd.metadata.image import ClusterImage, NodeImage
+from logd.model.ids import NodeId
+from logd.model.vitals import HUNG_MS, WITNESSES, Sickness, Vitals
+
+#: A sick node takes this many times as long as its peers.
+SLOWER: Final = 4
+#: A late loop that uses this much of a core is busy, and not starved.
+BUSY_CPU_PERCENT: Final = 15
+#: Older vitals say nothing.
+FRESH_MS: Final = 3_000
+#: The probation after the first eviction, the second, and so on.
+PROBATIONS_MS: Final = (10_000, 60_000, 300_000, 900_000)
+#: A node that has been admitted for this long starts with the first probation again.
+FORGIVEN_MS: Final = 3_600_000
+#: A node gets this long to learn of its eviction from the metadata log.
+NOTICE_MS: Final = 1_000
+
+
+class Bar(NamedTuple):
+    """The test for slowness: at least `slow_ms`, and `factor` times what is normal."""
+
+    slow_ms: int
+    factor: int
+
+    def is_over(self, took_ms: int, normal_ms: int) -> bool:
+        return took_ms >= max(self.slow_ms, self.factor * normal_ms)
+
+
+def diagnose(
+    node_id: NodeId, own: Vitals, peers: Mapping[NodeId, Vitals], bar: Bar
+) -> Sickness | None:
+    """Return what makes a node much worse than most of its peers."""
+    if not peers:
+        return None
+    others = peers.values()
+    if own.is_full and not median_high(each.is_full for each in others):
+        return Sickness.DISK_FULL
+    if _is_hung(own, others):
+        return Sickness.DISK_HUNG
+    # The loop times all probes, so a busy loop lengthens them without any fault.
+    if bar.is_over(own.disk.usual_ms, max(_disk_ms(others), own.loop.high_ms)):
+        return Sickness.DISK_SLOW
+    loop_ms = median_high(each.loop.high_ms for each in others)
+    if own.cpu_percent < BUSY_CPU_PERCENT and bar.is_over(own.loop.usual_ms, loop_ms):
+        return Sickness.CPU_STARVED
+    between = [link.delay.high_ms for it in others for link in it.links if link.node_id in peers]
+    # A round trip takes several iterations of the loops at both ends.
+    normal_ms = max(median_high(between or [0]), 2 * (own.loop.high_ms + loop_ms))
+    return Sickness.LINK_SLOW if bar.is_over(_link_ms(node_id, own, peers), normal_ms) else None
+
+
+def _disk_ms(nodes: Iterable[Vitals]) -> int:
+    return median_high(max(each.disk.high_ms, each.stalled_ms) for each in nodes)
+
+
+def _is_hung(own: Vitals, others: Iterable[Vitals]) -> bool:
+    return Bar(HUNG_MS, SLOWER).is_over(own.stalled_ms, _disk_ms(others))
+
+
+def _link_ms(node_id: NodeId, own: Vitals, peers: Mapping[NodeId, Vitals]) -> int:
+    """The delay that all calls from the node have, or all calls to it. A single slow link could be
+    the fault of either end."""
+    outward = [link for link in own.links if link.node_id in peers]
+    inward = [link for it in peers.values() for link in it.links if link.node_id == node_id]
+    ways = (links for links in (outward, inward) if len(links) >= WITNESSES)
+    return max((min(link.delay.usual_ms for link in links) for links in ways), default=0)
+
+
+@dataclass(slots=True)
+class _History:
+    """The evictions of one process of a node."""
+
+    incarnation_id: bytes
+    #: When it was last evicted or readmitted.
+    changed_ms: int
+    #: When it was last sick, or without vitals.
+    unwell_ms: int
+    is_evicted: bool = False
+    evictions: int = 0
+
+    def follow(self, node: NodeImage, now_ms: int) -> None:
+        if self.is_evicted == bool(node.evicted_for):
+            return
+        if node.evicted_for:
+            self.evictions = 1 if now_ms - self.changed_ms > FORGIVEN_MS else self.evictions + 1
+        self.is_evicted, self.changed_ms = not self.is_evicted, now_ms
+
+    def has_proved_healthy(self, now_ms: int) -> bool:
+        return now_ms - self.unwell_ms >= PROBATIONS_MS[min(self.evictions, len(PROBATIONS_MS)) - 1]
+
+
+class Verdict(NamedTuple):
+    """The result of one look at all nodes."""
+
+    #: Evictions, changes of their cause, and readmissions.
+    due: tuple[EvictNode, ...] = ()
+    #: The nodes that are in service, admitted and known to be well.
+    healthy: frozenset[NodeId] = frozenset()
+    #: Those that cannot store the metadata log, and are to be fenced.
+    hung: frozenset[NodeId] = frozenset()
+    #: Evicted nodes that still believe that they lead, and must send their clients away.
+    unaware: frozenset[NodeId] = frozenset()
+
+
+class Triage:
+    """The controller's machine that turns the nodes' vitals into evictions and readmissions."""
+
+    def __init__(self, slow_ms: int) -> None:
+        self._to_evict = Bar(slow_ms, SLOWER)
+        # A node near one common bar would be evicted and readmitted in turns.
+        self._to_keep_out = Bar(slow_ms // 2, SLOWER // 2)
+        self._heard: dict[NodeId, tuple[bytes, Vitals, int]] = {}
+        self._histories: dict[NodeId, _History] = {}
+
+    def hear(self, node_id: NodeId, incarnation_id: bytes, vitals: Vitals, now_ms: int) -> None:
+        self._heard[node_id] = (incarnation_id, vitals, now_ms)
+
+    def judge(self, image: ClusterImage, now_ms: int) -> Verdict:
+        """Compare the nodes. A command stays due until the image shows its effect."""
+        fresh = self._fresh(image, now_ms)
+        admitted = image.nodes_in_service - image.evicted_nodes
+        healthy = {node_id: fresh[node_id] for node_id in fresh if node_id in admitted}
+        due, hung, unaware = [], [], []
+        for node_id, node in sorted(image.nodes.items()):
+            history, own = self._history(node, now_ms), fresh.get(node_id)
+            if own is None:
+                history.unwell_ms = now_ms
+                continue
+            peers = {other: vitals for other, vitals in healthy.items() if other != node_id}
+            is_spare = len(peers) * 2 > len(image.nodes)
+            bar = self._to_keep_out if node.evicted_for else self._to_evict
+            if sickness := diagnose(node_id, own, peers, bar):
+                history.unwell_ms = now_ms
+            if sickness and is_spare:
+                healthy.pop(node_id, None)
+                if _is_news(sickness, node):
+                    due.append(EvictNode(node_id, node.incarnation_id, sickness.value))
+                if _is_hung(own, peers.values()):
+                    hung.append(node_id)
+            elif node.evicted_for and history.has_proved_healthy(now_ms):
+                due.append(EvictNode(node_id, node.incarnation_id, ""))
+            has_had_notice = history.is_evicted and now_ms - history.changed_ms >= NOTICE_MS
+            if has_had_notice and not own.knows_eviction:
+                unaware.append(node_id)
+        return Verdict(tuple(due), frozenset(healthy), frozenset(hung), frozenset(unaware))
+
+    def _fresh(self, image: ClusterImage, now_ms: int) -> dict[NodeId, Vitals]:
+        return {
+            node_id: vitals
+            for node_id, (incarnation_id, vitals, heard_ms) in self._heard.items()
+            if now_ms - heard_ms <= FRESH_MS
+            and node_id in image.nodes
+            and image.nodes[node_id].incarnation_id == incarnation_id
+        }
+
+    def _history(self, node: NodeImage, now_ms: int) -> _History:
+        history = self._histories.get(node.node_id)
+        if history is None or history.incarnation_id != node.incarnation_id:
+            history = self._histories[node.node_id] = _History(node.incarnation_id, now_ms, now_ms)
+        history.follow(node, now_ms)
+        return history
+
+
+def _is_news(sickness: Sickness, node: NodeImage) -> bool:
+    """Whether the image lacks this cause. Causes that take turns must not fill the metadata log,
+    so a cause gives way only to one that `Sickness` lists before it."""
+    order = [*Sickness, node.evicted_for]
+    return order.index(sickness) < order.index(node.evicted_for)

@@ -1,0 +1,166 @@
+"""Measures this node's disk, event loop and links, for `logd.metadata.triage`.
+
+Probes are the same small work on every node, whatever its load, so their times can be compared.
+They also go on while a node is idle or evicted, and show when it has recovered.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Awaitable, Callable
+from typing import Final, Protocol, TypeVar
+
+from logd_wire.errors import LogdError
+
+from logd.metadata import ClusterImage
+from logd.model.ids import NodeId
+from logd.model.vitals import HUNG_MS, PROBE_MS, SAMPLES, WITNESSES, DelayWindow, Link, Vitals
+from logd.observe.readiness import WRITE_STALLED_MS
+from logd.runtime.peers import Identify, PeerTransport
+from logd.runtime.ports import Ports, Spawn
+from logd.storage.probe import ProbeFile
+
+T = TypeVar("T")
+
+PING_TIMEOUT_MS: Final = 5_000
+
+
+class Writer(Protocol):
+    """The writer of the partitions, as far as it shows the state of the disk."""
+
+    @property
+    def busy_ms(self) -> int: ...
+
+    def is_full(self, free_bytes: int) -> bool: ...
+
+    def abandon_appends(self) -> None: ...
+
+
+class Probes:
+    """The background tasks that produce this node's `Vitals`."""
+
+    def __init__(
+        self,
+        *,
+        node_id: NodeId,
+        image: Callable[[], ClusterImage],
+        address_of: Callable[[NodeId], str],
+        writer: Writer,
+        saving_ms: Callable[[], int],
+        serving: Callable[[], bool],
+        ports: Ports,
+    ) -> None:
+        """`saving_ms` says how long the metadata log has been waiting for the disk."""
+        self._node_id = node_id
+        self._image = image
+        self._address_of = address_of
+        self._writer = writer
+        self._saving_ms = saving_ms
+        self._serving = serving
+        self._ports = ports
+        self._clock = ports.clock
+        self._is_started = False
+        self._disk, self._loop = DelayWindow(), DelayWindow()
+        #: The probed peers, by their distance in the ring of node ids.
+        self._links: dict[int, Link] = {}
+        #: When the probe's call that the disk has not answered yet was made.
+        self._called_ms: int | None = None
+        self._stalled_ms = 0
+        self._is_full = False
+        #: For each recent timer: how late it was, the time since the one before, and its CPU time.
+        self._timers: deque[tuple[int, int, int]] = deque(maxlen=SAMPLES)
+
+    def start(self, spawn: Spawn) -> None:
+        if (transport := self._ports.transport) is None:
+            return
+        self._is_started = True
+        spawn(self._probe_loop(), "loop probe")
+        spawn(self._probe_disk(), "disk probe")
+        for distance in range(WITNESSES):
+            spawn(self._probe_link(transport, distance), "link probe")
+
+    def vitals(self) -> Vitals | None:
+        """The measurements; None: this node takes none."""
+        if not self._is_started:
+            return None
+        return Vitals(
+            disk=self._disk.delay,
+            loop=self._loop.delay,
+            links=tuple(self._links.values()),
+            stalled_ms=self._stalled_ms,
+            is_full=self._is_full,
+            cpu_percent=self._cpu_percent(),
+            knows_eviction=self._node_id in self._image().evicted_nodes,
+        )
+
+    def is_stalled(self) -> bool:
+        """Whether the node is out of service with a hung disk, so that its image is outdated."""
+        return self._stalled_ms >= HUNG_MS and not self._serving()
+
+    def _cpu_percent(self) -> int:
+        """The use of a core while the loop was late. Idle times would make a burst look starved."""
+        late = [each for each in self._timers if each[0] >= self._loop.delay.usual_ms]
+        return 100 * sum(cpu for _, _, cpu in late) // max(sum(ms for _, ms, _ in late), 1)
+
+    async def _probe_loop(self) -> None:
+        while True:
+            began_ms, cpu_ms = self._clock.monotonic_ms(), self._ports.cpu_ms()
+            await self._clock.sleep_ms(PROBE_MS)
+            took_ms = self._clock.monotonic_ms() - began_ms
+            late_ms = max(took_ms - PROBE_MS, 0)
+            self._loop.add(late_ms)
+            self._timers.append((late_ms, took_ms, self._ports.cpu_ms() - cpu_ms))
+            self._watch_disk(began_ms + took_ms)
+
+    def _watch_disk(self, now_ms: int) -> None:
+        probe_ms = 0 if self._called_ms is None else now_ms - self._called_ms
+        # A round or a save makes many calls, so it counts as hung later than a probe does.
+        work_ms = max(self._writer.busy_ms, self._saving_ms()) - (WRITE_STALLED_MS - HUNG_MS)
+        # The time of a frozen process is not the disk's, so each look adds one period at most.
+        self._stalled_ms = min(max(probe_ms, work_ms), self._stalled_ms + PROBE_MS)
+        if self._writer.busy_ms >= PROBE_MS and not self._serving():
+            self._writer.abandon_appends()
+
+    async def _probe_disk(self) -> None:
+        # These pools are nearly idle, so a probe does not queue behind the work of clients.
+        disk, file = self._ports.metadata_disk, ProbeFile(self._ports.files)
+        while True:
+            has_room, write_ms = await self._timed(disk.sync(file.write))
+            free_bytes, read_ms = await self._timed(disk.read(file.read))
+            self._is_full = not has_room or self._writer.is_full(free_bytes)
+            self._disk.add(max(write_ms, read_ms))
+            await self._clock.sleep_ms(max(PROBE_MS - write_ms - read_ms, 0))
+
+    async def _timed(self, call: Awaitable[T]) -> tuple[T, int]:
+        began_ms = self._called_ms = self._clock.monotonic_ms()
+        result = await call
+        self._called_ms = None
+        return result, self._clock.monotonic_ms() - began_ms
+
+    async def _probe_link(self, transport: PeerTransport, distance: int) -> None:
+        while True:
+            window, peer = DelayWindow(), self._peer_at(distance)
+            self._links.pop(distance, None)
+            while peer == self._peer_at(distance):
+                began_ms = self._clock.monotonic_ms()
+                if peer is not None and await self._ping(transport, peer):
+                    window.add(self._clock.monotonic_ms() - began_ms)
+                    self._links[distance] = Link(peer, window.delay)
+                await self._clock.sleep_ms(max(began_ms + PROBE_MS - self._clock.monotonic_ms(), 0))
+
+    def _peer_at(self, distance: int) -> NodeId | None:
+        """The next node in service by id, or the one after it. Two probes a node scale to any
+        cluster, and each node is also probed by two."""
+        others = self._image().nodes_in_service - {self._node_id}
+        ring = sorted(others, key=lambda each: (each < self._node_id, each))
+        return ring[distance] if distance < len(ring) else None
+
+    async def _ping(self, transport: PeerTransport, peer: NodeId) -> bool:
+        """Whether the peer answers. One that does not is left to its session."""
+        if not (address := self._address_of(peer)):
+            return False
+        try:
+            await transport.call(address, Identify(), timeout_ms=PING_TIMEOUT_MS)
+        except LogdError:
+            return False
+        return True
