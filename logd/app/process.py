@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack, suppress
 from importlib import import_module
 from typing import Any
 
-from logd_wire.errors import StorageFailedError
+from logd_wire.errors import ConfigError, StorageFailedError
 
 from logd.app.assembly import running_on
 from logd.app.collector import collect_regularly, spare_the_collector
@@ -85,6 +85,8 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
             end.cancel()
         if node.failure is None:
             _logger.info("stopping")
+    if isinstance(node.failure, ConfigError):
+        raise node.failure
     if node.failure is not None:
         raise StorageFailedError(
             f"the node stopped by itself: {node.failure}",

@@ -77,6 +77,8 @@ class HeartbeatRequest:
 class HeartbeatResponse:
     term: Term
     round: int
+    #: The follower lacks entries that it has acknowledged, and needs them again.
+    lost_entries: bool = False
 
 
 @dataclass(frozen=True, slots=True)

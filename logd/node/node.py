@@ -30,6 +30,7 @@ from logd.node.services import Services
 from logd.node.shares import Shares
 from logd.observe import Meters, NodeFacts, Phase
 from logd.runtime.cluster.formation import Formation, founding_level
+from logd.runtime.cluster.lineage import check_standing
 from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.groups.coordinator import GroupCoordinator
@@ -93,7 +94,8 @@ class Node:
     def _on_fatal(self, error: BaseException) -> None:
         if self.failure is None:
             self.failure = error
-            _logger.critical("the node stops: %s", error, exc_info=error)
+            trace = None if isinstance(error, ConfigError) else error
+            _logger.critical("the node stops: %s", error, exc_info=trace)
         self.failed.set()
 
     async def start(self) -> None:
@@ -115,6 +117,7 @@ class Node:
 
     async def _start(self) -> None:
         ports, config = self.ports, self.config
+        check_standing(self._directory)
         self._ledger = await ports.disk.write(partial(Ledger.open, ports.files, "ledger"))
         await replay_journal(self._directory, self._ledger, ports.disk)
         self._steady = await ports.disk.write(partial(SteadyClock, ports.clock, ports.files))
@@ -173,6 +176,8 @@ class Node:
         except asyncio.CancelledError:
             if self.failure is None:
                 raise
+            if isinstance(self.failure, ConfigError):
+                raise self.failure from None
             raise StorageFailedError(
                 f"the node could not start: {self.failure}",
                 hint="see the error before this one; check the disk",
@@ -244,6 +249,7 @@ class Node:
             DirectoryId(meta.directory_id),
             incarnation_id,
             self.config.listeners.peer_advertised if incarnation_id else "",
+            meta.lineage,
         )
         self.peers.introduce(identity)
         if self.ports.transport is not None:

@@ -30,7 +30,8 @@ def no_quorum(cluster: ClusterInfo, answering: Collection[int]) -> str:
         "Meanwhile nothing is written or read, and no topic, leader or member changes; topics and "
         f"nodes are shown as node {cluster.node_id} knew them last, and `logd log dump` reads the "
         f"data of a stopped node. To do: start {missing} more of the voters; the rest follows by "
-        "itself"
+        "itself. If their data is lost for good, stop a survivor and run `logd node recover "
+        "--data-dir DIR --dry-run` there"
     )
 
 

@@ -12,7 +12,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from logd_wire.deferred import dataclass
 from logd_wire.errors import LogdError
 
-from logd.consensus.log_types import SnapshotMeta
+from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
 from logd.consensus.messages import Message
 from logd.metadata import METADATA_VERSION, Command, Reply
 from logd.model.access import Denial
@@ -45,6 +45,8 @@ class PeerIdentity:
     #: Both are empty from an older release, and before the node takes part in its cluster.
     incarnation_id: bytes = b""
     address: str = ""
+    #: The ids of its cluster's recoveries; see `logd.runtime.cluster.lineage`.
+    lineage: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +62,8 @@ class Identified:
     leader_id: NodeId
     #: Peer address of the leader; empty: unknown.
     leader_address: str
+    #: The end of its metadata log, if it is a voter and its release says it.
+    log_end: LogPoint = LOG_START
     #: The highest metadata version that the node reads; 0: its release does not say.
     metadata_version: int = METADATA_VERSION
 

@@ -31,6 +31,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
+from enum import StrEnum
 
 from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
@@ -62,6 +63,14 @@ _TOPIC_DELETED = "topic-deleted"
 _TOPIC_ID_HEX = 32
 
 
+class Standing(StrEnum):
+    """What recoveries have made of a directory. A node starts only on that of a member."""
+
+    MEMBER = "member"
+    RECOVERING = "recovering"
+    GIVEN_UP = "given up"
+
+
 @dataclass(frozen=True, slots=True)
 class DirectoryMeta:
     """Who this directory belongs to. `cluster_id` and `directory_id` are 16 bytes.
@@ -69,7 +78,7 @@ class DirectoryMeta:
     `cluster_id` None: to no cluster yet. `founder`: this node began its cluster with it.
     `has_raft_state`: `raft/` holds what the node has promised; without that it may not vote.
     `has_journal`: there may be one. `left_behind`: node ids with the peer addresses that they had
-    before the whole cluster moved.
+    before the whole cluster moved. `lineage`: the ids of the cluster's recoveries.
     """
 
     cluster_id: bytes | None
@@ -79,6 +88,8 @@ class DirectoryMeta:
     has_raft_state: bool = False
     has_journal: bool = False
     left_behind: tuple[tuple[int, str], ...] = ()
+    lineage: bytes = b""
+    standing: Standing = Standing.MEMBER
 
 
 def partition_name(key: LogKey) -> str:
@@ -111,6 +122,10 @@ def _encode_meta(meta: DirectoryMeta) -> bytes:
         document["raft_state"] = True
     if meta.left_behind:
         document["left_behind"] = meta.left_behind
+    if meta.lineage:
+        document["lineage"] = meta.lineage.hex()
+    if meta.standing is not Standing.MEMBER:
+        document["standing"] = meta.standing
     return json.dumps(document, indent=2).encode() + b"\n"
 
 
@@ -134,6 +149,8 @@ def decode_meta(data: bytes) -> DirectoryMeta:
             bool(document.get("raft_state", False)),
             version > _FORMAT_WITHOUT_JOURNAL,
             tuple((int(node), str(address)) for node, address in document.get("left_behind", ())),
+            bytes.fromhex(document.get("lineage", "")),
+            Standing(document.get("standing", Standing.MEMBER)),
         )
         if len(meta.cluster_id or bytes(16)) != 16 or len(meta.directory_id) != 16:
             raise ValueError("ids of 16 bytes are expected")
@@ -191,6 +208,22 @@ class DataDirectory:
             raise
 
     @classmethod
+    def open_stopped(cls, files: Files) -> DataDirectory:
+        """Lock the directory of a stopped node, and change nothing. Raises ConfigError."""
+        try:
+            lock = files.lock(_LOCK)
+        except BlockingIOError as error:
+            raise ConfigError(
+                "the data directory is in use by a running node", hint="stop the node first"
+            ) from error
+        try:
+            meta = decode_meta(read_all(files, _META))
+        except BaseException:
+            lock.release()
+            raise
+        return cls(files, lock, meta, was_clean=False, is_new=False)
+
+    @classmethod
     def _open_locked(
         cls,
         files: Files,
@@ -240,6 +273,10 @@ class DataDirectory:
     def note_left_behind(self, addresses: tuple[tuple[int, str], ...]) -> None:
         """Remember where this node must not connect; durable on return. Raises OSError."""
         self._store(replace(self.meta, left_behind=addresses))
+
+    def note_lineage(self, lineage: bytes, standing: Standing) -> None:
+        """Remember the outcome of a recovery; durable on return. Raises OSError."""
+        self._store(replace(self.meta, lineage=lineage, standing=standing))
 
     def _store(self, meta: DirectoryMeta) -> None:
         write_atomic(self.files, _META, _encode_meta(meta))

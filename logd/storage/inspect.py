@@ -13,7 +13,7 @@ from logd.storage.damage import Damage
 from logd.storage.data_dir import LEDGER, PARTITIONS, QUARANTINE, RAFT, parse_partition_name
 from logd.storage.dump import DumpEntry, dump_file
 from logd.storage.epochs import LeaderEpochs, load_epochs
-from logd.storage.files import join
+from logd.storage.files import Files, join
 from logd.storage.layout import LOG_START, Layout, offset_in_name, read_layout, swap_name
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.real_files import RealFiles
@@ -30,6 +30,7 @@ __all__ = [
     "VerifyReport",
     "dump_file",
     "verify_directory",
+    "verify_log",
 ]
 
 _RAFT_KEY = (bytes(16), 0)
@@ -116,10 +117,10 @@ def _verify_data_directory(root: Path, report: VerifyReport) -> None:
             key = parse_partition_name(entry.name)
             end = ends.get(key) if key is not None else None
             if entry.is_dir:
-                report.partitions.append(_verify_log(files, join(parent, entry.name), end))
+                report.partitions.append(verify_log(files, join(parent, entry.name), end))
     if files.exists(f"{RAFT}/log"):
         end = Ledger.peek(files, f"{RAFT}/{LEDGER}").get(_RAFT_KEY)
-        report.partitions.append(_verify_log(files, f"{RAFT}/log", end))
+        report.partitions.append(verify_log(files, f"{RAFT}/log", end))
 
 
 def _verify_one(root: Path, report: VerifyReport) -> None:
@@ -129,7 +130,7 @@ def _verify_one(root: Path, report: VerifyReport) -> None:
         replay, ends = _read_journal(data_directory, report)
         found = replay.segments([key] if key in replay.logs else [])
         end, runs = ends.get(key), {path.partition("/")[2]: each for path, each in found}
-    report.partitions.append(_verify_log(RestoredFiles(root.parent, runs), root.name, end))
+    report.partitions.append(verify_log(RestoredFiles(root.parent, runs), root.name, end))
 
 
 def _is_log(directory: Path) -> bool:
@@ -138,11 +139,13 @@ def _is_log(directory: Path) -> bool:
     return LOG_START in names or any(offset_in_name(name, LOG_SUFFIX) is not None for name in names)
 
 
-def _verify_log(files: RestoredFiles, directory: str, durable_end: int | None) -> PartitionReport:
+def verify_log(files: Files, directory: str, durable_end: int | None) -> PartitionReport:
+    """Check every byte of one log."""
     report = PartitionReport(directory, durable_end_offset=durable_end)
     layout = read_layout(files.list_dir(directory))
     for base in layout.segments:
-        if files.differs(path := Segment(directory, base).path):
+        path = Segment(directory, base).path
+        if isinstance(files, RestoredFiles) and files.differs(path):
             report.notes.append(f"the next start restores batches of {path} from the journal")
     _see_swaps(files, layout, report)
     start = OffsetCheckpoint(files, join(directory, LOG_START)).offset
@@ -166,7 +169,7 @@ def _verify_log(files: RestoredFiles, directory: str, durable_end: int | None) -
     return report
 
 
-def _see_swaps(files: RealFiles, layout: Layout, report: PartitionReport) -> None:
+def _see_swaps(files: Files, layout: Layout, report: PartitionReport) -> None:
     """Look at cleaned files that are about to take the place of segments, not at those."""
     for base, next_offset in sorted(layout.swaps.items()):
         for source in [each for each in layout.segments if base <= each < next_offset]:
@@ -186,7 +189,7 @@ def _identity(directory: str) -> int:
 
 
 def _verify_segment(
-    files: RealFiles,
+    files: Files,
     layout: Layout,
     epochs: LeaderEpochs | None,
     report: PartitionReport,
@@ -232,7 +235,7 @@ def _verify_segment(
 
 
 def _verify_digest(
-    files: RealFiles, segment: Segment, fresh: Segment | None, report: PartitionReport
+    files: Files, segment: Segment, fresh: Segment | None, report: PartitionReport
 ) -> None:
     """Compare what lies beside a segment with what its walk counted; None: that met damage."""
     if not segment.load_digest(files, _identity(segment.directory)):
@@ -251,7 +254,7 @@ def _verify_digest(
 
 
 def _verify_tail(
-    files: RealFiles,
+    files: Files,
     fresh: Segment,
     epochs: LeaderEpochs | None,
     reached: tuple[int, int, int],

@@ -12,20 +12,22 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PeerSender(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "directory_id", "protocol_version", "incarnation_id", "address")
+    __slots__ = ("cluster_id", "node_id", "directory_id", "protocol_version", "incarnation_id", "address", "lineage")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     PROTOCOL_VERSION_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    LINEAGE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     node_id: int
     directory_id: bytes
     protocol_version: int
     incarnation_id: bytes
     address: str
-    def __init__(self, cluster_id: _Optional[bytes] = ..., node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., protocol_version: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ...) -> None: ...
+    lineage: bytes
+    def __init__(self, cluster_id: _Optional[bytes] = ..., node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., protocol_version: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., lineage: _Optional[bytes] = ...) -> None: ...
 
 class RaftRequest(_message.Message):
     __slots__ = ("sender", "receiver_id", "messages")
@@ -162,12 +164,14 @@ class RaftHeartbeatRequest(_message.Message):
     def __init__(self, term: _Optional[int] = ..., commit_index: _Optional[int] = ..., round: _Optional[int] = ...) -> None: ...
 
 class RaftHeartbeatResponse(_message.Message):
-    __slots__ = ("term", "round")
+    __slots__ = ("term", "round", "lost_entries")
     TERM_FIELD_NUMBER: _ClassVar[int]
     ROUND_FIELD_NUMBER: _ClassVar[int]
+    LOST_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     term: int
     round: int
-    def __init__(self, term: _Optional[int] = ..., round: _Optional[int] = ...) -> None: ...
+    lost_entries: bool
+    def __init__(self, term: _Optional[int] = ..., round: _Optional[int] = ..., lost_entries: bool = ...) -> None: ...
 
 class RaftInstallSnapshot(_message.Message):
     __slots__ = ("term", "snapshot")
@@ -190,18 +194,22 @@ class IdentifyRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
 
 class IdentifyResponse(_message.Message):
-    __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version")
+    __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version", "last_term", "end_index")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    LAST_TERM_FIELD_NUMBER: _ClassVar[int]
+    END_INDEX_FIELD_NUMBER: _ClassVar[int]
     identity: PeerSender
     term: int
     leader_id: int
     leader_address: str
     metadata_version: int
-    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ..., metadata_version: _Optional[int] = ...) -> None: ...
+    last_term: int
+    end_index: int
+    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ..., metadata_version: _Optional[int] = ..., last_term: _Optional[int] = ..., end_index: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
     __slots__ = ("sender", "command")

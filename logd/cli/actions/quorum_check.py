@@ -45,8 +45,13 @@ def _problems_of(node: NodeInfo, security: dict[str, Any]) -> Problems | None:
 
 def tell_no_quorum(invocation: Invocation, cluster: ClusterInfo) -> None:
     """Say on stderr that what is shown may be old, when nobody can decide anything."""
-    if cluster.controller_id is None and not invocation.quiet:
-        others = [node for node in cluster.nodes if node.id != cluster.node_id]
-        words = no_quorum(cluster, which_answer(others, **security_options(invocation)))
-        if words:
-            invocation.say(f"logd: {words}")
+    if not invocation.quiet and (words := why_no_quorum(invocation, cluster)):
+        invocation.say(f"logd: {words}")
+
+
+def why_no_quorum(invocation: Invocation, cluster: ClusterInfo) -> str:
+    """As `no_quorum`, after asking the nodes."""
+    if cluster.controller_id is not None:
+        return ""
+    others = [node for node in cluster.nodes if node.id != cluster.node_id]
+    return no_quorum(cluster, which_answer(others, **security_options(invocation)))

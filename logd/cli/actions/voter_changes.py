@@ -6,8 +6,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, NotLeaderError
 
+from logd.cli.actions.quorum_check import why_no_quorum
 from logd.cli.actions.replica_moves import check_holds_nothing, drain
 from logd.cli.options import Invocation, confirm
 from logd.cli.terminal.output import emit
@@ -60,7 +61,7 @@ def remove(
     wait_seconds: float,
 ) -> None:
     """`logd node remove`; `drains`: move its replicas to other nodes first."""
-    cluster = admin.describe_cluster()
+    cluster = _with_quorum(invocation, admin, 0 if dry_run else wait_seconds)
     member = member_of(cluster, number)
     if not drains:
         check_holds_nothing(admin, number)
@@ -99,12 +100,12 @@ def replace(
     wait_seconds: float,
 ) -> None:
     """`logd node replace`."""
-    cluster = admin.describe_cluster()
+    cluster = _with_quorum(invocation, admin, 0 if dry_run else wait_seconds)
     member = member_of(cluster, number)
     _check_is_gone(member)
     before = _voters(cluster)
     after = [voter for voter in before if voter != number]
-    gives_up = "would be given up" if dry_run else "is given up"
+    gives_up = "would be given up" if dry_run else "is to be given up"
     invocation.say(
         f"data directory {member.directory_id} of node {number} ({_where(member)}) {gives_up}: "
         "it can never come back"
@@ -134,6 +135,20 @@ def replace(
             f"itself if cluster.peers names it, else with: logd node add {number}"
         )
     _emit(invocation, "replace", number, before, after, dry_run=dry_run)
+
+
+def _with_quorum(invocation: Invocation, admin: Admin, wait_seconds: float) -> ClusterInfo:
+    """The cluster, once enough voters answer to decide a change. Raises NotLeaderError."""
+    deadline = time.monotonic() + wait_seconds
+    told = ""
+    while words := why_no_quorum(invocation, cluster := admin.describe_cluster()):
+        if time.monotonic() + AGAIN_SECONDS > deadline:
+            raise NotLeaderError(words, hint="nothing was changed", code=ErrorCode.NOT_CONTROLLER)
+        if words != told:
+            told = words
+            invocation.say(f"waiting: {words}")
+        time.sleep(AGAIN_SECONDS)
+    return cluster
 
 
 def _check_is_gone(member: MemberInfo) -> None:

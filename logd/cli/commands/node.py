@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -11,7 +12,7 @@ from logd.cli.options import Command, group, invocation_of
 from logd.cli.terminal.completion import node_ids
 from logd.reports.times import parse_timeout_seconds
 
-app = group("Add, remove and replace the nodes of a cluster.", name="node")
+app = group("Add, remove, replace and recover the nodes of a cluster.", name="node")
 
 Number = Annotated[int, typer.Argument(metavar="N", min=0, autocompletion=node_ids)]
 DryRun = Annotated[
@@ -133,3 +134,36 @@ def replace(
             accept_data_loss=accept_data_loss,
             wait_seconds=seconds,
         )
+
+
+RECOVER_HELP = """Let a stopped node serve alone, after most voters are lost for good.
+
+Run it on one survivor, as the user of the node. It lists what may be lost, and gives up the data
+directories of all other nodes. Start the survivor, and then the others with empty directories: they
+copy everything. It also rebuilds the damaged metadata of a node that has no peer to copy it from.
+
+It is refused while the node runs, or the others answer with a quorum. It is safe to interrupt and
+to repeat. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+
+\b
+Examples:
+  logd node recover --data-dir /var/lib/logd --dry-run
+  logd node recover --data-dir /var/lib/logd --accept-data-loss
+"""
+
+
+@app.command("recover", cls=Command, help=RECOVER_HELP)
+def recover(
+    ctx: typer.Context,
+    data_dir: Annotated[
+        Path, typer.Option("--data-dir", metavar="DIR", help="The survivor's data directory.")
+    ],
+    dry_run: DryRun = False,
+    accept_data_loss: Annotated[
+        bool,
+        typer.Option("--accept-data-loss", help="Give up what only the other nodes have."),
+    ] = False,
+) -> None:
+    from logd.cli.actions import node_recovery
+
+    node_recovery.recover(invocation_of(ctx), data_dir, dry_run=dry_run, accepted=accept_data_loss)

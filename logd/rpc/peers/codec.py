@@ -140,7 +140,9 @@ def encode_body(body: Body) -> pb.RaftMessage:
             )
         case HeartbeatResponse():
             return pb.RaftMessage(
-                heartbeat_response=pb.RaftHeartbeatResponse(term=body.term, round=body.round)
+                heartbeat_response=pb.RaftHeartbeatResponse(
+                    term=body.term, round=body.round, lost_entries=body.lost_entries
+                )
             )
         case AppendRequest():
             return pb.RaftMessage(append_request=_append_message(body))
@@ -235,7 +237,9 @@ def decode_body(message: pb.RaftMessage, voters_of: VotersOf) -> Body:
             body = HeartbeatRequest(values.term(asked.term), commit, _round(asked.round))
         case "heartbeat_response":
             heard = message.heartbeat_response
-            body = HeartbeatResponse(values.term(heard.term), _round(heard.round))
+            body = HeartbeatResponse(
+                values.term(heard.term), _round(heard.round), heard.lost_entries
+            )
         case "append_request":
             body = _append(message.append_request, voters_of)
         case "append_response":
@@ -421,6 +425,8 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
                 term=answer.term,
                 leader_id=answer.leader_id,
                 leader_address=answer.leader_address,
+                last_term=answer.log_end.term,
+                end_index=answer.log_end.index,
                 metadata_version=answer.metadata_version,
             )
         case Submitted():
@@ -448,6 +454,9 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
                 values.term(response.term),
                 values.node_id(response.leader_id, what="leader_id", or_none=True),
                 values.address(response.leader_address),
+                LogPoint(
+                    values.term(response.last_term), values.index("end_index", response.end_index)
+                ),
                 values.number("metadata_version", response.metadata_version),
             )
         case pb.SubmitResponse():

@@ -90,6 +90,7 @@ def encode_sender(identity: PeerIdentity) -> pb.PeerSender:
         protocol_version=PEER_PROTOCOL_VERSION,
         incarnation_id=identity.incarnation_id,
         address=identity.address,
+        lineage=identity.lineage,
     )
 
 
@@ -109,6 +110,7 @@ def decode_sender(message: pb.PeerSender) -> PeerIdentity:
         DirectoryId(id_bytes("directory_id", message.directory_id)),
         message.incarnation_id and id_bytes("incarnation_id", message.incarnation_id),
         address(message.address),
+        message.lineage,
     )
 
 

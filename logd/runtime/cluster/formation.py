@@ -19,7 +19,7 @@ directory under the id of a node that it knows.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from logd_wire.errors import ConfigError, ErrorCode, LogdError
@@ -75,6 +75,8 @@ class Formation:
         self._waiting = waiting
         #: Who answered last that nothing will come of it.
         self._refusals: dict[NodeId, LogdError] = {}
+        #: What each node has said of itself last.
+        self.answers: dict[NodeId, Identified] = {}
         #: The highest metadata version that each other peer reads; 0: it has not said.
         self.versions = {each.node_id: 0 for each in self._others}
 
@@ -142,6 +144,10 @@ class Formation:
                     hint="correct cluster.peers, or use another data directory",
                 )
 
+    async def probe(self, peers: Iterable[PeerAddress]) -> None:
+        """Bring `answers` up to date for those of `peers` that answer."""
+        await asyncio.gather(*(self._answer(*peer) for peer in peers))
+
     async def _ask(self, peers: Sequence[tuple[NodeId, str]]) -> list[Identified]:
         """Ask all of them who they are; those that do not answer are left out."""
         found = await asyncio.gather(*(self._identify(*peer) for peer in peers))
@@ -172,10 +178,11 @@ class Formation:
             return None
         assert isinstance(answer, Identified), "the transport matches answers to calls"
         self._refusals.pop(node_id, None)
+        self.answers[answer.identity.node_id] = answer
         return answer
 
     async def find_leader(
-        self, own: ClusterId, learned: Sequence[PeerAddress] = ()
+        self, own: ClusterId, learned: Sequence[PeerAddress] = (), lineage: bytes = b""
     ) -> Identified | None:
         """Return what the node says that knows the newest leader, and its address; None: nobody.
 
@@ -193,7 +200,9 @@ class Formation:
         answers = [
             answer
             for answer in asked
-            if answer.leader_address and answer.leader_id != self._node_id
+            if answer.leader_address
+            and answer.leader_id != self._node_id
+            and answer.identity.lineage == lineage
         ]
         return max(answers, key=lambda answer: (answer.term, answer.leader_address), default=None)
 

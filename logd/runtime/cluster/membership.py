@@ -34,6 +34,7 @@ from logd.model.vitals import WITNESSES
 from logd.runtime.addresses import AddressBook
 from logd.runtime.cluster.formation import RETRY_MS, Formation, may_pass
 from logd.runtime.cluster.incarnations import Incarnations
+from logd.runtime.cluster.lineage import LineageWatch
 from logd.runtime.cluster.peer_service import Member, PeerService
 from logd.runtime.cluster.probes import Probes, Writer
 from logd.runtime.cluster.relocation import relocation_of, stored_addresses
@@ -300,6 +301,7 @@ class Membership:
         self.addresses.follow(self.metadata.image, self.consensus.voters)
         self.metadata.start(self.consensus, self._leader_calls, self.controller.roll_call)
         incarnations = await self._settle_in(identity)
+        await self._watch_lineage(peers, identity)
         self.controller.start()
         rate = self._config.replication.move_bytes_per_second
         limit = MoveLimit(rate, self._partitions.client_bytes)
@@ -318,6 +320,24 @@ class Membership:
         if self.consensus.is_sole_voter:
             # It elects itself: nobody else is asked.
             await self.consensus.wait_caught_up()
+
+    async def _watch_lineage(self, peers: PeerService, identity: PeerIdentity) -> None:
+        if self._formation is None:
+            return
+        watch = LineageWatch(
+            directory=self._directory,
+            identity=identity,
+            formation=self._formation,
+            peers=peers,
+            ports=self._ports,
+            is_empty=lambda: self.consensus.term == 0,
+        )
+        await watch.check()
+        self._spawn(watch.run(self._missing_peers), "lineage")
+
+    def _missing_peers(self) -> list[PeerAddress]:
+        present = () if self.consensus.leader_id is None else self.metadata.image.nodes_in_service
+        return [peer for peer in self.addresses.known if peer.node_id not in present]
 
     async def _settle_in(self, identity: PeerIdentity) -> Incarnations | None:
         """Make sure that a copied data directory leaves its original alone. Raises ConfigError."""
@@ -363,7 +383,8 @@ class Membership:
         await self.consensus.wait_caught_up()
 
     async def _find_leader(self, formation: Formation) -> Identified | None:
-        return await formation.find_leader(self.cluster_id, self.addresses.known)
+        lineage = self._directory.meta.lineage
+        return await formation.find_leader(self.cluster_id, self.addresses.known, lineage)
 
     async def _look_for_leader(self, formation: Formation) -> None:
         """Ask the peers where a leader is of which nothing here says it.
@@ -421,7 +442,8 @@ class Membership:
                 self._waiting(
                     "waiting to be taken into the cluster: nobody knows a leader",
                     remedy="start a majority of the voters; if the nodes of cluster.peers have all "
-                    "left the cluster, name nodes there that are in it",
+                    "left the cluster, name nodes there that are in it; if most voters are lost "
+                    "for good, see `logd node recover --help`",
                 )
                 return False
         founds = self.consensus.leads and metadata.image.cluster_id is None

@@ -3,7 +3,7 @@
 | who speaks | what it may |
 | --- | --- |
 | anybody | ask who we are (`Identify`) |
-| a node of another cluster, or of none | nothing else |
+| a node of another cluster or lineage, or of none | nothing else |
 | our own node id | nothing else: two nodes are configured with one id |
 | a node whose directory was struck out, or is another one than is registered | register |
 | the same | speak as the leader of a term: it was elected, and we may not know of it yet |
@@ -233,6 +233,14 @@ class PeerService:
                 f"node {self._node_id} belongs to cluster {format_id(member.cluster_id)}, node "
                 f"{sender.node_id} to {theirs}",
                 hint="check cluster.peers and cluster.id of both nodes",
+                code=ErrorCode.CLUSTER_ID_MISMATCH,
+            )
+        if self._identity is not None and sender.lineage != self._identity.lineage:
+            raise LogdError(
+                f"`logd node recover` has separated node {sender.node_id} from node "
+                f"{self._node_id}",
+                hint="start every node but the recovered one with an empty data directory, and "
+                "with the release of that node",
                 code=ErrorCode.CLUSTER_ID_MISMATCH,
             )
         if sender.node_id == self._node_id:

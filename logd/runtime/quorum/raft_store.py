@@ -5,6 +5,7 @@
     raft/log-replaced/        a log on its way out, see below
     raft/ledger               durable end of the log, as for partition logs
     raft/snapshot-*           the state below some index (`snapshots`)
+    raft/set-aside/<unix ms>/  the log and snapshots that a repair or a recovery has replaced
     raft/reserve              space set aside, given up when the disk is full
 
 Synchronous; called by the consensus driver on its own writer.
@@ -42,7 +43,7 @@ from logd_wire.errors import LogdError, StorageFailedError, StorageFullError
 from logd.consensus.log_types import LOG_START, Entry, HardState, LogPoint, SnapshotMeta, Voters
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
 from logd.runtime.quorum.hard_state import HARD_STATE, decode_hard_state, encode_hard_state
-from logd.runtime.quorum.snapshots import Snapshot, SnapshotFolder
+from logd.runtime.quorum.snapshots import Snapshot, SnapshotFolder, snapshot_path, stored_snapshots
 from logd.storage import (
     Files,
     Ledger,
@@ -52,6 +53,7 @@ from logd.storage import (
     PartitionLog,
     create_log,
     is_no_space,
+    join,
     read_all,
     remove_tree,
     write_atomic,
@@ -62,11 +64,13 @@ LOG_KEY: LogKey = (bytes(16), 0)
 
 LOG_FOLDER = "raft/log"
 LEDGER = "raft/ledger"
+SET_ASIDE = "raft/set-aside"
 
 _FOLDER = "raft"
 _REPLACED = "raft/log-replaced"
 _RESERVE = "raft/reserve"
 _RESERVE_BYTES = 1024 * 1024
+_SET_ASIDE_KEPT = 4
 _READ_BYTES = 1024 * 1024
 _CONFIG = LogConfig(segment_bytes=4 * 1024 * 1024, retention_ms=-1, file_delete_delay_ms=0)
 
@@ -277,6 +281,37 @@ class RaftStore:
         self._files.unlink(_RESERVE)
         self._lacks_reserve = True
         return True
+
+
+def start_over(files: Files, state: HardState, snapshot: Snapshot | None, now_ms: int) -> None:
+    """Leave a closed store with only `state` and `snapshot`. May be repeated; raises OSError."""
+    write_atomic(files, HARD_STATE, encode_hard_state(state))
+    point = LOG_START
+    if snapshot is not None:
+        point, folder = snapshot.meta.point, SnapshotFolder(files)
+        folder.publish(point, folder.write(snapshot))
+    with contextlib.closing(Ledger.open(files, LEDGER)) as ledger:
+        _lower(ledger, point.index)
+    _set_aside(files, point, now_ms)
+    _new_log(files, point, now_ms).close(clean=True)
+
+
+def _set_aside(files: Files, kept: LogPoint, now_ms: int) -> None:
+    """Move the log, and all snapshots but the whole one at `kept`, into a new folder."""
+    if not files.exists(SET_ASIDE):
+        files.make_dir(SET_ASIDE)
+    files.sync_dir(_FOLDER)
+    earlier = sorted(int(each.name) for each in files.list_dir(SET_ASIDE) if each.name.isdecimal())
+    for number in earlier[: 1 - _SET_ASIDE_KEPT]:
+        remove_tree(files, join(SET_ASIDE, str(number)))
+    folder = join(SET_ASIDE, str(max([now_ms, *earlier]) + 1))
+    files.make_dir(folder)
+    files.sync_dir(SET_ASIDE)
+    for path in (LOG_FOLDER, *(path for _, path in stored_snapshots(files))):
+        if path != snapshot_path(kept) and files.exists(path):
+            files.rename(path, join(folder, path.rpartition("/")[2]))
+    files.sync_dir(folder)
+    files.sync_dir(_FOLDER)
 
 
 def _goes_on_from(view: LogView, point: LogPoint) -> bool:

@@ -157,7 +157,7 @@ class SnapshotFolder:
         return None
 
     def _read(self, point: LogPoint) -> Snapshot:
-        snapshot = decode_snapshot(read_all(self._files, _path(point)))
+        snapshot = decode_snapshot(read_all(self._files, snapshot_path(point)))
         if snapshot.meta.point != point:
             raise _damaged("it stands for another point than its name")
         return snapshot
@@ -207,7 +207,7 @@ class SnapshotFolder:
             file.close()
 
     def _readable(self, point: LogPoint) -> str:
-        path = _path(point)
+        path = snapshot_path(point)
         return path if self._files.exists(path) else path + _DELETED
 
     # --- coming in ---------------------------------------------------------------------------
@@ -224,7 +224,7 @@ class SnapshotFolder:
         here = self._incoming[1]
         if position != here or not data:
             return here
-        path = _path(point) + _RECEIVED
+        path = snapshot_path(point) + _RECEIVED
         file = self._files.open(path, create=True)
         try:
             if position == 0:
@@ -240,7 +240,7 @@ class SnapshotFolder:
 
         Raises StorageFailedError when it is not that; it is dropped then. Raises OSError.
         """
-        path = _path(meta.point) + _RECEIVED
+        path = snapshot_path(meta.point) + _RECEIVED
         file = self._files.open(path)
         try:
             file.sync()
@@ -272,7 +272,7 @@ class SnapshotFolder:
     def drop_received(self) -> None:
         """Forget the transfer that was coming in."""
         if self._incoming is not None:
-            path = _path(self._incoming[0]) + _RECEIVED
+            path = snapshot_path(self._incoming[0]) + _RECEIVED
             if self._files.exists(path):
                 self._files.unlink(path)
             self._incoming = None
@@ -282,11 +282,20 @@ class SnapshotFolder:
         self._files.sync_dir(_FOLDER)
 
 
+def stored_snapshots(files: Files) -> list[tuple[LogPoint, str]]:
+    """The points and paths of the snapshots, oldest first, including those marked as damaged."""
+    return sorted(
+        (point, join(_FOLDER, entry.name))
+        for entry in files.list_dir(_FOLDER)
+        if (point := _point_in(entry.name.removesuffix(_DAMAGED))) is not None
+    )
+
+
 def _name(point: LogPoint) -> str:
     return f"{_PREFIX}{point.index:0{_DIGITS}}-{point.term}"
 
 
-def _path(point: LogPoint) -> str:
+def snapshot_path(point: LogPoint) -> str:
     return join(_FOLDER, _name(point))
 
 

@@ -1,0 +1,154 @@
+"""What `logd node recover` does: say what may be lost, and rewrite the metadata."""
+
+from __future__ import annotations
+
+import os
+import time
+from dataclasses import asdict
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+from logd_client import Admin
+from logd_wire.errors import ConfigError, InvalidRequestError, LogdError
+from logd_wire.words import counted
+
+from logd.cli.connection.connect import security_options
+from logd.cli.exits import UsageProblem
+from logd.cli.options import Invocation, confirm
+from logd.cli.terminal.output import emit
+from logd.model.ids import format_id
+from logd.runtime.cluster.recovery import (
+    ORPHANS,
+    RECOVERY_ID_BYTES,
+    PartitionCopy,
+    Recovery,
+    open_recovery,
+)
+from logd.storage import RealFiles
+
+_ASK_MS: Final = 1_000
+_LOSSES: Final = {
+    "in sync": "lost is only what the others acknowledged without this node, after it last heard "
+    "of them",
+    "behind": "the records from END on are lost",
+    "damaged": "the damaged records, and those from END on, are lost",
+    "missing": "this node has no copy, so all records are lost",
+}
+
+
+def recover(invocation: Invocation, data_dir: Path, *, dry_run: bool, accepted: bool) -> None:
+    """`logd node recover`."""
+    _check_directory(data_dir, writes=not dry_run)
+    with open_recovery(RealFiles(data_dir)) as recovery:
+        number, is_needed = recovery.identity.node_id, recovery.is_needed
+        _check_quorum_is_lost(invocation, recovery)
+        copies = recovery.copies()
+        _emit(invocation, recovery, copies, dry_run=dry_run, is_needed=is_needed)
+        if not is_needed:
+            invocation.say(f"node {number} serves alone already: nothing to do but start it")
+            return
+        _say_losses(invocation, recovery, copies)
+        if dry_run:
+            invocation.say("nothing was changed")
+            return
+        if not accepted:
+            raise UsageProblem("nothing was changed: to go on, add --accept-data-loss")
+        confirm(invocation, f"Let node {number} go on alone? This cannot be undone.")
+        recovery.carry_out(os.urandom(RECOVERY_ID_BYTES), time.time_ns() // 1_000_000)
+    invocation.say(f"node {number} is recovered; next: start it with the settings that it had")
+    if recovery.others:
+        invocation.say(
+            f"then start {_others(recovery)} with empty data directories; every record has one "
+            "copy until `logd cluster health` passes"
+        )
+
+
+def _check_directory(data_dir: Path, *, writes: bool) -> None:
+    meta = data_dir / "meta.json"
+    if not meta.is_file():
+        raise ConfigError(
+            f"{data_dir} is no data directory: it has no meta.json",
+            hint="name node.data_dir of the node that has survived",
+        )
+    if writes and hasattr(os, "geteuid") and (owner := meta.stat().st_uid) != os.geteuid():
+        raise ConfigError(
+            f"{data_dir} belongs to user {owner}, who could not read what this user writes",
+            hint="run the command as the user of the node",
+        )
+
+
+def _check_quorum_is_lost(invocation: Invocation, recovery: Recovery) -> None:
+    """Refuse to split a working cluster, as far as its nodes can be reached from here."""
+    own, security = format_id(recovery.identity.directory_id), security_options(invocation)
+    for node in recovery.others:
+        try:
+            with Admin(node.address, request_timeout_ms=_ASK_MS, **security) as admin:
+                cluster = admin.describe_cluster()
+        except LogdError as error:
+            invocation.say(f"node {node.node_id} could not be asked: {error.message}")
+            continue
+        is_member = any(member.directory_id == own for member in cluster.members)
+        if is_member and cluster.controller_id not in (None, recovery.identity.node_id):
+            raise InvalidRequestError(
+                f"the cluster has a quorum: node {node.node_id} at {node.address} says that node "
+                f"{cluster.controller_id} is its controller",
+                hint="start this node as it is; `logd node replace` gives up a single lost node",
+            )
+
+
+def _say_losses(invocation: Invocation, recovery: Recovery, copies: list[PartitionCopy]) -> None:
+    found = recovery.found
+    if recovery.others:
+        invocation.say(f"a recovery gives up the data directories of {_others(recovery)} for good")
+    for state, loss in _LOSSES.items():
+        if count := sum(each.state == state for each in copies):
+            invocation.say(f"{counted(count, 'partition')} {state}: {loss}")
+    when = ""
+    if found.changed_ms is not None:
+        when = f" ({datetime.fromtimestamp(found.changed_ms / 1000, UTC):%Y-%m-%d %H:%M:%S} UTC)"
+    invocation.say(
+        f"the metadata ends at index {found.end.index}{when}: later topics, settings, users, rules "
+        "and schemas are lost"
+    )
+    for skipped in found.unreadable:
+        invocation.say(
+            f"metadata {skipped[0]} to {skipped[-1]} is damaged and lost: check the topics' "
+            "settings, the users, the rules and the security mode before clients connect"
+        )
+    for path in recovery.orphans():
+        invocation.say(f"{path} belongs to no known topic: a recovery moves it to {ORPHANS}/")
+
+
+def _others(recovery: Recovery) -> str:
+    numbers = ", ".join(str(node.node_id) for node in recovery.others)
+    return f"{'node' if len(recovery.others) == 1 else 'nodes'} {numbers}"
+
+
+def _emit(
+    invocation: Invocation,
+    recovery: Recovery,
+    copies: list[PartitionCopy],
+    *,
+    dry_run: bool,
+    is_needed: bool,
+) -> None:
+    found = recovery.found
+    rows = [[each.topic, each.partition, each.state, each.end_offset] for each in copies]
+    emit(
+        invocation,
+        document={
+            "action": "recover",
+            "node": recovery.identity.node_id,
+            "dry_run": dry_run,
+            "needed": is_needed,
+            "given_up": [node.node_id for node in recovery.others],
+            "metadata_term": found.end.term,
+            "metadata_end": found.end.index,
+            "metadata_lost": [[each[0], each[-1]] for each in found.unreadable],
+            "partitions": [asdict(each) for each in copies],
+            "orphans": recovery.orphans(),
+        },
+        tables=[("partitions", ["TOPIC", "PARTITION", "COPY", "END"], rows)],
+        names=[str(recovery.identity.node_id)],
+    )

@@ -1,0 +1,38 @@
+"""Finds damage in the files of `raft/`, without changing them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from logd_wire.errors import StorageFailedError
+
+from logd.runtime.quorum.hard_state import HARD_STATE, decode_hard_state
+from logd.runtime.quorum.raft_store import LEDGER, LOG_FOLDER, LOG_KEY
+from logd.runtime.quorum.snapshots import decode_snapshot, stored_snapshots
+from logd.storage import Files, Ledger, read_all
+from logd.storage.inspect import verify_log
+
+
+def damage_in(files: Files) -> list[str]:
+    """Describe each damaged file or range. Nothing may write to `raft/` meanwhile."""
+    return [*_of_whole_files(files), *_of_log(files)]
+
+
+def _of_whole_files(files: Files) -> Iterator[str]:
+    for path in (HARD_STATE, *(path for _, path in stored_snapshots(files))):
+        decode = decode_hard_state if path == HARD_STATE else decode_snapshot
+        try:
+            decode(read_all(files, path))
+        except StorageFailedError:
+            yield f"{path}: its checksum is wrong"
+        except OSError as error:
+            yield f"{path}: {error.strerror}"
+
+
+def _of_log(files: Files) -> Iterator[str]:
+    try:
+        ledger = Ledger.read(files, LEDGER)
+        problems = verify_log(files, LOG_FOLDER, ledger.ends.get(LOG_KEY)).problems
+    except OSError as error:
+        problems = [str(error)]
+    return (f"{LOG_FOLDER}: {problem}" for problem in problems)
