@@ -10,6 +10,7 @@ import re
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from dataclasses import replace
+from http import HTTPStatus
 from typing import Final
 from urllib.parse import urlencode
 
@@ -26,6 +27,7 @@ from logd.console.rendering import static_files
 from logd.console.routes import ROUTES
 from logd.console.sessions import Sessions
 from logd.console.streaming import POLL_HEADER, Update
+from logd.model.access import ANONYMOUS, USER_PREFIX
 
 _log = logging.getLogger("logd.console")
 _PAGE_TIMEOUT_S: Final = 20
@@ -206,8 +208,20 @@ async def _handle(request: PageRequest) -> Response:
         return request.events(_follow(request, route))
     if changing:
         await admit(request)
-        return await route.handler(request)
+        response = await route.handler(request)
+        if response.status_code == HTTPStatus.SEE_OTHER:
+            _audit(request)
+        return response
     return await _page(request, route)
+
+
+def _audit(request: PageRequest) -> None:
+    """Log the browser's address for a change, because the node sees only the console's."""
+    user = USER_PREFIX + request.session.user if request.session else ANONYMOUS
+    address = request.http.client.host if request.http.client else "an unknown address"
+    logging.getLogger("logd.audit").info(
+        "%s at %s used %s in the console", user, address, request.url(*request.segments)
+    )
 
 
 async def _page(request: PageRequest, route: Route) -> Response:

@@ -13,6 +13,7 @@ from logd.model.group_config import GROUP_SETTINGS, GroupConfigEntry
 from logd.model.ignored_settings import LISTED_BY_KAFKA, REMOVED_FROM_KAFKA
 from logd.model.node_config import NodeConfigEntry
 from logd.model.node_settings import ALIASES, SETTINGS_BY_NAME, TOPIC_DEFAULTS_PREFIX
+from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.settings import Kind, Setting, format_value
 from logd.model.topic_config import ALL_TOPIC_SETTINGS, FLUSH, MIN_ISR, TopicConfigEntry
@@ -23,7 +24,7 @@ _TOPIC_SETTINGS: Final = {setting.name: setting for setting in ALL_TOPIC_SETTING
 #: Kafka 4 refuses these names.
 _NOT_IN_KAFKA: Final = frozenset(
     {FLUSH, "retention.records", "validate"}
-    | {setting.name for setting in (*QUEUE_SETTINGS, *REMOVED_FROM_KAFKA)}
+    | {setting.name for setting in (PROTECTION, *QUEUE_SETTINGS, *REMOVED_FROM_KAFKA)}
 )
 _KAFKA_S_SEGMENT_BYTES_MIN: Final = MIB
 

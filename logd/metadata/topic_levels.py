@@ -13,10 +13,13 @@ from logd.metadata.records import LevelRaised
 from logd.metadata.settings import MetadataSettings
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.names import INTERNAL_PREFIX
+from logd.model.protection import PROTECTION
 from logd.model.topic_config import BEFORE_MAX_MS, MIN_ISR, lags_contradict
 
 #: Adds every topic setting and value of Kafka 4, and users' topics that begin with `__`.
 KAFKA_TOPICS_VERSION: Final = 11
+#: Adds the setting `deletion.protection`.
+PROTECTION_VERSION: Final = 17
 
 _YEAR_MS: Final = 365 * 86_400_000
 #: Whether older releases read a value, which is in plain form.
@@ -35,6 +38,8 @@ def level_for(
     image: ClusterImage, settings: MetadataSettings, topic: TopicImage
 ) -> tuple[LevelRaised, ...]:
     """Return the record that has to precede those of a new or altered topic, if there is one."""
+    if image.level < PROTECTION_VERSION and PROTECTION.name in topic.config:
+        return (LevelRaised(PROTECTION_VERSION),)
     if image.level >= KAFKA_TOPICS_VERSION:
         return ()
     config = topic.config

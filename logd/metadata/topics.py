@@ -50,6 +50,7 @@ from logd.model.names import (
     check_topic_name,
     collision_key,
 )
+from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, is_queue
 from logd.model.topic_config import (
     canonical_topic_config,
@@ -183,6 +184,7 @@ def delete_topic(image: ClusterImage, command: DeleteTopic) -> Outcome[TopicImag
     if command.topic_id not in {b"", topic.topic_id}:
         raise UnknownTopicError(f"the name {topic.name} belongs to a new topic", retriable=False)
     check_not_internal(topic.name, topic.topic_id, "deleted")
+    check_unprotected(image.stored_name(topic.name), topic.config, "deleted")
     return Outcome((TopicDeleted(topic.topic_id, command.request_id),), topic)
 
 

@@ -31,6 +31,7 @@ from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
 from logd.model.declarations import check_binding, check_exchange
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
+from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, QUEUE_NAME
 from logd.model.topic_config import canonical_topic_config
 from logd.model.topology import (
@@ -141,7 +142,7 @@ def change_topology(
         case DeclareQueue():
             records = _declare_queue(image, settings, command)
         case DeleteQueue():
-            records = _delete_queue(image.topology, command.queue_id)
+            records = _delete_queue(image, command.queue_id)
         case ReleaseOwner():
             records = _release(image, command)
         case ChangeBinding():
@@ -200,9 +201,11 @@ def _declare_queue(
     return (MemoryQueueDeclared(queue_id, name, node.node_id, overrides, command.owner),)
 
 
-def _delete_queue(topology: Topology, queue_id: bytes) -> _Records:
-    if (queue := topology.queue_by_id(queue_id)) is None:
+def _delete_queue(image: ClusterImage, queue_id: bytes) -> _Records:
+    if (queue := image.topology.queue_by_id(queue_id)) is None:
         return ()
+    if topic := image.topics.get(TopicId(queue_id)):
+        check_unprotected(topic.name, topic.config, "deleted")
     return (TopicDeleted(TopicId(queue_id)) if queue.durable else MemoryQueueDeleted(queue_id),)
 
 

@@ -18,6 +18,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, KIB
 from logd_wire.words import counted
 
 from logd.model.ignored_settings import IGNORED_SETTINGS, check_ignored_value
+from logd.model.protection import PROTECTION, is_protected
 from logd.model.queue_config import (
     QUEUE,
     QUEUE_DEFAULTS,
@@ -68,7 +69,8 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
         "file.delete.delay.ms",
         Kind.DURATION,
         "60s",
-        "How long the files of removed segments stay on disk, so that readers can finish.",
+        "How long the files of removed segments stay on disk, so that readers can finish. A full "
+        "disk does not wait for it.",
         dynamic=True,
     ),
     Setting(
@@ -208,8 +210,13 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
     ),
 )
 
-#: What a topic can set. Only `TOPIC_SETTINGS` apply to plain topics and have node defaults.
-ALL_TOPIC_SETTINGS: Final = (*TOPIC_SETTINGS, *QUEUE_SETTINGS, *IGNORED_SETTINGS.values())
+#: What a topic can set. Only `TOPIC_SETTINGS` have node defaults.
+ALL_TOPIC_SETTINGS: Final = (
+    *TOPIC_SETTINGS,
+    PROTECTION,
+    *QUEUE_SETTINGS,
+    *IGNORED_SETTINGS.values(),
+)
 
 _BY_NAME: Final[dict[str, Setting]] = {setting.name: setting for setting in ALL_TOPIC_SETTINGS}
 
@@ -334,11 +341,11 @@ def topic_config_entries(
     defaults: Mapping[str, str] | None = None,
     replication_factor: int = 1,
 ) -> list[TopicConfigEntry]:
-    """Return every value by name, in plain form (milliseconds, bytes); ignored ones if set."""
+    """Return every value by name, in plain form (milliseconds, bytes); optional ones if set."""
     texts = _in_force(overrides, defaults or {}, replication_factor)
     settings = (*TOPIC_SETTINGS, *QUEUE_SETTINGS) if is_queue(overrides) else TOPIC_SETTINGS
-    ignored = [name for name in overrides if name in IGNORED_SETTINGS]
-    names = [*(setting.name for setting in settings), *ignored]
+    optional = [name for name in overrides if name in IGNORED_SETTINGS or name == PROTECTION.name]
+    names = [*(setting.name for setting in settings), *optional]
     return [_entry(name, *texts[name]) for name in names]
 
 
@@ -454,6 +461,12 @@ def _check_relations(config: TopicConfig, given: Mapping[str, str]) -> None:
         raise InvalidConfigError(
             "a queue cannot have cleanup.policy=compact: it would drop jobs that share a key",
             hint="leave cleanup.policy at delete; finished jobs are removed after retention.ms",
+        )
+    queue = config.queue
+    if queue is not None and is_protected(given) and (queue.auto_delete or queue.expires_ms >= 0):
+        raise InvalidConfigError(
+            f"a queue with {PROTECTION.name} cannot delete itself when it is unused",
+            hint="do without queue.auto_delete and queue.expires.ms, or without the protection",
         )
     if _MIN_LAG in given and _MAX_LAG in given and lags_contradict(given, {}):
         raise InvalidConfigError(

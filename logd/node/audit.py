@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
+from logd_wire.errors import NetworkError, OutcomeUnknownError, ShuttingDownError
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.model.access import Denial
+from logd.model.protection import ProtectedError
 from logd.node.caller import Caller
 from logd.runtime.ports import Clock
 
@@ -27,6 +32,18 @@ KEPT_MS: Final = 3_600_000
 DENIALS_MAX: Final = 500
 LINES_PER_MINUTE: Final = 300
 _MINUTE_MS: Final = 60_000
+#: A routine change is logged so often in a row, and then once a minute.
+ROUTINE_LINES: Final = 20
+_ROUTINES_MAX: Final = 10_000
+_LISTED_MAX: Final = 20
+#: A change that ends with one of these may have been made. A client that leaves cancels its call.
+_IN_DOUBT: Final = (
+    OutcomeUnknownError,
+    NetworkError,
+    ShuttingDownError,
+    TimeoutError,
+    asyncio.CancelledError,
+)
 
 #: Principal, operation, resource and name.
 _Key = tuple[str, str, str, str]
@@ -69,15 +86,58 @@ class _Tally:
             _logger.warning("%s", text)
 
 
+@dataclass(slots=True)
+class Change:
+    """The text of a change that is under way. Without one, nothing is logged."""
+
+    what: str
+
+
 class Audit:
     """Logs every change and failed login, and other denials once a minute each."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._logins, self._rights = _Tally(), _Tally()
+        #: By principal, address and routine; the one that was used longest ago comes first.
+        self._routines: dict[tuple[str, str, str], _Count] = {}
 
-    def changed(self, caller: Caller, what: str) -> None:
-        _logger.info("%s at %s %s", caller.principal, caller.peer, what)
+    def changed(self, caller: Caller, what: str, *, routine: str = "") -> None:
+        """`routine` names a kind of change and its object, if programs make it all the time."""
+        if what and routine:
+            what = self._thinned((caller.principal, caller.peer, routine), what)
+        if what:
+            _logger.info("%s at %s %s", caller.principal, caller.peer, _one_line(what))
+
+    @contextmanager
+    def changing(self, caller: Caller, what: str, *, routine: str = "") -> Iterator[Change]:
+        """Log the change that the block makes, also if its outcome stays unknown."""
+        change = Change(what)
+        try:
+            yield change
+        except ProtectedError as error:
+            self.refused(caller, _one_line(error.message))
+            raise
+        except _IN_DOUBT:
+            self.changed(caller, what and f"may have {what}", routine=routine)
+            raise
+        self.changed(caller, change.what, routine=routine)
+
+    def _thinned(self, key: tuple[str, str, str], what: str) -> str:
+        now_ms = self._clock.monotonic_ms()
+        count = self._routines.pop(key, None)
+        if count is None or now_ms - count.last_ms >= _MINUTE_MS:
+            count = _Count(now_ms)
+        self._routines[key] = count
+        if len(self._routines) > _ROUTINES_MAX:
+            del self._routines[next(iter(self._routines))]
+        count.times, count.last_ms = count.times + 1, now_ms
+        if count.times < ROUTINE_LINES:
+            return what
+        if now_ms < count.quiet_until_ms:
+            return ""
+        count.quiet_until_ms = now_ms + _MINUTE_MS
+        return f"{what} (count {count.times}; logged once a minute while it goes on)"
 
     def refused(self, caller: Caller, what: str) -> None:
         """Log what every mode refuses. It is no obstacle to `enforced`, so it is not counted."""
@@ -113,6 +173,28 @@ class Audit:
             if now_ms - count.last_ms < KEPT_MS
         ]
         return sorted(found, key=lambda denial: -denial.last_ms)
+
+
+def listed(items: Iterable[object]) -> str:
+    """The first items, and how many follow."""
+    every = list(items)
+    more = f" and {len(every) - _LISTED_MAX} more" if len(every) > _LISTED_MAX else ""
+    return ", ".join(map(str, every[:_LISTED_MAX])) + more
+
+
+def settings_changes(
+    before: Mapping[str, str], set_config: Mapping[str, str], delete_config: Iterable[str]
+) -> list[str]:
+    """Each change with the former value, so that it can be taken back."""
+    after = dict.fromkeys((name for name in delete_config if name in before), "default")
+    return [
+        f"{name}={value} (before: {before.get(name, 'default')})"
+        for name, value in {**after, **set_config}.items()
+    ]
+
+
+def _one_line(text: str) -> str:
+    return text if text.isprintable() else ascii(text)[1:-1]
 
 
 def _tame(text: str) -> str:

@@ -28,6 +28,7 @@ from logd.model.ids import (
 from logd.model.node_config import NodeConfigEntry
 from logd.node import limits
 from logd.node.access import Access
+from logd.node.audit import Audit
 from logd.node.broker import Broker, NodeIdentity
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -95,7 +96,10 @@ class Clients:
 class ClusterService:
     """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock, shares: Shares) -> None:
+    def __init__(
+        self, broker: Broker, access: Access, audit: Audit, clock: Clock, shares: Shares
+    ) -> None:
+        self._audit = audit
         self._shares = shares
         self._clock = clock
         self._broker = broker
@@ -157,7 +161,8 @@ class ClusterService:
     async def add_node(self, caller: Caller, node_id: int) -> list[NodeId]:
         """Make a node a voter."""
         self._access.check_cluster(caller, Operation.ALTER)
-        await self._broker.submit(AddVoter(_node_id(node_id)))
+        with self._audit.changing(caller, f"added node {node_id} as a voter"):
+            await self._broker.submit(AddVoter(_node_id(node_id)))
         return self._voters()
 
     async def remove_node(self, caller: Caller, node_id: int, directory_id: bytes) -> list[NodeId]:
@@ -165,7 +170,8 @@ class ClusterService:
         self._access.check_cluster(caller, Operation.ALTER)
         node = _node_id(node_id)
         command = RemoveNode(node, self._directory(node, directory_id))
-        await submit_in_steps(self._broker.submit, command)
+        with self._audit.changing(caller, f"removed node {node}"):
+            await submit_in_steps(self._broker.submit, command)
         return self._voters()
 
     async def replace_node(
@@ -176,14 +182,20 @@ class ClusterService:
         node = _node_id(node_id)
         directory = self._directory(node, directory_id)
         command = ReplaceNode(node, directory, accept_data_loss=accept_data_loss)
-        await submit_in_steps(self._broker.submit, command)
+        loss = ", accepting data loss" if accept_data_loss else ""
+        with self._audit.changing(caller, f"replaced node {node}{loss}"):
+            await submit_in_steps(self._broker.submit, command)
         return self._voters()
 
     async def raise_level(self, caller: Caller, level: int) -> int:
         """Raise the cluster's level to at least `level`; returns the level in force."""
         self._access.check_cluster(caller, Operation.ALTER)
         check_range("level", level, 1, INT32_MAX)
-        await self._broker.submit(RaiseLevel(level))
+        with self._audit.changing(
+            caller,
+            f"raised the cluster's level to {level}" if level > self._broker.image.level else "",
+        ):
+            await self._broker.submit(RaiseLevel(level))
         return self._broker.image.level
 
     def node_of(self, node_id: NodeId) -> NodeImage | None:

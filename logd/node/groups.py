@@ -50,6 +50,7 @@ from logd.model.names import check_member_id
 from logd.model.transactions import PRODUCER_EPOCH_MAX, Transactional
 from logd.node import limits
 from logd.node.access import Access
+from logd.node.audit import Audit, listed, settings_changes
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -76,7 +77,8 @@ class GroupService:
     """Operations on groups. Any node answers `find`, `listing`, `settings` and `configure`; the
     others raise NotCoordinatorError with the coordinator's id, whose address the edge adds."""
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
+        self._audit = audit
         self._broker = broker
         self._access = access
         self._clock = clock
@@ -170,7 +172,10 @@ class GroupService:
         command = ConfigureGroup(group_id, dict(set_config), tuple(delete_config), request_id)
         check_group_config(changed_config(self._broker.image, command), self._broker.config.groups)
         if not validate_only:
-            await self._broker.submit(command)
+            before = dict(self._broker.image.group_config(group_id))
+            changes = listed(settings_changes(before, set_config, delete_config) or delete_config)
+            with self._audit.changing(caller, f"altered group {group_id!r}: {changes}"):
+                await self._broker.submit(command)
 
     async def commit(self, caller: Caller, commit: Commit) -> Outcomes:
         """Store offsets; returns None or a refusal for each."""
@@ -185,7 +190,7 @@ class GroupService:
             check_range("offset", each.offset, 0, INT64_MAX)
             check_leader_epoch(each.leader_epoch)
         if self._access.mode is Mode.OPEN:
-            return await self._broker.groups.commit(commit, self._admit)
+            return await self._store(caller, commit)
         await self._broker.groups.hear_of(commit.offsets)
         refusals: dict[TopicId, LogdError] = {}
         for topic_id in dict.fromkeys(each.topic_id for each in commit.offsets):
@@ -194,9 +199,7 @@ class GroupService:
             except LogdError as error:
                 refusals[topic_id] = error.with_traceback(None)
         allowed = tuple(each for each in commit.offsets if each.topic_id not in refusals)
-        stored = iter(
-            await self._broker.groups.commit(replace(commit, offsets=allowed), self._admit)
-        )
+        stored = iter(await self._store(caller, replace(commit, offsets=allowed)))
         return tuple(refusals.get(each.topic_id) or next(stored) for each in commit.offsets)
 
     async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
@@ -208,9 +211,28 @@ class GroupService:
         groups = self._broker.groups
         if any(each.offset < 0 for each in commit.offsets):
             await groups.reach_classic_level()
-        return asyncio.ensure_future(
-            groups.commit_as_given(replace(commit, as_given=True), self._admit)
-        )
+        return asyncio.ensure_future(self._store(caller, replace(commit, as_given=True)))
+
+    async def _store(self, caller: Caller, commit: Commit) -> Outcomes:
+        groups = self._broker.groups
+        store = groups.commit_as_given if commit.as_given else groups.commit
+        if commit.member_id or commit.transaction is not None:
+            return await store(commit, self._admit)
+        # A seek looks like the commit of a consumer that assigns its partitions itself.
+        what = f"set offsets of group {commit.group_id!r}"
+        with self._audit.changing(caller, what, routine=what) as change:
+            outcomes = await store(commit, self._admit)
+            places = listed(
+                f"{self._named(each.topic_id, each.partition)} to {each.offset}"
+                for each, refusal in zip(commit.offsets, outcomes, strict=True)
+                if refusal is None
+            )
+            change.what = places and f"{what}: {places}"
+        return outcomes
+
+    def _named(self, topic_id: TopicId, partition: int) -> str:
+        topic = self._broker.image.topics.get(topic_id)
+        return f"{topic.name if topic else topic_id.hex()}[{partition}]"
 
     async def _admit(
         self, partition: TopicPartitionId, transactional: Transactional, producer: int, epoch: int
@@ -367,16 +389,19 @@ class GroupService:
         partitions = _partitions(topics)
         for topic_id in dict.fromkeys(each.topic_id for each in partitions):
             self._access.check_topic_id(caller, Operation.READ, topic_id)
-        await self._broker.groups.decide(
-            group_id, lambda groups, _now, _wall: groups.delete_offsets(group_id, partitions)
-        )
+        places = listed(self._named(*each) for each in partitions)
+        with self._audit.changing(caller, f"deleted offsets of group {group_id!r}: {places}"):
+            await self._broker.groups.decide(
+                group_id, lambda groups, _now, _wall: groups.delete_offsets(group_id, partitions)
+            )
 
     async def delete(self, caller: Caller, group_id: str) -> None:
         """Delete a group without members."""
         self._access.check_group(caller, Operation.DELETE, group_id)
-        await self._broker.groups.decide(
-            group_id, lambda groups, _now, _wall: groups.delete_group(group_id)
-        )
+        with self._audit.changing(caller, f"deleted group {group_id!r}"):
+            await self._broker.groups.decide(
+                group_id, lambda groups, _now, _wall: groups.delete_group(group_id)
+            )
 
 
 def _check_heartbeat(said: Heartbeat, wait_ms: int) -> None:

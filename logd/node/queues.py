@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.words import counted
 
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
@@ -14,10 +15,12 @@ from logd.model.ids import TopicPartitionId
 from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
+from logd.node.audit import Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range
 from logd.node.flows import check_may_remove, may_remove, reach_level
+from logd.node.protection import check_may_destroy
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
@@ -72,6 +75,28 @@ _PLACEMENTS: Final = tuple(filter(None, work.Placement))
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
 _UNSTARTED: Final = (JobState.WAITING, JobState.DELAYED)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
+_DESTROYING: Final = ("purge", "discard", "discard_failed")
+_AUDITED: Final = {
+    "purge": "purged {queue} ({states})",
+    "discard": "discarded from {queue} at offsets {offsets}",
+    "discard_failed": "discarded from the failed jobs of {queue} at offsets {offsets}",
+    "cancel": "cancelled the jobs of {queue} at offsets {offsets}",
+    "unschedule": "removed schedule {schedule!r} of {queue}",
+    "pause": "paused {queue}",
+    "resume": "resumed {queue}",
+}
+
+
+class _Change(NamedTuple):
+    """The checked arguments of `QueueService.change`."""
+
+    action: str
+    offsets: Sequence[int]
+    states: list[JobState]
+    delay_ms: int
+    priority: int
+    schedule: bytes
+    notes: Sequence[JobNote]
 
 
 class WorkerLink:
@@ -117,7 +142,8 @@ class WorkerLink:
 class QueueService:
     """Operations on one partition of a queue, at its leader."""
 
-    def __init__(self, broker: Broker, access: Access) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit) -> None:
+        self._audit = audit
         self._broker = broker
         self._access = access
 
@@ -383,7 +409,7 @@ class QueueService:
         if self._broker.image.level < CONTROLS_VERSION:
             await reach_level(self._broker, CONTROLS_VERSION)
 
-    async def change(  # noqa: C901 (its `match` only dispatches)
+    async def change(
         self,
         caller: Caller,
         name: str,
@@ -406,6 +432,28 @@ class QueueService:
         which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
         _check_notes(notes)
+        change = _Change(action, offsets, which, delay_ms, priority, schedule, notes)
+        if action not in _AUDITED:
+            return await self._apply(led, change)
+        what = _AUDITED[action].format(
+            queue=f"queue {name}[{partition}]",
+            states=listed(state.value for state in which),
+            offsets=listed(offsets),
+            schedule=schedule[:200].decode(errors="replace"),
+        )
+        routine = f"{action} {name}" if offsets and action != "purge" else ""
+        with self._audit.changing(caller, what, routine=routine) as audited:
+            if action in _DESTROYING:
+                await check_may_destroy(self._broker, led.id.topic_id, "purged of any job")
+            count = await self._apply(led, change)
+            if action in _DESTROYING:
+                audited.what += f": {counted(count, 'job')}"
+        return count
+
+    async def _apply(  # noqa: C901 (its `match` only dispatches)
+        self, led: Partition, change: _Change
+    ) -> int:
+        action, offsets, which, delay_ms, priority, schedule, notes = change
         dispatcher = await self._writable(led, _LEVELS.get(action, 0))
         queue, wall_ms, count = dispatcher.queue, dispatcher.clock.wall_ms(), 0
         # A note belongs to the change, so a job that the change skips keeps its note and its place.

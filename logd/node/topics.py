@@ -12,6 +12,7 @@ from logd_wire.errors import (
     InvalidRequestError,
     LogdError,
     NotLeaderError,
+    OutcomeUnknownError,
     UnknownTopicError,
     error_for,
 )
@@ -38,10 +39,12 @@ from logd.model.ids import (
     TopicId,
 )
 from logd.model.names import check_topic_name
+from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
 from logd.model.topic_config import TopicConfig, TopicConfigEntry, topic_config_entries
 from logd.node import limits
 from logd.node.access import Access
+from logd.node.audit import Audit, listed, settings_changes
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -55,6 +58,7 @@ from logd.node.checks import (
 )
 from logd.node.cluster import ClusterView
 from logd.node.log_maintenance import CopyStats
+from logd.node.protection import check_may_destroy
 from logd.node.topic_checks import (
     Assigned,
     check_config,
@@ -86,7 +90,8 @@ class Move(NamedTuple):
 class TopicService:
     """Operations on topics. A `request_id` or `topic_id` drawn by the client makes a retry safe."""
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
+        self._audit = audit
         self._broker = broker
         self._access = access
         self._clock = clock
@@ -169,25 +174,27 @@ class TopicService:
         check_config(config)
         check_queue_settings(self._access, caller, name, config)
         check_drawn_id("topic_id", topic_id)
-        if assignment:
-            drawn = TopicId(topic_id or self._broker.random_bytes(ID_BYTES))
-            creation = CreateTopic(drawn, name, config=config, validate_only=validate_only)
-            command = CreateAssignedTopic(creation, checked_assignment(assignment))
-            return await self._broker.submit(command)
-        return await self._broker.topics.create_topic(
-            name,
-            partitions=partitions,
-            replication_factor=replication_factor or -1,
-            config=config,
-            validate_only=validate_only,
-            topic_id=topic_id,
-        )
+        given = "".join(f", {setting}={value}" for setting, value in config.items())
+        with self._audit.changing(caller, "" if validate_only else f"created topic {name}{given}"):
+            if assignment:
+                drawn = TopicId(topic_id or self._broker.random_bytes(ID_BYTES))
+                creation = CreateTopic(drawn, name, config=config, validate_only=validate_only)
+                command = CreateAssignedTopic(creation, checked_assignment(assignment))
+                return await self._broker.submit(command)
+            return await self._broker.topics.create_topic(
+                name,
+                partitions=partitions,
+                replication_factor=replication_factor or -1,
+                config=config,
+                validate_only=validate_only,
+                topic_id=topic_id,
+            )
 
     async def delete(self, caller: Caller, name: str, *, request_id: bytes = b"") -> TopicId:
         """Delete a topic; returns its id."""
         self._access.check_topic(caller, Operation.DELETE, name)
         check_drawn_id("request_id", request_id)
-        return await self._broker.topics.delete_topic(name, request_id=request_id)
+        return await self._delete(caller, name, request_id=request_id)
 
     async def delete_by_id(self, caller: Caller, topic_id: bytes) -> str:
         """Delete a topic; returns its name."""
@@ -195,8 +202,16 @@ class TopicService:
         # An older controller does not check the id itself.
         if (await self._as_decided(name)).topic_id != topic_id:
             raise UnknownTopicError(f"topic {name} was deleted, and created again with another id")
-        await self._broker.topics.delete_topic(name, topic_id=topic_id)
+        await self._delete(caller, name, topic_id=topic_id)
         return name
+
+    async def _delete(self, caller: Caller, name: str, **ids: bytes) -> TopicId:
+        with self._audit.changing(caller, f"deleted topic {name}"):
+            try:
+                return await self._broker.topics.delete_topic(name, **ids)
+            except InvalidConfigError as error:
+                # The refusal of a controller on another node arrives as its base class.
+                raise ProtectedError(error.message, hint=error.hint) from None
 
     async def grow(
         self,
@@ -269,20 +284,31 @@ class TopicService:
             set_config, delete_config = await self._with_dead_letters(
                 caller, name, set_config, delete_config
             )
-        if assignment:
-            drawn = request_id or self._broker.random_bytes(ID_BYTES)
-            deleted = tuple(delete_config)
-            change = AlterTopic(name, set_config, deleted, partitions, validate_only, drawn)
-            command = AddAssignedPartitions(change, checked_assignment(assignment))
-            return await self._broker.submit(command)
-        return await self._broker.topics.alter_topic(
-            name,
-            set_config=set_config,
-            delete_config=delete_config,
-            partitions=partitions,
-            validate_only=validate_only,
-            request_id=request_id,
-        )
+        changes = settings_changes(self._stored_config(name), set_config, delete_config)
+        if partitions:
+            changes.append(f"{partitions} partitions")
+        what = f"altered topic {name}: {', '.join(changes) or listed(delete_config)}"
+        with self._audit.changing(caller, "" if validate_only else what):
+            if assignment:
+                drawn = request_id or self._broker.random_bytes(ID_BYTES)
+                deleted = tuple(delete_config)
+                change = AlterTopic(name, set_config, deleted, partitions, validate_only, drawn)
+                command = AddAssignedPartitions(change, checked_assignment(assignment))
+                return await self._broker.submit(command)
+            return await self._broker.topics.alter_topic(
+                name,
+                set_config=set_config,
+                delete_config=delete_config,
+                partitions=partitions,
+                validate_only=validate_only,
+                request_id=request_id,
+            )
+
+    def _stored_config(self, name: str) -> Mapping[str, str]:
+        try:
+            return self._broker.image.topic_named(name).config
+        except UnknownTopicError:
+            return {}
 
     async def _with_dead_letters(
         self, caller: Caller, name: str, set_config: Mapping[str, str], delete_config: Sequence[str]
@@ -299,7 +325,7 @@ class TopicService:
         self, caller: Caller, name: str, before: Sequence[tuple[int, int]]
     ) -> dict[int, int | LogdError]:
         """Drop records below each (partition, offset); returns start offsets by partition."""
-        self._access.topic(caller, Operation.DELETE, name)
+        topic = self._access.topic(caller, Operation.DELETE, name)
         check_count("partitions", len(before), PARTITIONS_PER_TOPIC_MAX)
         offsets: dict[int, int] = {}
         for partition, offset in before:
@@ -310,7 +336,15 @@ class TopicService:
             offsets[partition] = offset
         if not offsets:
             raise InvalidRequestError("no partitions", hint="name the partitions to trim")
-        return await self._broker.logs.trim(name, offsets)
+        with self._audit.changing(caller, _trimmed(name, offsets)) as change:
+            await check_may_destroy(self._broker, topic.topic_id, "trimmed")
+            starts = await self._broker.logs.trim(name, offsets)
+            change.what = _trimmed(name, {n: at for n, at in starts.items() if isinstance(at, int)})
+        # A trim that fails while it waits for the followers has removed the leader's records.
+        in_doubt = (OutcomeUnknownError, NotLeaderError)
+        if unsure := {n: offsets[n] for n, at in starts.items() if isinstance(at, in_doubt)}:
+            self._audit.changed(caller, f"may have {_trimmed(name, unsure)}")
+        return starts
 
     async def delete_records(
         self, caller: Caller, name: str, before: Sequence[tuple[int, int]]
@@ -335,7 +369,10 @@ class TopicService:
             raise InvalidRequestError("a partition is named twice")
         check_range("wait_ms", wait_ms, 0, INT64_MAX)
         wait_ms = min(wait_ms, limits.COMPACT_WAIT_MS_MAX)
-        return await self._broker.logs.compact(name, partitions, now=now, wait_ms=wait_ms)
+        with self._audit.changing(
+            caller, f"asked to compact topic {name}", routine=f"compact {name}"
+        ):
+            return await self._broker.logs.compact(name, partitions, now=now, wait_ms=wait_ms)
 
     def placement(self, caller: Caller, name: str) -> TopicImage:
         """The topic, for a caller who may move leaders and replicas."""
@@ -352,7 +389,8 @@ class TopicService:
         check_range("node_id", node_id, 0, INT32_MAX)
         check_drawn_id("request_id", request_id)
         command = TransferLeader(topic.topic_id, partition, NodeId(node_id), request_id)
-        return await self._broker.submit(command)
+        with self._audit.changing(caller, f"made node {node_id} lead {name}[{partition}]"):
+            return await self._broker.submit(command)
 
     async def reassign(
         self, caller: Caller, moves: Sequence[Move]
@@ -375,7 +413,9 @@ class TopicService:
             check_drawn_id("request_id", move.request_id)
             replicas = tuple(map(NodeId, move.replicas)) or None
             command = ReassignPartition(topic.topic_id, move.partition, replicas, move.request_id)
-            return await self._broker.submit(command)
+            to = f"nodes {listed(replicas)}" if replicas else "its former nodes"
+            with self._audit.changing(caller, f"reassigned {move.name}[{move.partition}] to {to}"):
+                return await self._broker.submit(command)
         except Exception as error:
             return error
 
@@ -424,3 +464,8 @@ class TopicService:
             return await self._broker.logs.describe_partition(topic_id, state.partition)
         except NotLeaderError:
             return None
+
+
+def _trimmed(name: str, starts: Mapping[int, int]) -> str:
+    places = listed(f"partition {n} to {'its end' if at < 0 else at}" for n, at in starts.items())
+    return places and f"trimmed topic {name}: {places}"

@@ -25,6 +25,7 @@ from logd_wire.errors import (
     NotLeaderError,
     UnknownTopicError,
 )
+from logd_wire.words import counted
 
 from logd.metadata.commands import Command, RaiseLevel, Reply
 from logd.metadata.queue_topics import check_no_other_topic
@@ -54,8 +55,10 @@ from logd.model.vhosts import (
     split_name,
 )
 from logd.node.access import Access
+from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
+from logd.node.protection import check_may_destroy
 from logd.node.topology_rights import check_queue_settings, check_right, server_name
 from logd.runtime.ports import Clock
 
@@ -86,7 +89,8 @@ class Owner:
 class TopologyService:
     """A change returns once the live nodes have it. Deleting what is missing is no error."""
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
+        self._audit = audit
         self._broker = broker
         self._access = access
         self._clock = clock
@@ -188,7 +192,8 @@ class TopologyService:
             self._check(caller, Operation.WRITE, caller.full_name(alternate))
         if self.current.exchange_named(name) is None:
             _check_not_reserved("exchange", name)
-            await self._create(name, DeclareExchange(asked, self._new_id()))
+            with self._audit.changing(caller, f"declared {located('exchange', name)}"):
+                await self._create(name, DeclareExchange(asked, self._new_id()))
         declarations.check_same_exchange(self.current.exchange_named(name) or asked, asked)
 
     async def delete_exchange(self, caller: Caller, name: str, *, if_unused: bool = False) -> None:
@@ -196,7 +201,8 @@ class TopologyService:
         _check_not_default(name)
         _check_not_reserved("exchange", name)
         self._check(caller, Operation.DELETE, name)
-        await self._change(DeleteExchange(name, if_unused, self._new_id()))
+        with self._audit.changing(caller, f"deleted {located('exchange', name)}"):
+            await self._change(DeleteExchange(name, if_unused, self._new_id()))
 
     # --- queues ------------------------------------------------------------------------------
 
@@ -257,7 +263,9 @@ class TopologyService:
             if name not in self.current.queues:
                 _check_not_reserved("queue", chosen)
                 owner.may_have_queues |= exclusive
-                await self._create(name, self._declaration(name, settings, durable, owner_id))
+                what = f"declared {located('queue', name)}" if durable else ""
+                with self._audit.changing(caller, what):
+                    await self._create(name, self._declaration(name, settings, durable, owner_id))
         queue = self._queue(owner, name)
         if queue.owner != owner_id:
             raise _locked(name)
@@ -294,12 +302,20 @@ class TopologyService:
             raise InvalidRequestError(f"{located('queue', name)} in use")
         if if_empty and waiting:
             raise InvalidRequestError(f"{located('queue', name)} not empty")
-        await self._change(DeleteQueue(queue.queue_id))
+        what = f"deleted {located('queue', name)} with {counted(waiting, 'waiting message')}"
+        with self._audit.changing(caller, what, routine="exclusive" if queue.owner else ""):
+            await check_may_destroy(self._broker, queue.queue_id, "deleted")
+            await self._change(DeleteQueue(queue.queue_id))
         return waiting
 
     async def purge(self, caller: Caller, owner: Owner, name: str) -> int:
         """Discard the waiting messages; returns their number."""
-        return await self._broker.messages.purge(self.readable_queue(caller, owner, name))
+        queue = self.readable_queue(caller, owner, name)
+        with self._audit.changing(caller, f"purged {located('queue', queue.name)}") as change:
+            await check_may_destroy(self._broker, queue.queue_id, "purged")
+            count = await self._broker.messages.purge(queue)
+            change.what += f": {counted(count, 'message')}"
+        return count
 
     def new_owner(self) -> Owner:
         return Owner(self._new_id())
@@ -337,14 +353,16 @@ class TopologyService:
         queue_id = b"" if binding.to_exchange else self._queue(owner, binding.destination).queue_id
         if not (self.current.has(binding) and self._broker.serving):
             command = ChangeBinding(binding, True, self._new_id(), queue_id)
-            await self._create(binding.source, command)
+            with self._audit.changing(caller, f"added {_in_words(binding)}", routine="bind"):
+                await self._create(binding.source, command)
 
     async def unbind(self, caller: Caller, owner: Owner, binding: Binding) -> None:
         binding = self._checked(caller, binding)
         if not binding.to_exchange:
             with suppress(UnknownTopicError):
                 self._queue(owner, binding.destination)
-        await self._change(ChangeBinding(binding, False, self._new_id()))
+        with self._audit.changing(caller, f"removed {_in_words(binding)}"):
+            await self._change(ChangeBinding(binding, False, self._new_id()))
 
     def _checked(self, caller: Caller, binding: Binding) -> Binding:
         """Return the binding with full names."""
@@ -395,6 +413,11 @@ class TopologyService:
                 if self._clock.monotonic_ms() >= deadline_ms:
                     raise
                 await self._clock.sleep_ms(_RETRY_MS)
+
+
+def _in_words(binding: Binding) -> str:
+    destination = located("exchange" if binding.to_exchange else "queue", binding.destination)
+    return f"the binding {binding.key!r} from {plain_name(binding.source)!r} to {destination}"
 
 
 def _ruled_name(exchange: str) -> str:

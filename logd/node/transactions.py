@@ -16,6 +16,7 @@ from logd.model.names import GROUP_TOPIC
 from logd.model.queue_config import is_queue
 from logd.model.transactions import PRODUCER_EPOCH_MAX, ProducerEpoch
 from logd.node.access import Access
+from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_count, check_partition, check_range
@@ -34,7 +35,8 @@ class TransactionService:
     requests name their `connection`. One from an outdated connection raises LateRequestError.
     """
 
-    def __init__(self, broker: Broker, access: Access, clock: Clock) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
+        self._audit = audit
         self._broker = broker
         self._access = access
         self._clock = clock
@@ -188,10 +190,14 @@ class TransactionService:
         """Abort the id's ongoing transaction as its timeout would; False: it has none."""
         self._access.check_transactional_id(caller, Operation.WRITE, transactional_id)
         await self._broker.transactions.entry(transactional_id)
-        return await self._broker.transactions.decide(
-            transactional_id,
-            lambda machine, _now_ms, wall_ms: machine.abort(transactional_id, wall_ms),
-        )
+        what = f"aborted the transaction of {transactional_id!r}"
+        with self._audit.changing(caller, what) as change:
+            is_aborted = await self._broker.transactions.decide(
+                transactional_id,
+                lambda machine, _now_ms, wall_ms: machine.abort(transactional_id, wall_ms),
+            )
+            change.what = what if is_aborted else ""
+        return is_aborted
 
     def _described(self, caller: Caller, name: str, entry: Entry) -> Description:
         topics = []

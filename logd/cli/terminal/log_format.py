@@ -120,4 +120,6 @@ def log_to_stderr(invocation: Invocation, **common: Any) -> None:
     handler.setFormatter(JsonFormatter(common) if as_json else ConsoleFormatter())
     level = logging.DEBUG if invocation.verbose else logging.INFO
     logging.basicConfig(level=logging.WARNING if invocation.quiet else level, handlers=[handler])
+    # A quiet log still has to say who changed what.
+    logging.getLogger("logd.audit").setLevel(logging.INFO)
     logging.captureWarnings(True)

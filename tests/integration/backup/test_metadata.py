@@ -7,7 +7,7 @@ import itertools
 
 import pytest
 from logd_wire import empty_batch
-from logd_wire.errors import AuthError, LogdError, TopicExistsError
+from logd_wire.errors import AuthError, InvalidConfigError, LogdError, TopicExistsError
 
 from logd.cli.exits import UsageProblem
 from logd.metadata import SetUser
@@ -72,6 +72,22 @@ def test_a_restore_continues_from_an_interruption_before_any_call(backups):
                 assert after.access.secret not in (b"", before.access.secret)
 
     assert run(scenario) > 10
+
+
+def test_a_trimmed_and_protected_topic_is_restored_with_its_protection(backups):
+    async def scenario(old):
+        await old.create_topic("t")
+        await write(old, "t", numbered(3))
+        await old.admin().delete_records("t", {0: 1})
+        await old.admin().alter_topic_config("t", {"deletion.protection": "true"})
+        await backups.create(old)
+        async with new_cluster() as new:
+            await backups.restore(new)
+            assert stored(new, "t") == stored(old, "t")
+            with pytest.raises(InvalidConfigError, match="t is protected"):
+                await new.admin().delete_topic("t")
+
+    run(scenario)
 
 
 def test_only_a_super_user_takes_or_restores_a_backup(backups, caplog):
