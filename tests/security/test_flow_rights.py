@@ -43,6 +43,7 @@ async def kafka_produce(cluster, queue, records):
 
 
 @pytest.mark.parametrize("send", [produce, append, kafka_produce])
+@pytest.mark.founded_at(6)
 def test_a_flow_needs_the_right_on_every_queue_and_no_producer_reports(send):
     async def scenario(cluster):
         queues = await Queues(cluster).create("a", "b", "c")

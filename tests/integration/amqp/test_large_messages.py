@@ -45,6 +45,7 @@ async def body_of(client):
 
 
 @pytest.mark.parametrize("durable", [True, False])
+@pytest.mark.founded_at(6)
 async def test_sixteen_mebibytes_pass_and_become_a_dead_letter(tmp_path, durable):
     async with amqp_node(tmp_path) as running:
         client = await confirming(running, "dead", durable=durable)

@@ -188,6 +188,7 @@ def test_groups_resume_at_once_without_old_members_and_epochs(backups):
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_restore_raises_the_level_for_schedules_and_flows_and_they_go_on(backups):
     async def scenario(old):
         queues = await Queues(old).create("a", "b", "ticks")

@@ -168,6 +168,7 @@ async def test_the_clear_lines_of_other_schedulers_tick_as_they_do_there(cluster
 
 
 @in_memory(limit_s=DAY)
+@pytest.mark.founded_at(6)
 async def test_a_phase_shifts_an_interval_and_only_then_needs_level_15(cluster):
     app, ticks = cluster.app(), []
     task = ticking(app, ticks, every=HOUR, phase=0, overlap="allow", limit=1)

@@ -38,6 +38,7 @@ async def beat(cluster, **fields):
     return await kafka(cluster, ROOT, "ConsumerGroupHeartbeat", **me, **fields)
 
 
+@pytest.mark.founded_at(6)
 def test_settings_are_set_replaced_and_deleted_and_refusals_change_nothing():
     async def scenario(cluster):
         for bad in (
@@ -80,6 +81,7 @@ def test_a_member_lives_by_the_settings_of_its_group(seconds, is_running):
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_settings_wait_for_the_upgrade_reach_every_node_and_survive_restarts(monkeypatch):
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)

@@ -160,6 +160,7 @@ async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):
     assert await committed(client) == [6]
 
 
+@pytest.mark.founded_at(6)
 async def test_the_first_mixed_group_raises_the_level_and_shows_both_kinds(kafka, client):
     me = await member(client)
     assert kafka.node.broker.image.level == 8

@@ -24,6 +24,7 @@ async def unstarted(queues):
     return await queues.ids("q", "waiting") + await queues.ids("q", "delayed")
 
 
+@pytest.mark.founded_at(6)
 def test_of_the_links_that_replace_one_schedule_only_the_first_counts():
     async def scenario(cluster):
         queues = await Queues(cluster).create("q")

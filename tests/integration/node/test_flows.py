@@ -238,6 +238,7 @@ def test_a_flow_for_a_queue_that_cannot_take_it_adds_nothing():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_producer_raises_the_level_or_learns_which_node_is_too_old(monkeypatch):
     async def scenario(cluster):
         queues = await Queues(cluster).create("a")

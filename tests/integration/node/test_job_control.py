@@ -65,6 +65,7 @@ def test_a_worker_hears_of_a_cancel_only_after_it_has_the_job():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_change_names_the_node_that_is_too_old_and_changes_nothing(monkeypatch):
     async def scenario(cluster):
         raw = await Raw(cluster).create()

@@ -78,6 +78,7 @@ def test_a_delay_counts_towards_no_ttl_and_no_length(in_memory, overflow):
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_confirmed_delayed_message_outlasts_its_leader():
     async def scenario(cluster):
         client = Publisher(cluster)
@@ -110,6 +111,7 @@ def test_a_dead_letter_is_delayed_by_its_exchange():
 
 
 @pytest.mark.parametrize("level", [10, 11])
+@pytest.mark.founded_at(6)
 def test_a_queue_of_an_older_release_gets_priorities_and_raises_no_level_before(level):
     async def scenario(cluster):
         client = Publisher(cluster)
@@ -126,6 +128,7 @@ def test_a_queue_of_an_older_release_gets_priorities_and_raises_no_level_before(
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_a_quorum_queue_works_while_the_level_cannot_rise_and_gets_priorities_afterwards(caplog):
     async def scenario(cluster):
         client = Publisher(cluster)

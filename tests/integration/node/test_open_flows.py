@@ -17,6 +17,7 @@ async def outcomes(queues):
 
 @pytest.mark.parametrize("is_sent", [False, True])
 @pytest.mark.parametrize("kind", [Kind.CHILD, Kind.REPORT])
+@pytest.mark.founded_at(6)
 def test_adopted_children_run_and_report_once_through_a_failover(monkeypatch, kind, is_sent):
     async def scenario(cluster):
         queues = await Queues(cluster).create("a", "b", queue__keep_done="0")

@@ -49,6 +49,7 @@ def test_a_worker_gets_the_present_priority():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_beside_an_older_node_a_place_is_ignored_and_an_amendment_refused(monkeypatch):
     async def scenario(cluster):
         raw = await Raw(cluster).create()

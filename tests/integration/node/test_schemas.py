@@ -90,6 +90,7 @@ def test_a_node_without_a_controller_serves_ids_and_references_and_denies_nothin
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_the_first_schema_waits_for_the_upgrade_of_every_node(monkeypatch):
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)

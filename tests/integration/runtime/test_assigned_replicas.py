@@ -16,6 +16,7 @@ def placed(info):
     return [(each.leader, list(each.replicas), list(each.isr)) for each in info.partitions]
 
 
+@pytest.mark.founded_at(6)
 def test_partitions_are_where_they_were_assigned():
     async def scenario(cluster):
         for node in NODES:

@@ -82,6 +82,7 @@ def test_a_refused_batch_in_parts_leaves_the_stream_in_order():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_large_batch_needs_the_level_even_if_no_topic_says_so(monkeypatch):
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)
@@ -157,6 +158,7 @@ def test_large_jobs_wait_for_memory_and_run():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_a_job_above_one_mebibyte_needs_the_level(monkeypatch):
     app, measure = measuring_app()
 

@@ -23,6 +23,7 @@ async def versions(cluster: MemoryCluster) -> tuple[int | None, list[int | None]
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.founded_at(6)
 def test_the_level_rises_on_request_and_survives_a_restart(nodes: int) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         await formed(cluster, *cluster.processes)
@@ -34,6 +35,7 @@ def test_the_level_rises_on_request_and_survives_a_restart(nodes: int) -> None:
     run(scenario, nodes=nodes)
 
 
+@pytest.mark.founded_at(6)
 def test_a_record_type_only_has_to_declare_its_version(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(TopicConfigured, "version", 7)
     command = AlterTopic("t", {"retention.ms": "60000"})
@@ -63,6 +65,7 @@ def test_a_record_type_only_has_to_declare_its_version(monkeypatch: pytest.Monke
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_a_killed_node_does_not_count_while_its_session_lasts() -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         assert await formed(cluster, 1, 2, 3) == 1
@@ -74,6 +77,7 @@ def test_a_killed_node_does_not_count_while_its_session_lasts() -> None:
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_heartbeats_restore_versions_that_were_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("logd.runtime.cluster.membership.METADATA_VERSION", 0)
 
@@ -101,6 +105,7 @@ def test_a_controller_without_the_command_is_named(monkeypatch: pytest.MonkeyPat
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
     register = _Draft._register
 

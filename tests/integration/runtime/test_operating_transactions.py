@@ -12,6 +12,7 @@ from logd.testing import run
 from tests.support.open_transactions import OLDEST, completed, left_open, transaction_samples
 
 
+@pytest.mark.founded_at(6)
 def test_looking_at_a_cluster_does_not_raise_its_level():
     async def scenario(cluster):
         admin = cluster.admin()

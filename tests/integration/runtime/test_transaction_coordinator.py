@@ -185,6 +185,7 @@ def test_an_overdue_transaction_is_aborted_and_an_idle_coordinator_rests(monkeyp
     run(scenario, config={"transactional.id.expiration.ms": "10000"})
 
 
+@pytest.mark.founded_at(6)
 def test_the_calls_over_grpc():
     async def scenario(cluster):
         async def call(method, **fields):
@@ -242,6 +243,7 @@ def test_many_new_ids_at_once_get_distinct_producer_ids_and_outlive_a_restart():
     run(scenario)
 
 
+@pytest.mark.founded_at(6)
 def test_the_first_call_names_an_old_node_and_then_raises_the_level(monkeypatch):
     async def scenario(cluster):
         broker, service = cluster.process.node.broker, services_of(cluster).transactions
@@ -265,6 +267,7 @@ def test_the_first_call_names_an_old_node_and_then_raises_the_level(monkeypatch)
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_transactions_can_be_switched_off():
     async def scenario(cluster):
         error = await refusal(services_of(cluster).transactions.find(ROOT, "x"))
@@ -274,6 +277,7 @@ def test_transactions_can_be_switched_off():
     run(scenario, config={"transactions.enabled": "false"})
 
 
+@pytest.mark.founded_at(6)
 def test_a_users_topic_of_that_name_stays_theirs_until_they_delete_it():
     async def scenario(cluster):
         broker, services = cluster.process.node.broker, services_of(cluster)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from logd.testing import run
 from tests.support.rights import ANN, services_of
 
 
+@pytest.mark.founded_at(6)
 def test_the_node_asks_for_the_level_before_it_sends_a_full_name(monkeypatch):
     async def scenario(cluster):
         service, shop, sent = services_of(cluster).topology, replace(ANN, vhost="shop"), []

@@ -218,6 +218,7 @@ def test_no_assignment_is_given_before_it_is_committed():
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_classic_groups_wait_until_every_node_reads_their_record(monkeypatch, caplog):
     async def scenario(cluster):
         async def join():
@@ -239,6 +240,7 @@ def test_classic_groups_wait_until_every_node_reads_their_record(monkeypatch, ca
     run(scenario, nodes=3)
 
 
+@pytest.mark.founded_at(6)
 def test_a_group_is_mixed_only_when_every_node_reads_its_records(monkeypatch, caplog):
     async def scenario(cluster):
         async def ask(api, **fields):
