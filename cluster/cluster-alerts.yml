@@ -89,6 +89,12 @@ groups:
           severity: warning
         annotations:
           summary: "The node cannot use its renewed TLS files. Its log says why."
+      - alert: LogdGroupLostRecords
+        expr: sum by (job, group) (logd_group_lost_records) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Records removed before the group read them: {{ $value }}. See `logd group lag`, and check the topic's retention."
       - alert: LogdGroupFallsBehind
         # Raise it, or leave groups out, where they are meant to read only now and then.
         expr: max by (job, group) (logd_group_lag_seconds) > 300

@@ -16,9 +16,11 @@ groups:
         annotations:
           summary: "Failed jobs: {{ $value }}. See `logd queue jobs {{ $labels.queue }} --state failed`."
       - alert: LogdQueueHasNoWorkers
+        # The last term is for the queues that share one series, where any worker would hide them.
         expr: >-
           sum by (queue) (logd_queue_jobs{state="waiting"}) > 0
           and sum by (queue) (logd_queue_sessions) == 0
+          or sum by (queue) (logd_queue_unattended_jobs{queue=""}) > 0
         for: 10m
         labels:
           severity: warning

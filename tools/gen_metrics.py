@@ -62,6 +62,11 @@ a cluster from a shell.
 under `topic=""`, so the sum over all topics is the node's total. A topic's series end when its last
 replica leaves the node. No label names a client. Counters restart at 0 with the node.
 
+The cap silences no alert. A group whose partitions do not fit has one series with `topic=""` and
+`partition=""`, which holds the sum of the records and the longest time. Beyond
+`metrics.partitions_max` such groups, the rest share `group=""`. Groups that are behind get their
+series first. Queues beyond the cap share `queue=""`.
+
 The series of a [queue](../jobs/queues.md) cover the partitions that the node leads: use
 `sum by (queue)`. The same two settings bound them, and the other queues count under `queue=""`.
 
@@ -94,6 +99,7 @@ add up all clusters that a Prometheus scrapes.
 | `LogdLoopIsSaturated` | warning | a node's event loop is over 90 % busy | 5m |
 | `LogdCertificateExpires` | warning | a node's certificate expires within two weeks | |
 | `LogdCertificateIsRefused` | warning | a node cannot use its renewed TLS files | |
+| `LogdGroupLostRecords` | critical | records were removed before a group had read them | |
 | `LogdGroupFallsBehind` | warning | a group's lag is above five minutes | 5m |
 
 The first alert finds a node that service discovery has dropped by its series of the last hour. It

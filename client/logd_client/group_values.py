@@ -65,7 +65,8 @@ class GroupLag:
     """How far a group is behind in one partition; None: nobody knows.
 
     `lag_ms` is now minus the append time of the first unfinished record, 0 when there is none.
-    `error` says why the partition's leader could not be asked.
+    `error` says why the partition's leader could not be asked. `lost` counts the records that
+    retention or a trim removed before the group had committed them.
     """
 
     partition: TopicPartition
@@ -76,6 +77,7 @@ class GroupLag:
     records: int | None
     lag_ms: int | None
     error: str = ""
+    lost: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -330,6 +330,11 @@ class Groups:
         group = self._groups.get(group_id)
         return () if group is None else dict(group.owners).items()
 
+    def stored_offset(self, group_id: str, partition: TopicPartitionId) -> int:
+        """The committed offset; negative: there is none."""
+        stored = self._offsets.of(group_id).get(partition)
+        return -1 if stored is None else stored.offset
+
     def stored_offsets(self, group_id: str) -> tuple[OffsetCommitted, ...]:
         """All offsets of a group, unsorted, with the negative ones of Kafka's clients."""
         return tuple(self._offsets.of(group_id).values())

@@ -291,7 +291,8 @@ def _of_groups(groups: GroupGauges, label_of: Callable[[str], str]) -> Iterator[
     for group_id, members in groups.members:
         yield "logd_group_members", members, group_id
     for lag in groups.lags:
-        labels = (lag.group_id, label_of(lag.topic), str(lag.partition))
+        labels = (lag.group_id, label_of(lag.topic), lag.partition)
+        yield "logd_group_lost_records", lag.lost, *labels
         yield "logd_group_lag_records", lag.records, *labels
         seconds = -1 if lag.lag_ms < 0 else lag.lag_ms / 1000
         yield "logd_group_lag_seconds", seconds, *labels
@@ -304,6 +305,7 @@ def _of_queues(queues: QueueGauges, label_of: Callable[[str], str]) -> Iterator[
             yield "logd_queue_jobs", level[state], queue, state
         yield "logd_queue_schedules", level["schedules"], queue
         yield "logd_queue_sessions", level["sessions"], queue
+        yield "logd_queue_unattended_jobs", level["unattended"], queue
         yield "logd_queue_oldest_waiting_seconds", level["oldest_waiting_ms"] / 1000, queue
     for topic, totals in queues.totals.items():
         for name, key in _OF_QUEUE_TOTALS.items():

@@ -221,6 +221,14 @@ _GROUPS: Final = (
     ),
     _gauge("logd_group_members", "Members of a group, from its coordinator.", "group"),
     _gauge(
+        "logd_group_lost_records",
+        "Records that retention or a trim removed before the group had committed them. They count "
+        "until a seek, or for an hour after a member has gone on.",
+        "group",
+        "topic",
+        "partition",
+    ),
+    _gauge(
         "logd_group_lag_records",
         "Records after a group's committed offset, measured by its coordinator every ten seconds; "
         "-1: no commit, or no reply from the partition's leader.",
@@ -268,6 +276,7 @@ _QUEUES: Final = (
     ),
     _gauge("logd_queue_schedules", "Schedules that are declared.", "queue"),
     _gauge("logd_queue_sessions", "Connected workers, counted in each partition.", "queue"),
+    _gauge("logd_queue_unattended_jobs", "Waiting jobs in partitions without a worker.", "queue"),
     _counter("logd_queue_added_total", "Jobs that were added, without duplicates.", "queue"),
     _counter("logd_queue_leased_total", "Times that a job was handed to a worker.", "queue"),
     _counter("logd_queue_settled_total", "Jobs that were finished.", "queue"),

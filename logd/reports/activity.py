@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from logd.reports.diagnosis import problems_of
+from logd.reports.groups import total_lost
 from logd.reports.history import Ring, Series, Slopes
 from logd.reports.nodes import role_of, state_of
 from logd.reports.topics import summary_document
@@ -67,6 +68,7 @@ class GroupFigures(NamedTuple):
     topics: tuple[str, ...]
     rate: float | None
     growth: float | None
+    lost: int = 0
 
     @property
     def keeps_up(self) -> bool:
@@ -278,6 +280,7 @@ class Activity:
                 found[name].topics,
                 rates[name],
                 growth[name],
+                total_lost(lags.get(name, ())),
             )
             for each in groups
         }
@@ -348,6 +351,7 @@ def activity_document(seen: Activity) -> dict[str, Any]:
             {
                 "group": each.name,
                 **_picked(each, "state", "members", "lag", "lag_ms", "keeps_up", "topics"),
+                "lost": each.lost,
                 "records_per_second": _rounded(each.rate),
                 "catch_up_s": _rounded(each.catch_up_s),
             }

@@ -205,6 +205,17 @@ def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:
 
 
 def _of_group(group: GroupFigures) -> Iterator[Finding]:
+    if group.lost:
+        yield Finding(
+            "group_lost_records",
+            CRITICAL,
+            f"Group {group.name} has lost {counted(group.lost, 'record')}",
+            "Retention or a trim removed them before the group had read them.",
+            "Check the retention of its topics; this shows where they are missing",
+            _about("group lag", group.name),
+            "group",
+            group.name,
+        )
     if not group.lag:
         return
     name, age = group.name, format_duration(group.lag_ms or 0)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from logd_wire.words import counted
+
 if TYPE_CHECKING:
     from logd_client import (
         GroupDescription,
@@ -37,6 +39,7 @@ def group_document(group: GroupDescription, lags: Sequence[GroupLag]) -> dict[st
         "coordinator": group.coordinator,
         "lag": total_lag(lags),
         "lag_ms": _most(each.lag_ms for each in lags),
+        "lost": total_lost(lags),
         "members": [_member(each) for each in group.members],
         "partitions": [_lag(each) for each in lags],
         "topics": _by_topic(lags),
@@ -62,6 +65,16 @@ def seek_document(change: OffsetChange, *, dry_run: bool) -> dict[str, Any]:
 def total_lag(lags: Iterable[GroupLag]) -> int | None:
     """Records of all partitions; None: of some nobody knows."""
     return _sum(each.records for each in lags)
+
+
+def total_lost(lags: Iterable[GroupLag]) -> int:
+    return sum(each.lost for each in lags)
+
+
+def lag_problem(lag: GroupLag) -> str | None:
+    if lag.error or not lag.lost:
+        return lag.error or None
+    return f"lost {counted(lag.lost, 'unread record')} to retention or a trim"
 
 
 def partition_names(partitions: Iterable[TopicPartition]) -> list[str]:
@@ -104,7 +117,8 @@ def _lag(each: GroupLag) -> dict[str, Any]:
         "lag": each.records,
         "lag_ms": each.lag_ms,
         "member": each.member_id or None,
-        "problem": each.error or None,
+        "problem": lag_problem(each),
+        "lost": each.lost,
     }
 
 

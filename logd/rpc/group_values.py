@@ -145,6 +145,7 @@ def lag_message(lag: Lag, name: Callable[[TopicId], str]) -> group_pb2.Partition
         high_watermark=-1 if bounds is None else bounds.high_watermark,
         records=lag.records,
         lag_ms=lag.lag_ms,
+        lost=lag.lost,
         error=None if lag.error is None else to_proto(presentable(lag.error, "GroupLag")),
     )
 

@@ -268,7 +268,7 @@ class GroupLagResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[PartitionLag, _Mapping]]] = ...) -> None: ...
 
 class PartitionLag(_message.Message):
-    __slots__ = ("topic_id", "topic", "partition", "member_id", "offset", "log_start_offset", "high_watermark", "records", "lag_ms", "error")
+    __slots__ = ("topic_id", "topic", "partition", "member_id", "offset", "log_start_offset", "high_watermark", "records", "lag_ms", "error", "lost")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -279,6 +279,7 @@ class PartitionLag(_message.Message):
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     topic: str
     partition: int
@@ -289,7 +290,8 @@ class PartitionLag(_message.Message):
     records: int
     lag_ms: int
     error: _common_pb2.Error
-    def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., member_id: _Optional[str] = ..., offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., records: _Optional[int] = ..., lag_ms: _Optional[int] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
+    lost: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., member_id: _Optional[str] = ..., offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., records: _Optional[int] = ..., lag_ms: _Optional[int] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., lost: _Optional[int] = ...) -> None: ...
 
 class DeleteOffsetsRequest(_message.Message):
     __slots__ = ("group_id", "topics")

@@ -102,7 +102,8 @@ def describe(
 
 LAG_HELP = """Show how far groups are behind, in records and in time; all groups when none is named.
 
-The time is how long ago the first record was appended that the group has not finished.
+The time is how long ago the first record was appended that the group has not finished. PROBLEM
+names the records that were removed before the group had read them; --fail-over counts them too.
 
 \b
 Examples:
@@ -132,7 +133,7 @@ def lag(
     from logd.cli.connection.connect import open_admin
     from logd.cli.exits import ExitCode
     from logd.cli.views import group_view
-    from logd.reports.groups import total_lag
+    from logd.reports.groups import total_lag, total_lost
 
     invocation = invocation_of(ctx)
     totals: dict[str, int | None] = {}
@@ -143,7 +144,8 @@ def lag(
             found = []
             for each in [group_id] if group_id is not None else _group_ids(admin):
                 lags = admin.group_lag(each)
-                totals[each] = total_lag(lags)
+                total = total_lag(lags)
+                totals[each] = None if total is None else total + total_lost(lags)
                 found += [(each, one) for one in lags]
             names = group_view.queue_names(admin, [lag for _, lag in found])
             group_view.emit_lags(invocation, found, names)

@@ -218,11 +218,14 @@ app.command("info", cls=Command, help="The same as describe.", hidden=True)(desc
 
 ALTER_HELP = """Change a topic's configuration, or add partitions.
 
-Adding partitions changes which partition a key goes to.
+Adding partitions changes which partition a key goes to. A shorter retention says how many records
+it deletes, and which groups have not read them. At a terminal it then asks, unless -y is given.
 
 \b
 Examples:
   logd topic alter orders -c retention.ms=3600000
+  logd topic alter orders -c retention.ms=1h --dry-run
+  logd topic alter orders -c deletion.protection=true
   logd topic alter orders --delete-config retention.ms
   logd topic alter orders -p 12
   logd topic alter orders -p 14 --replica-assignment 1:2,2:3
@@ -250,6 +253,7 @@ def alter(
     replica_assignment: AssignmentOption = None,
     dry_run: DryRun = False,
 ) -> None:
+    from logd.cli.actions.retention_change import announce_deletions
     from logd.cli.connection.connect import open_admin, suggest_topic
 
     invocation = invocation_of(ctx)
@@ -261,6 +265,9 @@ def alter(
         raise UsageProblem("nothing to change: give -c KEY=VALUE, --delete-config KEY or -p N")
     with open_admin(invocation) as admin:
         try:
+            announce_deletions(
+                invocation, admin, name, settings, delete_config or (), dry_run=dry_run
+            )
             admin.alter_topic(
                 name,
                 set_config=settings,

@@ -10,6 +10,7 @@ from logd.cli.terminal.output import emit
 from logd.reports.groups import (
     group_document,
     lag_document,
+    lag_problem,
     partition_name,
     partition_names,
     seek_document,
@@ -157,6 +158,7 @@ def _summary(group: GroupDescription, document: dict[str, Any]) -> list[list[Any
         ["coordinator", group.coordinator],
         ["lag", document["lag"]],
         ["lag seconds", _seconds(document["lag_ms"])],
+        *([["lost records", document["lost"]]] if document["lost"] else []),
     ]
 
 
@@ -185,7 +187,7 @@ def _lag_row(each: GroupLag, queues: Mapping[str, str]) -> list[Any]:
         each.records,
         _seconds(each.lag_ms),
         each.member_id or None,
-        each.error or None,
+        lag_problem(each),
     ]
 
 

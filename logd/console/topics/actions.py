@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
+import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from logd_client import PartitionInfo, Record, TopicInfo, TopicPartition
 from logd_wire import partition_for_key
+from logd_wire.errors import LogdError
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 from logd_wire.words import counted
 
@@ -21,13 +25,16 @@ from logd.console.topics.view import offsets_at, reader_of
 from logd.console.topics.whole import consume_command, record_at
 from logd.console.typed import plain
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
+from logd.model.protection import check_unprotected
 from logd.model.queue_config import is_queue
 from logd.reports.places import Bound
 from logd.reports.records import envelope
+from logd.reports.retention import RetentionCut
 from logd.reports.topics import summary_document
 from logd.reports.trim import chosen_partitions, counts_records, removed_by, trim_points
 
 _SEND_S: Final = 10
+_COUNT_S: Final = 10
 _COMMAND_CHARACTERS_MAX: Final = 1_000
 #: A change of a setting whose name has one of these words may remove records.
 _REMOVING: Final = r"retention|cleanup|compaction|ttl|keep|length|expires|auto_delete|overflow"
@@ -198,6 +205,7 @@ async def _send(
 async def trim(request: PageRequest) -> Response:
     topic = await request.admin.describe_topic(request.path["name"])
     await request.require("DELETE", "topic", topic.name)
+    check_unprotected(topic.name, topic.config, "trimmed")
     before = spelled(request.required("before"))
     selection = selection_of(before)
     if selection.until is not None:
@@ -258,19 +266,38 @@ async def change_setting(request: PageRequest) -> Response:
     shown = command_on(("topic", "alter"), name, *options)
     change = f"{setting} to {value or 'its default'}"
     if re.search(_REMOVING, setting):
-        await request.admin.alter_topic_config(name, {setting: value}, validate_only=True)
+        after = await request.admin.alter_topic_config(name, {setting: value}, validate_only=True)
         topic = await request.admin.describe_topic(name)
+        words = [f"Records of {name} that the new value does not keep are removed for good."]
+        if cut := RetentionCut.of(topic, after.config):
+            words += await _deletions(request, cut)
         if ask := _confirm(
             request,
             topic,
             f"Set {change}?",
-            f"Records of {name} that the new value does not keep are removed for good.",
+            " ".join(words),
             command=shown,
             button="Change setting",
         ):
             return ask
     await request.admin.alter_topic_config(name, {setting: value})
     return request.done(f"Set {change}.", to=request.url("topics", name), command=shown)
+
+
+async def _deletions(request: PageRequest, cut: RetentionCut) -> list[str]:
+    """What a shorter retention deletes. Without an answer in time, all records count as expired."""
+    times = cut.times(int(time.time() * 1000))
+    wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
+    offsets, lags = {}, None
+    with suppress(LogdError, TimeoutError):
+        async with (
+            asyncio.timeout(_COUNT_S),
+            request.clients.consumer(isolation_level="read_uncommitted") as consumer,
+        ):
+            found = await consumer.offsets_for_times(wanted)
+            offsets = {each.partition: at.offset for each, at in found.items() if at is not None}
+            lags = await request.admin.group_lags()
+    return cut.in_words(cut.starts(offsets), lags)
 
 
 async def add_partitions(request: PageRequest) -> Response:
@@ -297,6 +324,7 @@ async def add_partitions(request: PageRequest) -> Response:
 async def delete(request: PageRequest) -> Response:
     topic = await request.admin.describe_topic(request.path["name"])
     await request.require("DELETE", "topic", topic.name)
+    check_unprotected(topic.name, topic.config, "deleted")
     count = summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
     if ask := _confirm(

@@ -48,6 +48,7 @@ from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.codec import CLASSIC_LEVEL, MIXED_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
+from logd.runtime.groups.losses import Losses
 from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
@@ -142,8 +143,10 @@ class GroupCoordinator:
         self._missing: set[str] = set()
         self._seen = ClusterImage()
         self._topics_changed = Signal()
+        self._losses = Losses(lambda: metadata.image, bounds.own_start, clock)
         self.watch = GroupWatch(
             self._drivers.running,
+            losses=self._losses,
             metrics=config.metrics,
             bounds=bounds,
             image=lambda: metadata.image,
@@ -260,6 +263,7 @@ class GroupCoordinator:
 
         def commit(groups: Groups, now_ms: int, wall_ms: int) -> Decision[Outcomes]:
             decision = groups.commit(request, wall_ms)
+            self._losses.committing(groups, request, decision.reply)
             groups.classic_handler.hear(request.group_id, request.member_id, now_ms)
             return decision
 
@@ -280,9 +284,13 @@ class GroupCoordinator:
         await self.hear_of(request.offsets)
         ends = await self._ends(request.offsets)
         await _admitted(driver, request, admit)
-        return await driver.decide(
-            lambda groups, _now_ms, wall_ms: groups.commit(request, wall_ms, ends)
-        )
+
+        def commit(groups: Groups, _now_ms: int, wall_ms: int) -> Decision[Outcomes]:
+            decision = groups.commit(request, wall_ms, ends)
+            self._losses.committing(groups, request, decision.reply)
+            return decision
+
+        return await driver.decide(commit)
 
     async def hear_of(self, offsets: Iterable[OffsetToCommit]) -> None:
         """Wait a moment for their topics: one may be so new that only other nodes know it."""
@@ -354,7 +362,8 @@ class GroupCoordinator:
         wall_ms = self._steady.wall_ms()
         result: dict[str, list[Lag]] = {group_id: [] for group_id in found}
         for group_id, some, its_queries in asked:
-            result[group_id] += lags(some, [answers[query] for query in its_queries], wall_ms)
+            measured = lags(some, [answers[query] for query in its_queries], wall_ms)
+            result[group_id] += (self._losses.counted(group_id, lag) for lag in measured)
             await pacer.count(len(some))
         return result
 

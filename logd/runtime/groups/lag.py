@@ -35,6 +35,8 @@ class Lag:
     records: int
     lag_ms: int
     error: LogdError | None
+    #: Records that were removed before the group had read them; see `Losses`.
+    lost: int = 0
 
 
 def positions(groups: Groups, group_id: str) -> Pausing[list[Position]]:

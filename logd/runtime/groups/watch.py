@@ -2,39 +2,48 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import islice, repeat
+from itertools import chain, islice, repeat
 from typing import Final
 
 from logd.groups import GroupListing, Groups
 from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
+from logd.observe.meters import OTHERS
 from logd.runtime.groups.driver import GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
-from logd.runtime.pacing import Pacer, Pausing, paced
+from logd.runtime.groups.losses import Losses
+from logd.runtime.pacing import Pacer, Pausing, paced, slices
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import LogBounds
+from logd.runtime.records.log_bounds import QUERIES_MAX, LogBounds
 from logd.runtime.steady_clock import SteadyClock
 
 #: How often leaders are asked.
 INTERVAL_MS: Final = 10_000
+#: A long round is followed by a pause of so many times its length, up to a limit.
+_REST_FACTOR: Final = 20
+_INTERVAL_MS_MAX: Final = 120_000
 
 
 @dataclass(frozen=True, slots=True)
 class LagGauges:
-    """One partition of one group; -1: unknown."""
+    """One partition of one group, or a summary of several; -1: unknown.
+
+    A summary has `OTHERS` in the labels that its parts do not share.
+    """
 
     group_id: str
     topic: str
-    partition: int
+    partition: str
     records: int
     lag_ms: int
+    lost: int
 
 
 @dataclass(frozen=True, slots=True)
 class GroupGauges:
-    """Groups that this node coordinates. `members` by group and `lags` are a part where there are
+    """Groups that this node coordinates. `members` by group is a part where there are
     many. `coordinated`: partitions of the groups' topic that are led here; of those `loading` are
     not answered for yet."""
 
@@ -52,6 +61,7 @@ class GroupWatch:
         self,
         drivers: Mapping[tuple[str, int], GroupDriver],
         *,
+        losses: Losses,
         metrics: MetricsSection,
         bounds: LogBounds,
         image: Callable[[], ClusterImage],
@@ -60,6 +70,7 @@ class GroupWatch:
     ) -> None:
         self._drivers = drivers
         self._series_max = metrics.partitions_max if metrics.per_partition else 0
+        self._losses = losses
         self._bounds = bounds
         self._image = image
         self._clock = clock
@@ -90,32 +101,74 @@ class GroupWatch:
 
     async def run(self) -> None:
         """Measure, again and again."""
+        rest_ms = 0
         while True:
-            await self._clock.sleep_ms(INTERVAL_MS)
-            if self._series_max and (self._drivers or self._lags):
+            await self._clock.sleep_ms(min(max(INTERVAL_MS, rest_ms), _INTERVAL_MS_MAX))
+            self._losses.forget_old()
+            if self._drivers or self._lags:
+                began_ms = self._clock.monotonic_ms()
                 await self.look()
+                rest_ms = _REST_FACTOR * (self._clock.monotonic_ms() - began_ms)
 
     async def look(self) -> None:
-        """One round: as many partitions as have series, asked of their leaders all at once."""
+        """One round. It measures every group, because an alert must see those without series."""
         found: list[tuple[str, Position]] = []
+        active: set[str] = set()
         pacer = Pacer(self._clock)
         listed = ((machine, each) for machine in self._machines() for each in machine.listing())
         for machine, each in listed:
-            if (room := self._series_max - len(found)) <= 0:
-                break
             of_group = await paced(self._clock, positions(machine, each.group_id))
-            found += zip(repeat(each.group_id), of_group[:room])
+            found += zip(repeat(each.group_id), of_group)
+            if each.members:
+                active.add(each.group_id)
             await pacer.count(1 + len(of_group))
-        answers = await self._bounds.of(queries(position for _, position in found))
-        measured = lags((position for _, position in found), answers, self._steady.wall_ms())
-        topics = self._image().topics
-        # Of topics deleted meanwhile there is nothing to say; without a name they would look alike.
-        self._lags = tuple(
-            _gauges(group_id, topics[lag.position.partition.topic_id].name, lag)
-            for (group_id, _), lag in zip(found, measured, strict=True)
-            if lag.position.partition.topic_id in topics
-        )
+        by_group: dict[str, list[LagGauges]] = {}
+        for some in slices(found, QUERIES_MAX):
+            async for (group_id, _), lag in pacer.each(
+                zip(some, await self._lags_of(some), strict=True)
+            ):
+                # Topics that were deleted meanwhile have no name, so their series would look alike.
+                if topic := self._image().topics.get(lag.position.partition.topic_id):
+                    gauges = _gauges(group_id, topic.name, self._losses.counted(group_id, lag))
+                    by_group.setdefault(group_id, []).append(gauges)
+        self._lags = await self._within_cap(by_group, active)
+
+    async def _lags_of(self, found: Sequence[tuple[str, Position]]) -> list[Lag]:
+        asked = [position for _, position in found]
+        return lags(asked, await self._bounds.of(queries(asked)), self._steady.wall_ms())
+
+    async def _within_cap(
+        self, by_group: Mapping[str, list[LagGauges]], active: set[str]
+    ) -> tuple[LagGauges, ...]:
+        """Series by partition while there is room, then one for each group, then one for the rest.
+
+        Groups that are behind come first, and among equals those with members.
+        """
+        pacer = Pacer(self._clock)
+        ranks: list[list[LagGauges]] = [[], [], [], []]
+        async for group_id, parts in pacer.each(by_group.items()):
+            whole = _summary(group_id, parts)
+            is_behind = whole.records > 0 or whole.lost > 0
+            ranks[(0 if is_behind else 2) + (group_id not in active)].append(whole)
+        detailed: list[LagGauges] = []
+        summaries: list[LagGauges] = []
+        async for whole in pacer.each(chain(*ranks)):
+            parts = by_group[whole.group_id]
+            if len(detailed) + len(parts) <= self._series_max:
+                detailed += parts
+            else:
+                summaries.append(whole)
+        if rest := summaries[self._series_max :]:
+            summaries[self._series_max :] = [_summary(OTHERS, rest)]
+        return (*detailed, *summaries)
 
 
 def _gauges(group_id: str, topic: str, lag: Lag) -> LagGauges:
-    return LagGauges(group_id, topic, lag.position.partition.partition, lag.records, lag.lag_ms)
+    partition = str(lag.position.partition.partition)
+    return LagGauges(group_id, topic, partition, lag.records, lag.lag_ms, lag.lost)
+
+
+def _summary(group_id: str, parts: Sequence[LagGauges]) -> LagGauges:
+    known = [each.records for each in parts if each.records >= 0]
+    lag_ms, lost = max(each.lag_ms for each in parts), sum(each.lost for each in parts)
+    return LagGauges(group_id, OTHERS, OTHERS, sum(known) if known else -1, lag_ms, lost)

@@ -30,7 +30,7 @@ class QueueGauges(NamedTuple):
     The mappings are by queue; `OTHERS` stands for those without series of their own.
     """
 
-    #: Jobs in each of `STATES`, `sessions`, `schedules` and `oldest_waiting_ms`.
+    #: Jobs in each of `STATES`, `sessions`, `schedules`, `unattended` and `oldest_waiting_ms`.
     levels: dict[str, Counter[str]]
     #: What this node has added to the fields of `Totals`. The queue's own totals would jump
     #: whenever the leadership of one of its partitions moves.
@@ -125,6 +125,7 @@ class QueueWatch:
             totals[watched.label] += _totals(queue) - watched.inherited
             now, level = counts(queue), levels.setdefault(watched.label, Counter())
             level.update({key: getattr(now, key) for key in (*STATES, "sessions", "schedules")})
+            level["unattended"] += 0 if now.sessions else now.waiting
             age_ms = watched.oldest_waiting_ms if now.waiting else 0
             if now.waiting and watched.measured_ms is not None:
                 age_ms += self._clock.monotonic_ms() - watched.measured_ms

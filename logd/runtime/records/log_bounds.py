@@ -77,6 +77,11 @@ class LogBounds:
         replica = self._get(partition)
         return -1 if replica is None else replica.view.written_end_offset
 
+    def own_start(self, partition: TopicPartitionId) -> int:
+        """The start of this node's own copy; 0: it has none."""
+        replica = self._get(partition)
+        return 0 if replica is None else replica.log.start_offset
+
     async def of(
         self, queries: Sequence[BoundsQuery], *, timeout_ms: int = TIMEOUT_MS
     ) -> list[BoundsAnswer]:

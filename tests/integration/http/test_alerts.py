@@ -115,6 +115,20 @@ FAULTS = [
         "",
     ),
     (
+        "LogdGroupLostRecords",
+        {f'logd_group_lost_records{{{_ONE},group="billing",partition="0"}}': "0x10 95x9"},
+        11,
+        _JOB | {"group": "billing"},
+        95,
+    ),
+    (
+        "LogdQueueHasNoWorkers",
+        {"logd_queue_unattended_jobs": "0x10 3x19", "logd_queue_sessions": "1x30"},
+        21,
+        {},
+        3,
+    ),
+    (
         "LogdGroupFallsBehind",
         {
             f'logd_group_lag_seconds{{{_ONE},group="billing",partition="0"}}': "300x10 301x9",

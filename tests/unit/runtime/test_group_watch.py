@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import pairwise
 from types import SimpleNamespace
 from typing import Any
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.runtime.groups.watch import GroupWatch
+from logd.runtime.pacing import ITEMS_AT_ONCE
 from logd.runtime.peers import Bounds, BoundsQuery
 
 PARTITION = TopicPartitionId(TopicId(b"t" * 16), 0)
@@ -20,9 +22,10 @@ class ManyGroups:
     def __init__(self, count: int) -> None:
         self.count = count
         self.looked_at: list[str] = []
+        self.pauses: list[int] = []
 
     def listing(self) -> list[Any]:
-        return [SimpleNamespace(group_id=f"g{number}") for number in range(self.count)]
+        return [SimpleNamespace(group_id=f"g{number}", members=0) for number in range(self.count)]
 
     def stored_offsets(self, group_id: str) -> list[Any]:
         self.looked_at.append(group_id)
@@ -38,20 +41,34 @@ def watch_of(groups: ManyGroups, topics: dict[TopicId, Any]) -> GroupWatch:
     async def bounds_of(asked: Iterable[BoundsQuery]) -> list[Bounds]:
         return [Bounds(0, 1, -1) for _ in asked]
 
-    rest: Any = SimpleNamespace(of=bounds_of, wall_ms=lambda: 0)
+    async def sleep_ms(_ms: int) -> None:
+        groups.pauses.append(len(groups.looked_at))
+
+    rest: Any = SimpleNamespace(
+        of=bounds_of, wall_ms=lambda: 0, sleep_ms=sleep_ms, counted=lambda _group, lag: lag
+    )
     drivers: Any = {0: SimpleNamespace(machine=groups)}
     metrics: Any = SimpleNamespace(partitions_max=3, per_partition=True)
     image: Any = SimpleNamespace(topics=topics)
     return GroupWatch(
-        drivers, metrics=metrics, bounds=rest, image=lambda: image, clock=rest, steady=rest
+        drivers,
+        losses=rest,
+        metrics=metrics,
+        bounds=rest,
+        image=lambda: image,
+        clock=rest,
+        steady=rest,
     )
 
 
-async def test_no_more_groups_are_looked_at_than_have_series() -> None:
+async def test_all_groups_are_looked_at_with_pauses_and_few_series() -> None:
     """Else the loop would stand still for a second every ten, with some ten thousand groups."""
-    groups = ManyGroups(50)
-    await watch_of(groups, {}).look()
-    assert groups.looked_at == ["g0", "g1", "g2"]
+    groups = ManyGroups(5_000)
+    watch = watch_of(groups, {PARTITION.topic_id: TOPIC})
+    await watch.look()
+    assert len(groups.looked_at) == 5_000
+    assert max(b - a for a, b in pairwise([0, *groups.pauses, 5_000])) <= ITEMS_AT_ONCE
+    assert len(watch._lags) == 3 + 3 + 1
 
 
 async def test_a_topic_that_was_deleted_meanwhile_has_no_series() -> None:

@@ -352,4 +352,5 @@ def _lag(each: pb.PartitionLag) -> GroupLag:
         records=_known(each.records),
         lag_ms=_known(each.lag_ms),
         error=each.error.message,
+        lost=each.lost,
     )

@@ -1,0 +1,59 @@
+"""Tells what a change of retention deletes, before it is made."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from logd_client import Admin, TopicPartition
+from logd_wire.errors import AuthError, LogdError
+
+from logd.cli.actions.topic_trim import check_same_topic
+from logd.cli.connection.connect import open_consumer
+from logd.cli.options import Invocation, asks, confirm
+from logd.reports.retention import RETENTION_SETTINGS, RetentionCut
+
+
+def announce_deletions(
+    invocation: Invocation,
+    admin: Admin,
+    name: str,
+    settings: Mapping[str, str],
+    deleted: Sequence[str],
+    *,
+    dry_run: bool,
+) -> None:
+    """Say what goes, and ask at a terminal if anything does."""
+    if RETENTION_SETTINGS.isdisjoint([*settings, *deleted]):
+        return
+    after = admin.alter_topic(name, set_config=settings, delete_config=deleted, validate_only=True)
+    try:
+        cut = RetentionCut.of(admin.describe_topic(name), after.config)
+    except AuthError:
+        invocation.say("This may delete records. Counting them needs the right DESCRIBE.")
+        return
+    if cut is None:
+        return
+    starts, lags = cut.starts(_offsets(invocation, cut)), None
+    with suppress(LogdError):
+        lags = admin.group_lags() if starts else {}
+    words = "\n".join(cut.in_words(starts, lags))
+    if starts and not dry_run and asks(invocation):
+        confirm(invocation, f"{words}\nChange the retention of {name}?")
+        check_same_topic(admin, cut.topic)
+    else:
+        invocation.say(words)
+
+
+def _offsets(invocation: Invocation, cut: RetentionCut) -> dict[int, int]:
+    """A failure must not stop a change that frees a disk; all records then count as expired."""
+    if times := cut.times(int(time.time() * 1000)):
+        wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
+        with (
+            suppress(LogdError),
+            open_consumer(invocation, isolation_level="read_uncommitted") as consumer,
+        ):
+            found = consumer.offsets_for_times(wanted)
+            return {each.partition: at.offset for each, at in found.items() if at is not None}
+    return {}

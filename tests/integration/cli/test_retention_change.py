@@ -1,0 +1,58 @@
+"""A retention change says what it deletes, and the commands show what a group has lost."""
+
+import json
+import time
+
+import pytest
+from logd_client import Admin, Producer, TopicPartition
+
+
+def fill(node, name):
+    """The group `name` has read 2 of 10 records, of which 6 are two hours old."""
+    address = node.environ["LOGD_BOOTSTRAP"]
+    with Admin(address) as admin:
+        admin.create_topic(name)
+        with Producer(address) as producer:
+            for age_s in [7_200] * 6 + [0] * 4:
+                producer.send(name, b"a", timestamp=int((time.time() - age_s) * 1000))
+        admin.alter_group_offsets(name, {TopicPartition(name, 0): 2}, dry_run=False)
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "deletes", "unread"),
+    [
+        ("age", "-c retention.ms=1h --dry-run", "1h deletes up to 6", 4),
+        ("count", "-c retention.records=3", "3 records per partition deletes up to 7", 5),
+        ("size", "-c retention.bytes=0", "deletes about 10", 8),
+        ("young", "-c retention.ms=1d", "1d deletes none", 0),
+    ],
+)
+def test_a_shorter_retention_says_what_goes(node, name, options, deletes, unread):
+    fill(node, name)
+    said = node.run("topic", "alter", name, *options.split()).stderr.decode()
+    assert f"{deletes} of the 10 records in {name}." in said
+    groups = [line for line in said.splitlines() if line.startswith("Group")]
+    assert groups == [f"Group '{name}' has not read {unread} of them."] * bool(unread)
+
+
+def test_only_limits_that_come_into_force_count(node):
+    def alter(*options):
+        return node.run("topic", "alter", "policy", *options).stderr.decode()
+
+    fill(node, "policy")
+    assert alter("-c", "retention.ms=30d") == "policy changed\n"
+    assert alter("-c", "cleanup.policy=", "-c", "retention.ms=1h") == "policy changed\n"
+    assert "1h deletes up to 6" in alter("--delete-config", "cleanup.policy")
+
+
+def test_lag_and_top_show_a_loss(node):
+    fill(node, "cut")
+    node.out("topic", "trim", "cut", "--before", "end")
+    lag = node.run("group", "lag", "cut", "--fail-over", "7")
+    assert lag.returncode == 10
+    assert b"lost 8 unread records" in lag.stdout
+    assert json.loads(node.out("group", "describe", "cut", "--format", "json"))["lost"] == 8
+    attention = json.loads(node.out("top", "--once", "--json"))["attention"]
+    assert "Group cut has lost 8 records" in [each["title"] for each in attention]
+    node.out("group", "seek", "cut", "--to", "+0", "-y")
+    assert b"lost" not in node.out("group", "lag", "cut", "--fail-over", "0")
