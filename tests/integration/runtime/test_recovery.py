@@ -105,7 +105,7 @@ def test_groups_transactions_jobs_and_users_work_on_the_survivor(used_before):
             return 2 * n
 
         async with cluster.worker(app):
-            assert await (await double.add(number)).result() == 2 * number
+            assert await (await double.send(number)).result() == 2 * number
         return await read(cluster, group_id="g", isolation_level="read_committed")
 
     async def scenario(cluster):
