@@ -51,6 +51,12 @@ PROOFS: tuple[Proof, ...] = (
         "replica, once and in order",
         few="replicas-short",
     ),
+    *of_seeds(
+        "sick",
+        "tests.sim.sick.run",
+        "three or five simulated nodes, one of them sick for good: writes, a group and jobs go on "
+        "at their normal pace, and no healthy node is blamed",
+    ),
     *of_both_kinds(
         "groups",
         "tests.sim.groups.run",

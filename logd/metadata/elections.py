@@ -28,7 +28,7 @@ it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from logd.metadata.commands import Outcome, PartitionChanges
@@ -45,6 +45,11 @@ class Situation:
     in_service: frozenset[NodeId]
     min_isr: int
     evicted: frozenset[NodeId] = frozenset()
+    #: In service and not evicted.
+    admitted: frozenset[NodeId] = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "admitted", self.in_service - self.evicted)
 
 
 #: Returns the state that should follow; the same one when nothing should.
@@ -53,6 +58,8 @@ Change = Callable[[PartitionImage, Situation], PartitionImage]
 
 def settled(state: PartitionImage, situation: Situation) -> PartitionImage:
     """Bring the in-sync set and the leader in line with who is fenced or evicted."""
+    if state.leader_id in state.isr and situation.admitted.issuperset(state.isr):
+        return state
     after = _without_fenced(state, situation)
     if situation.evicted.isdisjoint(after.isr):
         return after

@@ -564,7 +564,6 @@ MetadataRecord = (
     | PartitionChanged
     | NodeFenced
     | NodeUnfenced
-    | NodeEvicted
     | NodeRemoved
     | VotersChanged
     | RequestDone
@@ -573,4 +572,5 @@ MetadataRecord = (
     | TopologyRecord
     | GroupConfigured
     | SchemaRecord
+    | NodeEvicted
 )

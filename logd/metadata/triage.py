@@ -8,6 +8,7 @@ The state is volatile, like that of sessions: a new controller starts each proba
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from statistics import median_high
@@ -24,6 +25,8 @@ SLOWER: Final = 4
 BUSY_CPU_PERCENT: Final = 15
 #: Older vitals say nothing.
 FRESH_MS: Final = 3_000
+#: Disks that fill up together report it within this time of each other.
+FULL_MS: Final = 1_000
 #: The probation after the first eviction, the second, and so on.
 PROBATIONS_MS: Final = (10_000, 60_000, 300_000, 900_000)
 #: A node that has been admitted for this long starts with the first probation again.
@@ -46,7 +49,9 @@ def diagnose(
     node_id: NodeId, own: Vitals, peers: Mapping[NodeId, Vitals], bar: Bar
 ) -> Sickness | None:
     """Return what makes a node much worse than most of its peers."""
-    if not peers:
+    longest_ms = max(own.stalled_ms, own.disk.usual_ms, own.loop.usual_ms)
+    link_ms = _link_ms(node_id, own, peers)
+    if not peers or not (own.is_full or max(longest_ms, link_ms) >= min(bar.slow_ms, HUNG_MS)):
         return None
     others = peers.values()
     if own.is_full and not median_high(each.is_full for each in others):
@@ -62,7 +67,7 @@ def diagnose(
     between = [link.delay.high_ms for it in others for link in it.links if link.node_id in peers]
     # A round trip takes several iterations of the loops at both ends.
     normal_ms = max(median_high(between or [0]), 2 * (own.loop.high_ms + loop_ms))
-    return Sickness.LINK_SLOW if bar.is_over(_link_ms(node_id, own, peers), normal_ms) else None
+    return Sickness.LINK_SLOW if bar.is_over(link_ms, normal_ms) else None
 
 
 def _disk_ms(nodes: Iterable[Vitals]) -> int:
@@ -80,6 +85,33 @@ def _link_ms(node_id: NodeId, own: Vitals, peers: Mapping[NodeId, Vitals]) -> in
     inward = [link for it in peers.values() for link in it.links if link.node_id == node_id]
     ways = (links for links in (outward, inward) if len(links) >= WITNESSES)
     return max((min(link.delay.usual_ms for link in links) for links in ways), default=0)
+
+
+class _Reports:
+    """The recent vitals of one process of a node.
+
+    A fault of all nodes never begins or ends on all at the same moment. A node is therefore judged
+    by its best recent report, and compared with the worst recent reports of its peers.
+    """
+
+    def __init__(self, incarnation_id: bytes) -> None:
+        self.incarnation_id = incarnation_id
+        self.heard: deque[tuple[int, Vitals]] = deque()
+
+    def forget_old(self, now_ms: int) -> None:
+        while self.heard and now_ms - self.heard[0][0] > FRESH_MS:
+            self.heard.popleft()
+
+    def as_suspect(self) -> Vitals:
+        last_ms, last = self.heard[-1]
+        is_full = all(it.is_full for at_ms, it in self.heard if last_ms - at_ms < FULL_MS)
+        return last._replace(is_full=is_full)
+
+    def as_peer(self) -> Vitals:
+        return self.heard[-1][1]._replace(
+            is_full=any(it.is_full for _, it in self.heard),
+            stalled_ms=max(it.stalled_ms for _, it in self.heard),
+        )
 
 
 @dataclass(slots=True)
@@ -125,23 +157,27 @@ class Triage:
         self._to_evict = Bar(slow_ms, SLOWER)
         # A node near one common bar would be evicted and readmitted in turns.
         self._to_keep_out = Bar(slow_ms // 2, SLOWER // 2)
-        self._heard: dict[NodeId, tuple[bytes, Vitals, int]] = {}
+        self._reports: dict[NodeId, _Reports] = {}
         self._histories: dict[NodeId, _History] = {}
 
     def hear(self, node_id: NodeId, incarnation_id: bytes, vitals: Vitals, now_ms: int) -> None:
-        self._heard[node_id] = (incarnation_id, vitals, now_ms)
+        reports = self._reports.get(node_id)
+        if reports is None or reports.incarnation_id != incarnation_id:
+            reports = self._reports[node_id] = _Reports(incarnation_id)
+        reports.heard.append((now_ms, vitals))
 
     def judge(self, image: ClusterImage, now_ms: int) -> Verdict:
         """Compare the nodes. A command stays due until the image shows its effect."""
         fresh = self._fresh(image, now_ms)
         admitted = image.nodes_in_service - image.evicted_nodes
-        healthy = {node_id: fresh[node_id] for node_id in fresh if node_id in admitted}
+        healthy = {node_id: fresh[node_id].as_peer() for node_id in fresh if node_id in admitted}
         due, hung, unaware = [], [], []
         for node_id, node in sorted(image.nodes.items()):
-            history, own = self._history(node, now_ms), fresh.get(node_id)
-            if own is None:
+            history = self._history(node, now_ms)
+            if node_id not in fresh:
                 history.unwell_ms = now_ms
                 continue
+            own = fresh[node_id].as_suspect()
             peers = {other: vitals for other, vitals in healthy.items() if other != node_id}
             is_spare = len(peers) * 2 > len(image.nodes)
             bar = self._to_keep_out if node.evicted_for else self._to_evict
@@ -160,13 +196,15 @@ class Triage:
                 unaware.append(node_id)
         return Verdict(tuple(due), frozenset(healthy), frozenset(hung), frozenset(unaware))
 
-    def _fresh(self, image: ClusterImage, now_ms: int) -> dict[NodeId, Vitals]:
+    def _fresh(self, image: ClusterImage, now_ms: int) -> dict[NodeId, _Reports]:
+        for reports in self._reports.values():
+            reports.forget_old(now_ms)
         return {
-            node_id: vitals
-            for node_id, (incarnation_id, vitals, heard_ms) in self._heard.items()
-            if now_ms - heard_ms <= FRESH_MS
+            node_id: reports
+            for node_id, reports in self._reports.items()
+            if reports.heard
             and node_id in image.nodes
-            and image.nodes[node_id].incarnation_id == incarnation_id
+            and image.nodes[node_id].incarnation_id == reports.incarnation_id
         }
 
     def _history(self, node: NodeImage, now_ms: int) -> _History:

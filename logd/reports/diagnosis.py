@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT
+from logd.reports.nodes import EVICTED, FENCED, IN_SERVICE, NOT_REGISTERED, SILENT
 
 if TYPE_CHECKING:
     from logd_client import PartitionInfo, TopicInfo
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 _WHY = {
     NOT_REGISTERED: "is not registered",
     FENCED: "is fenced",
+    EVICTED: "is evicted",
     SILENT: "is not heard of",
     IN_SERVICE: "is behind",
 }

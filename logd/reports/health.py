@@ -20,6 +20,7 @@ from logd.reports.diagnosis import (
 )
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, NOT_REGISTERED, Problems, state_of, states_of
+from logd.reports.sickness import eviction_in_words
 from logd.reports.transactions import age_ms, holding_back
 
 if TYPE_CHECKING:
@@ -158,6 +159,9 @@ def health_document(health: Health) -> dict[str, Any]:
 
 
 def _of_nodes(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Problem]:
+    for member in cluster.members:
+        if member.evicted_for:
+            yield Problem("evicted", eviction_in_words(member))
     yield from _of_quorum(cluster, answering)
     fenced = {member.id for member in cluster.members if state_of(member) == FENCED}
     for node_id in sorted(fenced):

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 #: What `state_of` says of nodes.
 NOT_REGISTERED = "not registered"
 FENCED = "fenced"
+EVICTED = "evicted"
 SILENT = "silent"
 IN_SERVICE = "in service"
 
@@ -30,6 +31,8 @@ def state_of(member: MemberInfo) -> str:
         return NOT_REGISTERED
     if member.fenced:
         return FENCED
+    if member.evicted_for:
+        return EVICTED
     return SILENT if member.heard is False else IN_SERVICE
 
 
@@ -49,6 +52,7 @@ def member_document(member: MemberInfo) -> dict[str, Any]:
         "voter": member.voter,
         "controller": member.controller,
         "fenced": member.fenced,
+        "evicted_for": member.evicted_for,
         "state": state_of(member),
         "lag": member.lag,
         "heard": member.heard,

@@ -22,6 +22,7 @@ from tests.sim.raft import run as raft
 from tests.sim.readers import run as readers
 from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
+from tests.sim.sick import run as sick
 from tests.sim.transactions import run as transactions
 from tests.support.samples import in_proof
 
@@ -37,6 +38,7 @@ SEEDS = {
     "raft": (raft.COMMAND, range(500)),
     "readers": (readers.COMMAND, range(100)),
     "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
+    "sick": (sick.COMMAND, range(45)),
     "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 100)),
 }
 #: Those of replicas are 300 with the ones above, a few of them long; the others have few kinds of
@@ -68,6 +70,7 @@ SAMPLE = {
     "raft": range(130),
     "readers": (*range(4), 100_011),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
+    "sick": range(9),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
 }
 
@@ -106,6 +109,12 @@ def test_every_named_state_is_reached(name: str) -> None:
         if not sometimes.missing():
             break
     assert sometimes.missing() == []
+
+
+@pytest.mark.parametrize("fault", ["slow_sync", "hung_disk"])
+def test_a_sick_node_fails_the_simulation_without_eviction(fault: str) -> None:
+    outcome = sick.run_seed(0, faults=(fault,), config={"node.eviction": "false"})
+    assert any(problem.startswith("still-slow") for problem in outcome.problems)
 
 
 @pytest.mark.timeout(300)

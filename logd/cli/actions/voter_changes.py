@@ -13,7 +13,7 @@ from logd.cli.actions.replica_moves import check_holds_nothing, drain
 from logd.cli.options import Invocation, confirm
 from logd.cli.terminal.output import emit
 from logd.cli.terminal.status_line import StatusLine
-from logd.reports.nodes import IN_SERVICE, SILENT, state_of
+from logd.reports.nodes import EVICTED, IN_SERVICE, SILENT, state_of
 
 if TYPE_CHECKING:
     from logd_client import Admin, ClusterInfo, MemberInfo
@@ -153,7 +153,7 @@ def _with_quorum(invocation: Invocation, admin: Admin, wait_seconds: float) -> C
 
 def _check_is_gone(member: MemberInfo) -> None:
     """Refuse early, and in a dry run too, what the controller refuses; raises in its words."""
-    if state_of(member) in {IN_SERVICE, SILENT}:
+    if state_of(member) in {IN_SERVICE, SILENT, EVICTED}:
         raise InvalidRequestError(
             f"node {member.id} is in service",
             hint="only a node that is gone is replaced: stop it, and wait until it is fenced",

@@ -29,6 +29,7 @@ from logd.metadata.records import (
     LogEnd,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
+    NodeEvicted,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -210,6 +211,7 @@ V10: list[MetadataRecord] = [
 ]
 V14: list[MetadataRecord] = [GroupConfigured("g", (("consumer.session.timeout.ms", "55000"),))]
 V16: list[MetadataRecord] = SCHEMA_RECORDS
+V17: list[MetadataRecord] = [NodeEvicted(NodeId(7), numbered(0x30), "disk_slow")]
 
 
 def named(record: MetadataRecord) -> str:
@@ -224,14 +226,14 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V7 + V9 + V10 + V14 + V16] == kinds
-    golden = read_golden(16)
+    assert [named(record) for record in V7 + V9 + V10 + V14 + V16 + V17] == kinds
+    golden = read_golden(17)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V16:
+        for record in V17:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v16.txt"
+        path = HERE / "golden_v17.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
-    assert [*read_golden(7), *read_golden(9), *read_golden(10), *read_golden(14), *golden] == kinds
+    assert [kind for version in (7, 9, 10, 14, 16, 17) for kind in read_golden(version)] == kinds
     assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
@@ -272,7 +274,7 @@ def test_golden_bytes(record: MetadataRecord) -> None:
     assert encode_metadata_record(record) == golden
 
 
-@pytest.mark.parametrize("record", V7 + V9 + V10 + V14 + V16, ids=named)
+@pytest.mark.parametrize("record", V7 + V9 + V10 + V14 + V16 + V17, ids=named)
 def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record

@@ -320,6 +320,12 @@ class Nemesis:
     async def _slow_disk(self) -> None:
         process = self._one()
         self._sometimes("slow disk")
+        others = [each for each in self._processes.values() if each is not process]
+        if others and not any(each.latency.stall_ms for each in others) and self._rng.chance(0.3):
+            # It lasts, so the node is evicted and the other faults meet a cluster without it.
+            stall_ms = self._rng.choice((150, 600, float("inf")))
+            process.set_latency(DiskLatency(stall_ms=stall_ms))
+            return
         process.set_latency(DiskLatency(write_ms=1.0, sync_ms=self._rng.uniform(50, 900)))
         await self._clock.sleep_ms(self._rng.uniform(200, 3000))
         process.set_latency(self._plan.latency)

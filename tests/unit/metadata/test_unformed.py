@@ -36,7 +36,7 @@ from logd.metadata import (
     UpdateVoter,
     topology,
 )
-from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic
+from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic, EvictNode
 from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.restore import Restore, RestoreStep
 from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema
@@ -74,6 +74,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         ReplaceNode(NodeId(1)),
         FenceNode(NodeId(1), id_of("inc-1")),
         UnfenceNode(NodeId(1), id_of("inc-1")),
+        EvictNode(NodeId(1), id_of("inc-1"), "disk_slow"),
         ElectLeaders(),
         BalanceLeaders(),
         RaiseLevel(7),

@@ -15,7 +15,7 @@ from logd.replication import (
     ProposalAnswered,
     Tick,
 )
-from logd.replication.leader import PROPOSAL_RETRY_MS
+from logd.replication.leader import NEEDED_PATIENCE, PROPOSAL_RETRY_MS
 from tests.unit.replication.rig import (
     LAG_MS,
     NODE_EPOCHS,
@@ -182,8 +182,26 @@ def test_who_runs_behind_without_falling_back_stays() -> None:
         assert proposals(leader.handle(at(2, max(10, now_ms - 1_000), now_ms))) == []
 
 
-def test_who_falls_further_back_goes() -> None:
+def test_a_member_that_the_set_needs_stays_while_it_makes_progress() -> None:
     leader = leading((1, 2))
+    leader.handle(at(2, 10))
+    for now_ms in range(1_000, 60_000, 1_000):
+        leader.handle(OwnEnd(now_ms, now_ms))
+        assert proposals(leader.handle(at(2, now_ms // 2, now_ms))) == []
+    assert leader.next_deadline_ms() == 59_000 + NEEDED_PATIENCE * LAG_MS
+    assert leader.handle(Tick(leader.next_deadline_ms())) == [proposal(1)]
+
+
+def test_of_two_members_that_lag_the_one_further_ahead_stays() -> None:
+    leader = in_sync()
+    leader.handle(OwnEnd(50, 0))
+    leader.handle(at(2, 11, 1))
+    leader.handle(at(3, 12, 1))
+    assert leader.handle(Tick(LAG_MS + 1)) == [proposal(1, 3)]
+
+
+def test_who_falls_further_back_goes() -> None:
+    leader = leading((1, 2), min_isr=1)
     leader.handle(at(2, 10))
     found = []
     for now_ms in range(1_000, 6_000, 1_000):
@@ -292,7 +310,7 @@ def test_a_leader_out_of_service_proposes_nothing() -> None:
 
 
 def test_a_new_leadership_gives_members_their_time() -> None:
-    leader = leading((1, 2))
+    leader = leading((1, 2), min_isr=1)
     assert leader.handle(at(2, 3, LAG_MS - 1)) == [HighWatermarkMoved(3)]
     assert leader.handle(Tick(LAG_MS)) == [proposal(1)]
 

@@ -20,6 +20,7 @@ from logd.metadata.records import (
     LevelRaised,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
+    NodeEvicted,
     NodeFenced,
     NodeRegistered,
     NodeRemoved,
@@ -61,6 +62,8 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         f"node 1 started: clients at n1:7171, peers at n1:7172, rack a, directory {SHOWN}, fenced",
     ),
     (NodeFenced(TWO, ID), "node-fenced", "node 2 is not counted on any more"),
+    (NodeEvicted(TWO, ID, "disk_full"), "node-evicted", "node 2 is evicted: its disk is full"),
+    (NodeEvicted(TWO, ID, ""), "node-evicted", "node 2 is readmitted"),
     (NodeUnfenced(TWO, ID), "node-unfenced", "node 2 is in service"),
     (
         NodeUnfenced(TWO, ID, 7),
