@@ -100,7 +100,7 @@ def cost(port: str, folder: Path, count: int = _COUNT, seconds: float = _SECONDS
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     admin = f"127.0.0.1:{free_port()}"
-    settings = {"LOGD__LISTENERS__ADMIN": admin, "LOGD__LIMITS__CONNECTIONS": str(count + 1)}
+    settings = {"LOGD__LISTENERS__ADMIN": admin, "LOGD__LIMITS__CONNECTIONS": str(2 * count)}
     with RealNode(folder / "data", settings=settings).with_kafka().with_amqp() as node:
         return asyncio.run(_measure(node, admin, port, count, seconds))
 

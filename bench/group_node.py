@@ -219,7 +219,7 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
 
 
 def run(options: argparse.Namespace, folder: Path) -> Figures:
-    settings = {"LOGD__LIMITS__CONNECTIONS": str(max(4_000, options.connections + 100))}
+    settings = {"LOGD__LIMITS__CONNECTIONS": str(max(4_000, 2 * options.connections))}
     with RealNode(folder / "node", settings=settings) as node:
         with Admin(node.address) as admin:
             admin.create_topic(TOPIC, partitions=PARTITIONS)

@@ -77,6 +77,13 @@ groups:
           severity: warning
         annotations:
           summary: "The node's event loop is over 90 % busy. See `logd cluster clients`."
+      - alert: LogdConnectionsRunOut
+        expr: logd_connection_limit_used_ratio > 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Over 80 % of the node's connections are in use. Find the leak with `logd cluster clients --limit 0`, or raise limits.connections."
       - alert: LogdCertificateExpires
         expr: logd_tls_certificate_expires_seconds < 14 * 86400
         labels:

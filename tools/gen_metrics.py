@@ -97,6 +97,7 @@ add up all clusters that a Prometheus scrapes.
 | `LogdDataAreDamaged` | critical | a replica has known damage | |
 | `LogdSyncsAreSlow` | warning | the 99th percentile of syncs is above 100 ms | 5m |
 | `LogdLoopIsSaturated` | warning | a node's event loop is over 90 % busy | 5m |
+| `LogdConnectionsRunOut` | warning | over 80 % of a node's connections are in use | 1m |
 | `LogdCertificateExpires` | warning | a node's certificate expires within two weeks | |
 | `LogdCertificateIsRefused` | warning | a node cannot use its renewed TLS files | |
 | `LogdGroupLostRecords` | critical | records were removed before a group had read them | |

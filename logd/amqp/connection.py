@@ -80,7 +80,7 @@ class Connection:
 
     async def _control(self, origin: Origin) -> None:
         try:
-            negotiated = await self._handshake.negotiate(origin)
+            negotiated = await self._handshake.negotiate(origin, self.share)
             self.share.identify(negotiated.login.caller.principal, negotiated.name)
             self._assembler.channel_max = negotiated.channel_max
             self._assembler.frame_max = negotiated.frame_max

@@ -25,6 +25,7 @@ from logd.model.vhosts import DEFAULT_VHOST, check_vhost
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import PLAIN, Sasl
 from logd.node.logins.service import Login, LoginService
+from logd.node.scheduler import Share
 
 CHANNELS_MAX: Final = 2_047
 HEARTBEAT_S: Final = 60
@@ -79,7 +80,7 @@ class Handshake:
             raise AmqpError(Code.COMMAND_INVALID, "too many unanswered methods on channel 0")
         self._inbox.put_nowait((name, arguments))
 
-    async def negotiate(self, origin: Origin) -> Negotiated:
+    async def negotiate(self, origin: Origin, share: Share) -> Negotiated:
         await self.header_received.wait()
         mechanisms = [PLAIN, "AMQPLAIN", *(["EXTERNAL"] if origin.certificate else [])]
         self._send("connection.start", 0, 9, _PROPERTIES, " ".join(mechanisms).encode(), b"en_US")
@@ -94,6 +95,7 @@ class Handshake:
         frame_max = _tuned("frame_max", frame_max, FRAME_BYTES_MIN, FRAME_BYTES_MAX)
         vhost, _, _ = await self._expect("connection.open")
         login = login._replace(caller=replace(login.caller, vhost=_checked(vhost or DEFAULT_VHOST)))
+        share.count_for(login.caller.principal)
         self._send("connection.open-ok", "")
         named = client.get("capabilities")
         able = frozenset(filter(named.get, _CAPABILITIES) if isinstance(named, dict) else ())

@@ -120,10 +120,8 @@ class _ClientServers:
             node.services, node.ports.clock, self._offload, addresses, requests, kafka_addresses
         )
         limits = CallLimits(
-            connections_max=self._limits.connections,
             calls_per_connection_max=self._limits.streams_per_connection,
             sockets_max=self._sockets_max(setting),
-            other_connections=self._other_connections,
         )
         identity = ClientIdentity(node.services.logins, tls=setting in node.config.tls.listeners)
         server = RpcServer(
@@ -134,6 +132,7 @@ class _ClientServers:
             identity=identity,
             scheduler=node.shares,
             name=setting,
+            connections=node.services.connections,
         )
         self.grpc.append(server)
         await _listen(server, setting, getattr(node.config.listeners, setting), self._tls)
@@ -152,12 +151,12 @@ class _ClientServers:
             _logger.warning("no socket for --local at %s: %s (%s)", path, error, choosing("local"))
 
     def add_kafka(self, setting: str, addresses: _Addresses, reserved: Reserved) -> None:
-        node, sockets_max = self._node, self._sockets_max(setting)
+        node = self._node
+        node.services.connections.limit_sockets(setting, self._sockets_max(setting))
         edge = KafkaEdge(node.services, node.ports.clock, addresses, node.meters.requests)
-        server: KafkaServer = KafkaServer(
+        server = KafkaServer(
             edge,
             self._limits,
-            has_room=lambda: self._has_room() and server.connections < sockets_max,
             scheduler=node.shares,
             name=setting,
             closed=self._always_needs_login(setting),
@@ -168,12 +167,12 @@ class _ClientServers:
         server.serve(reserved.listening(setting))
 
     def add_amqp(self, reserved: Reserved) -> None:
-        node, sockets_max = self._node, self._sockets_max("amqp")
-        server: AmqpServer = AmqpServer(
+        node = self._node
+        node.services.connections.limit_sockets("amqp", self._sockets_max("amqp"))
+        server = AmqpServer(
             node.services,
             node.ports.clock,
             self._limits,
-            has_room=lambda: self._has_room() and server.connections < sockets_max,
             scheduler=node.shares,
             closed=self._always_needs_login("amqp"),
             insecure=node.config.security.insecure,
@@ -210,14 +209,6 @@ class _ClientServers:
     def _always_needs_login(self, setting: str) -> bool:
         config = self._node.config
         return not (config.security.insecure or is_loopback(getattr(config.listeners, setting)))
-
-    def _has_room(self) -> bool:
-        used = self._other_connections() + sum(each.calls.connections for each in self.grpc)
-        return used < self._limits.connections
-
-    def _other_connections(self) -> int:
-        """Those that are not gRPC's."""
-        return sum(each.connections for servers in (self.kafka, self.amqp) for each in servers)
 
     def _sockets_max(self, setting: str) -> int:
         share = file_shares(self._node.config).sockets

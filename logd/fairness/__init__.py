@@ -2,6 +2,7 @@
 
 fair_queue   the order of the connections that wait, and the length of a slice
 read_size    how much one read may take from a connection
+shared_limit how much of a limit one user may hold
 """
 
 from __future__ import annotations

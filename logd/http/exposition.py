@@ -231,6 +231,7 @@ def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
         yield "logd_disk_free_bytes", snapshot.free_bytes
     yield "logd_disk_free_min_bytes", snapshot.free_bytes_min
     yield "logd_open_connections", snapshot.connections
+    yield "logd_connection_limit_used_ratio", snapshot.connection_limit_used
     yield "logd_calls_under_way", snapshot.calls
     yield "logd_loop_busy_seconds_total", snapshot.loop_busy_ns / _NS
     for software, connections in snapshot.kafka_clients:

@@ -52,6 +52,7 @@ class Snapshot:
     start_duration_ns: int | None = None
     cluster_id: str = ""
     connections: int = 0
+    connection_limit_used: float = 0
     calls: int = 0
     loop_busy_ns: int = 0
     kafka_clients: tuple[tuple[str, int], ...] = ()

@@ -165,6 +165,7 @@ class NodeWatch:
             start_duration_ns=self._start_duration_ns,
             cluster_id=format_id(self._node.broker.identity.cluster_id),
             connections=sum(port.connections for port in self._calls),
+            connection_limit_used=self._node.services.connections.used_share,
             calls=sum(port.under_way for port in self._calls),
             loop_busy_ns=self._node.shares.busy_ns,
             kafka_clients=self._software.count(port.clients() for port in self._kafka),

@@ -123,6 +123,7 @@ class Session:
 
     def log_in(self, login: Login) -> None:
         assert self.login is None and not self._state, "handlers keep state for one caller"
+        self.share.count_for(login.caller.principal)
         self.login, self.caller = login, login.caller
         self.share.identify(self.caller.principal, self.client_id)
 

@@ -7,12 +7,14 @@ call under way to its last; one without calls is closed by the transport after f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
 from logd_wire.errors import OverloadedError, ShuttingDownError
+
+from logd.node.caller import Caller
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,8 +28,6 @@ class CallLimits:
     configurable: bool = True
     #: Connections, idle ones too, beyond which the transport closes new ones; None: no limit.
     sockets_max: int | None = None
-    #: Connections of other protocols, which count towards `connections_max`.
-    other_connections: Callable[[], int] = lambda: 0
 
 
 class Stoppable(Protocol):
@@ -36,7 +36,7 @@ class Stoppable(Protocol):
     def stop(self) -> None: ...
 
 
-class _Admitted:
+class Admitted:
     """One of thousands that may be under way: a generator would weigh more."""
 
     __slots__ = ("_awaited", "_calls", "_peer")
@@ -70,17 +70,23 @@ class Calls:
         """Number of connections with at least one call under way."""
         return len(self._by_peer)
 
-    def admitted(self, peer: str, *, awaited: bool = True) -> AbstractContextManager[None]:
-        """One call of `peer`, from here to the end of the block.
+    def is_idle(self, peer: str) -> bool:
+        return peer not in self._by_peer
+
+    def admitted(
+        self, caller: Caller, *, awaited: bool = True, may_use_reserve: bool = False
+    ) -> AbstractContextManager[None]:
+        """One call, from here to the end of the block.
 
         `awaited`: `wait_idle` waits for its end. Raises ShuttingDownError when the node stops,
-        OverloadedError beyond the limits.
+        OverloadedError beyond the limits. Only `ClientCalls` has a reserve.
         """
-        return _Admitted(self, peer, awaited)
+        self._check_connection(caller.peer)
+        self._check_totals(caller.peer)
+        return Admitted(self, caller.peer, awaited)
 
     def begin(self, peer: str, awaited: bool) -> None:
         """What `admitted` does where the block begins."""
-        self._check(peer)
         self.under_way += 1
         self._awaited += awaited
         self._by_peer[peer] = self._by_peer.get(peer, 0) + 1
@@ -124,7 +130,7 @@ class Calls:
             return False
         return True
 
-    def _check(self, peer: str) -> None:
+    def _check_connection(self, peer: str) -> None:
         if self._stopping:
             raise shutting_down()
         limits = self.limits
@@ -134,8 +140,10 @@ class Calls:
                 f"{own} calls are under way on this connection, the most there may be",
                 hint=self._hint("wait for some of them", "limits.streams_per_connection"),
             )
-        used = len(self._by_peer) + limits.other_connections()
-        if own == 0 and used >= limits.connections_max:
+
+    def _check_totals(self, peer: str) -> None:
+        limits, used = self.limits, len(self._by_peer)
+        if self.is_idle(peer) and used >= limits.connections_max:
             raise OverloadedError(
                 f"{used} connections are in use on this node, the most there may be",
                 hint=self._hint("try again later", "limits.connections"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import attrgetter
 
 from logd_wire.errors import (
@@ -37,6 +37,7 @@ from logd.node.checks import (
     check_range,
     check_text,
 )
+from logd.node.connections import Connections
 from logd.node.shares import Shares, Usage
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
@@ -97,10 +98,18 @@ class ClusterService:
     """Operations on the cluster. Membership changes return the ids of the voters afterwards."""
 
     def __init__(
-        self, broker: Broker, access: Access, audit: Audit, clock: Clock, shares: Shares
+        self,
+        broker: Broker,
+        access: Access,
+        audit: Audit,
+        clock: Clock,
+        shares: Shares,
+        *,
+        connections: Connections,
     ) -> None:
         self._audit = audit
         self._shares = shares
+        self._connections = connections
         self._clock = clock
         self._broker = broker
         self._access = access
@@ -119,9 +128,12 @@ class ClusterService:
         return ClusterView.of(self._broker)
 
     async def condition(self, caller: Caller) -> NodeCondition:
-        """The state of this node's disk, certificate and loop."""
+        """The state of this node's disk, certificate, loop and connections."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
-        return await self.find_condition() if self.find_condition else NodeCondition()
+        found = await self.find_condition() if self.find_condition else NodeCondition()
+        if shortage := self._connections.shortage():
+            return replace(found, problems=[*found.problems, Reason("connections_full", shortage)])
+        return found
 
     async def oldest_transaction_ms(self, caller: Caller) -> int:
         """The longest that a transaction has held readers back here."""

@@ -53,6 +53,8 @@ class Share(Account):
     def __init__(self, scheduler: Scheduler, peer: str, port: str) -> None:
         super().__init__("")
         self.peer, self.port = peer, port
+        #: Counts the connection for the user who has logged in. Raises OverloadedError.
+        self.count_for: Callable[[str], None] = lambda _: None
         self._has_session = False
         self.identify("", "")
         self.requests = self.bytes_in = self.bytes_out = self.writes = self.cost_ns = 0

@@ -8,6 +8,7 @@ from logd.node.backups import BackupService
 from logd.node.broker import Broker
 from logd.node.classic_groups import ClassicGroupService
 from logd.node.cluster import ClusterService
+from logd.node.connections import Connections
 from logd.node.groups import GroupService
 from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
@@ -38,6 +39,7 @@ class Services:
     ) -> None:
         audit = Audit(clock)
         access = Access(broker, audit)
+        self.connections = Connections(broker.config.limits.connections, access)
         self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
@@ -50,4 +52,6 @@ class Services:
         self.messages = MessageService(broker, access, self.topology, clock)
         self.schemas = SchemaService(broker, access, audit, has_threads=hashing is not None)
         self.backups = BackupService(broker, access, audit)
-        self.cluster = ClusterService(broker, access, audit, clock, shares or Shares())
+        self.cluster = ClusterService(
+            broker, access, audit, clock, shares or Shares(), connections=self.connections
+        )

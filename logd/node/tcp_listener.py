@@ -17,8 +17,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
+from logd_wire.errors import OverloadedError
+
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor
+from logd.node.caller import Caller
+from logd.node.connections import Connections, Slot
 from logd.node.logins.origin import Origin, certificate_names, peer_name
 from logd.node.scheduler import Scheduler, Share
 from logd.node.tls_transport import connect_accepted
@@ -77,8 +81,7 @@ class TcpListener(Generic[C]):
     sweep_ms: int
     clock: Clock
     warn: Warnings
-    #: Whether the node takes one more connection.
-    has_room: Callable[[], bool]
+    limits: Connections
     #: Returns the context for a new connection, so that certificates can be renewed.
     tls: Callable[[], SSLContext] | None
     #: A login is required in every mode.
@@ -146,23 +149,25 @@ class TcpListener(Generic[C]):
         except OSError:
             accepted.close()
             return
-        if not self.has_room():
-            self.warn(
-                "connections",
-                f"refusing {self.noun} from {host}: the node has its most connections"
-                " (raise limits.connections, or the limit of open files)",
-            )
+        try:
+            slot = self.limits.open(self.name, Caller(peer_name(host, port)))
+        except OverloadedError as error:
+            self.warn("connections", f"refusing {self.noun} from {host}: {error}")
             accepted.close()
             return
         private = self.insecure or self.tls is not None
         origin = Origin(peer_name(host, port), private=private, closed=self.closed)
         share = self.scheduler.share(origin.peer, self.name)
+        share.count_for = slot.log_in
         connection = self.new_connection(origin, share)
         task = asyncio.create_task(share.run(self.serve, connection, accepted, origin))
         self.connections[task] = connection
-        task.add_done_callback(partial(self._forget, accepted, share))
+        task.add_done_callback(partial(self._forget, accepted, share, slot))
 
-    def _forget(self, accepted: socket.socket, share: Share, task: asyncio.Task[None]) -> None:
+    def _forget(
+        self, accepted: socket.socket, share: Share, slot: Slot, task: asyncio.Task[None]
+    ) -> None:
+        slot.release()
         del self.connections[task]
         if not share.was_attached:
             # The task was cancelled before its first iteration, so no transport owns the socket.

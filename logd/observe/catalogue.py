@@ -71,6 +71,11 @@ _NODE: Final = (
         "Kafka and AMQP connections, and gRPC connections with an active call.",
     ),
     _gauge(
+        "logd_connection_limit_used_ratio",
+        "The used part of limits.connections, of a listener's sockets or of its gRPC calls, "
+        "whichever is fullest. One user is refused at 0.9.",
+    ),
+    _gauge(
         "logd_kafka_clients",
         "Kafka connections by client library: the first 20 names, `other` for the rest, and "
         "`unknown` for clients that give none.",

@@ -10,7 +10,7 @@ from logd_wire.words import counted
 
 from logd.model.units import rough_size
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
-from logd.reports.clients import is_saturated
+from logd.reports.clients import CONNECTIONS_FULL, is_saturated
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
 from logd.reports.health import is_hanging, partition_problems
@@ -120,6 +120,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
         yield Finding("node_fenced", WARNING, title, cause, remedy, nodes, name=name)
     yield from _of_disk(seen, node)
     yield from _of_loop(seen, node)
+    yield from _of_connections(seen, node)
     end_ms = node.certificate_end_ms
     if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
         is_over = end_ms <= now_ms
@@ -151,9 +152,24 @@ def _of_loop(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
         )
 
 
+def _of_connections(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
+    said = seen.answers.get(node.id)
+    if said and (words := dict(said.problems).get(CONNECTIONS_FULL)):
+        yield Finding(
+            CONNECTIONS_FULL,
+            CRITICAL,
+            f"Node {node.id} refuses connections",
+            _sentence(words),
+            "See where they come from",
+            command("cluster", "clients", "--node", str(node.id), "--limit", "0"),
+            name=str(node.id),
+        )
+
+
 def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
     said = seen.answers.get(node.id)
     problems = dict(said.problems) if said else {}
+    problems.pop(CONNECTIONS_FULL, None)
     disk, name = f"The disk of node {node.id}", str(node.id)
     free, kept = node.free_bytes, node.free_bytes_min
     if (full := problems.pop("disk_full", "")) or is_disk_low(node):

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from logd_client import ClientListing
 
+#: The problem that a node reports while it refuses connections.
+CONNECTIONS_FULL: Final = "connections_full"
 #: As in the alert LogdLoopIsSaturated.
 _BUSY_SHARE_MAX: Final = 0.9
 

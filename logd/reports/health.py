@@ -12,6 +12,8 @@ from logd_wire.errors import NetworkError
 from logd_wire.words import counted, printable
 
 from logd.model.names import RESTORE_TOPIC
+from logd.reports.advice import advice
+from logd.reports.clients import CONNECTIONS_FULL
 from logd.reports.diagnosis import (
     is_under_min_isr,
     is_under_replicated,
@@ -47,6 +49,8 @@ class Health:
 
     problems: Sequence[Problem]
     summary: dict[str, Any] = field(default_factory=dict)
+    #: Advice leaves the verdict alone, because each step of an upgrade waits for health.
+    advice: Sequence[Problem] = ()
 
     @property
     def healthy(self) -> bool:
@@ -84,7 +88,7 @@ def cluster_health(
         "voters": [member.id for member in cluster.members if member.voter],
         "partitions": sum(len(topic.partitions) for topic in topics),
     }
-    return Health(problems, summary)
+    return Health(problems, summary, [Problem(*each) for each in advice(cluster, topics)])
 
 
 def node_problems(node: QuorumInfo) -> Problems:
@@ -120,12 +124,15 @@ def with_transactions(health: Health, listed: Sequence[TransactionInfo], now_ms:
     if len(old) > _NAMED_MAX:
         words.append(f"{len(old) - _NAMED_MAX} more; see `logd transaction list --open`")
     others = (each for each in health.problems if each.name != TRANSACTION_OPEN)
-    return Health([*others, *(Problem(TRANSACTION_OPEN, each) for each in words)], health.summary)
+    problems = [*others, *(Problem(TRANSACTION_OPEN, each) for each in words)]
+    return Health(problems, health.summary, health.advice)
 
 
 def membership_health(cluster: ClusterInfo, own: Problems) -> Health:
     """Whether the node that described the cluster is in service. `own` is what it reports."""
     problems = [Problem(printable(name), printable(message)) for name, message in own]
+    # A probe that took this node out of service would pass the leak on to the next one.
+    problems = [each for each in problems if each.name != CONNECTIONS_FULL]
     if cluster.controller_id is None:
         problems.append(Problem("no_controller", "no leader of the metadata quorum is known"))
     if not any(each.id == cluster.node_id and not each.fenced for each in cluster.members):
@@ -150,11 +157,12 @@ def readiness_problems(status: int, body: bytes, address: str) -> list[Problem]:
 
 
 def health_document(health: Health) -> dict[str, Any]:
-    """The verdict, the summary and the problems."""
+    """The verdict, the summary and the problems, and advice if there is any."""
     return {
         "healthy": health.healthy,
         **health.summary,
         "problems": [problem._asdict() for problem in health.problems],
+        **({"advice": [each._asdict() for each in health.advice]} if health.advice else {}),
     }
 
 

@@ -95,13 +95,16 @@ def _unary(
     *,
     identity: Identity,
 ) -> BoundMethod:
+    # A call that waits for records or replicas could keep the reserve occupied.
+    may_use_reserve = not method.waits and _short(name) != "Append"
+
     async def attempt(call: ServerCall) -> Outcome:
         try:
             caller = (await identity.log_in(call)).caller
             call.identify(caller.principal)
             data = await only_request(call)
             memory.requested(len(data))
-            with calls.admitted(caller.peer):
+            with calls.admitted(caller, may_use_reserve=may_use_reserve):
                 request = parse_request(method.request_type, data)
                 del data
                 work = method.handler(request, caller)
@@ -180,7 +183,7 @@ def _stream(
         try:
             login = await identity.log_in(call)
             call.identify(login.caller.principal)
-            with calls.admitted(login.caller.peer), calls.told_to_stop(call):
+            with calls.admitted(login.caller), calls.told_to_stop(call):
                 await method.handler(_MessageStream(call, method.request_type, login, memory))
         except ClientGone:
             pass

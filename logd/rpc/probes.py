@@ -17,6 +17,7 @@ from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection, reflection_pb2
 
 from logd.node.admission import Calls
+from logd.node.caller import Caller
 from logd.rpc.api import ClientGone
 from logd.rpc.binding import only_request, told
 from logd.rpc.grpc_calls import Context, GrpcCall, ShareOf, abort, known_share
@@ -82,7 +83,7 @@ class Probes:
             try:
                 # All services have one status, so a stranger's message need not be received.
                 data = await only_request(call) if self._identity.reads_probe(call) else b""
-                with self._calls.admitted(call.peer, awaited=False):
+                with self._calls.admitted(Caller(call.peer), awaited=False):
                     request = parse_request(health_pb2.HealthCheckRequest, data)
                     return await handler(request, context)
             except ClientGone:
@@ -98,8 +99,8 @@ class Probes:
     async def _reflect(self, _requests: object, context: Context) -> None:
         call = GrpcCall(context, await known_share(context, self._share_of))
         try:
-            await self._identity.log_in(call)
-            with self._calls.admitted(call.peer, awaited=False):
+            login = await self._identity.log_in(call)
+            with self._calls.admitted(login.caller, awaited=False):
                 requests = self._parsed(context)
                 async for response in self._reflection.ServerReflectionInfo(requests, context):
                     await context.write(response)

@@ -13,6 +13,8 @@ from logd_wire.errors import ConfigError
 from logd_wire.limits import KIB, LARGE_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX
 
 from logd.node.admission import CallLimits, Calls
+from logd.node.client_calls import ClientCalls
+from logd.node.connections import Connections
 from logd.node.scheduler import Scheduler
 from logd.observe import RequestMeters
 from logd.rpc.api import URGENT_METHODS, Methods
@@ -105,14 +107,21 @@ class RpcServer:
         reflects: bool = True,
         scheduler: Scheduler | None = None,
         name: str = "",
+        connections: Connections | None = None,
     ) -> None:
         """`services`: full names of the services in `methods`, for health and reflection;
         `requests`: where calls are counted; `name`: the listener's setting.
 
-        Without a `scheduler`, no connection waits for a time slice.
+        Without a `scheduler`, no connection waits for a time slice. With `connections`, the port
+        shares the limits of the node's clients.
         """
         _require_fast_protobuf()
-        self.calls = Calls(limits or CallLimits())
+        limits = limits or CallLimits()
+        self.calls: Calls = (
+            ClientCalls(limits, connections, name, self._sockets_of)
+            if connections
+            else Calls(limits)
+        )
         identity = identity or Identity()
         bound = bind(methods, self.calls, Memory(), requests or RequestMeters(), identity)
         self._listener = Listener(
@@ -121,6 +130,7 @@ class RpcServer:
             sockets_max=self.calls.limits.sockets_max,
             timeouts=_TIMEOUTS,
             new_share=partial((scheduler or Scheduler(has_slices=False)).share, port=name),
+            gives_way=self.calls.is_idle if connections else None,
         )
         share_of = self._listener.share_of
         self._probes = Probes(services, self.calls, identity, share_of)
@@ -134,6 +144,9 @@ class RpcServer:
             options=transport_options(self.calls.limits),
             rpcs_max=self.calls.limits.calls_max + _REFUSALS_MAX,
         )
+
+    def _sockets_of(self, peer: str) -> int:
+        return self._listener.sockets_of(peer)
 
     async def start(self, address: str, tls: Credentials | None = None) -> int:
         """Listen on `address` ("host:port", port 0: any; or "unix:PATH") and return the port.

@@ -106,9 +106,7 @@ class AmqpNode:
 async def amqp_node(directory, settings=None, *, enforced=False, **options):
     """`options` are those of AmqpServer."""
     async with node_at(directory, settings, enforced=enforced) as node:
-        server = AmqpServer(
-            node.services, node.ports.clock, node.config.limits, has_room=lambda: True, **options
-        )
+        server = AmqpServer(node.services, node.ports.clock, node.config.limits, **options)
         listening = socket.create_server(("127.0.0.1", 0))
         listening.setblocking(False)
         server.serve([listening])

@@ -185,7 +185,7 @@ async def kafka_node(directory, settings=None, **options):
         server = KafkaServer(
             edge,
             node.config.limits,
-            **{"has_room": lambda: True, "scheduler": node.shares, **options},
+            **{"scheduler": node.shares, **options},
         )
         listening = socket.create_server(("127.0.0.1", 0), backlog=1_024)
         listening.setblocking(False)

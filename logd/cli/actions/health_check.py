@@ -190,6 +190,8 @@ def _show(invocation: Invocation, health: Health) -> None:
     if health.problems:
         rows: list[list[Any]] = [list(problem) for problem in health.problems]
         tables.append(("problems", ["NAME", "PROBLEM"], rows))
+    if health.advice:
+        tables.append(("advice", ["NAME", "ADVICE"], [list(each) for each in health.advice]))
     emit(
         invocation,
         document=health_document(health),

@@ -85,7 +85,7 @@ Examples:
 """
 
 
-@app.command("clients", cls=Command, help=CLIENTS_HELP)
+@app.command("clients", cls=LocalCommand, help=CLIENTS_HELP)
 def clients(
     ctx: typer.Context,
     node: Annotated[
@@ -95,26 +95,27 @@ def clients(
     limit: Annotated[
         int, typer.Option("--limit", "-n", metavar="N", min=0, help="At most so many; 0: all.")
     ] = 20,
+    local: Local = None,
 ) -> None:
-    from logd.cli.connection.connect import open_admin
     from logd.cli.views.client_view import emit_clients
 
     invocation = invocation_of(ctx)
-    with open_admin(invocation) as admin:
+    with admin_for(invocation, local) as admin:
         found = admin.list_clients(node, limit=limit)
     emit_clients(invocation, found)
 
 
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
 
-A release can join the cluster if it reads the level. An upgrade leaves the level as it is, so that
-nodes can go back. The level rises with the first use of a feature that needs it, or with
---raise-to, and only if every node is in service and reads it. It cannot be lowered.
+A release can join the cluster if it reads the level. A new cluster starts at the highest level. An
+upgrade leaves the level as it is, so that nodes can go back. It then rises with the first use of a
+feature that needs it, or with --raise-to, and only if every node is in service and reads it. It
+cannot be lowered.
 
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 7
+  logd cluster level --raise-to 17
 """
 
 

@@ -48,7 +48,11 @@ class Listener:
         sockets_max: int | None,
         timeouts: Timeouts,
         new_share: Callable[[str], Share],
+        gives_way: Callable[[str], bool] | None = None,
     ) -> None:
+        """`gives_way`: whether a peer's connection may be closed to make room for a new one."""
+        self._gives_way = gives_way
+        self._proxied: set[str] = set()
         self._new_share = new_share
         self.inner_address = ""
         self._is_left_to_grpcio = False
@@ -72,6 +76,9 @@ class Listener:
         if self._is_left_to_grpcio:
             return self._new_share(inner_peer[:_PEER_CHARACTERS_MAX])
         return self._shares.get(inner_peer)
+
+    def sockets_of(self, peer: str) -> int:
+        return 1 + _PROXY_SOCKETS * (peer in self._proxied)
 
     async def bind(self, address: str) -> int:
         """Take "host:port" on every address of the host, and return the port. Raises OSError."""
@@ -131,8 +138,20 @@ class Listener:
         used = len(self._connections) + _PROXY_SOCKETS * len(self._shares)
         return self._sockets_max is None or used + sockets <= self._sockets_max
 
+    def _make_room(self, sockets: int, accepted: socket.socket) -> bool:
+        """Close idle connections, the oldest first, until there is room."""
+        if self._gives_way is None or self._has_room(sockets):
+            return self._has_room(sockets)
+        for key, each in list(self._connections.items()):
+            is_idle = isinstance(each, _Opening) or self._gives_way(each.share.peer)
+            if is_idle and key is not accepted:
+                each.close()
+                if self._has_room(sockets):
+                    return True
+        return False
+
     def _accepted(self, accepted: socket.socket) -> None:
-        if not self._has_room(1):
+        if not self._make_room(1, accepted):
             accepted.close()
             return
         is_own = is_own_plaintext if self._tls is None else is_own_tls
@@ -166,7 +185,7 @@ class Listener:
         )
 
     def _proxy(self, accepted: socket.socket, share: Share) -> Proxy:
-        if not self._has_room(_PROXY_SOCKETS):
+        if not self._make_room(_PROXY_SOCKETS, accepted):
             raise OSError("the limit of open files leaves no room")
         assert self._inner is not None, "a port is bound"
         inner = socket.socket(socket.AF_UNIX)
@@ -177,12 +196,14 @@ class Listener:
             inner.close()
             raise
         self._proxy_addresses[accepted], self._shares[address] = address, share
+        self._proxied.add(share.peer)
         stall_s = (self._timeouts.quiet_periods + 1) * self._timeouts.ping_s
         return Proxy(accepted, inner, share, stall_s=stall_s, ended=self._forget)
 
     def _forget(self, accepted: socket.socket) -> None:
         del self._connections[accepted]
-        self._shares.pop(self._proxy_addresses.pop(accepted, ""), None)
+        if share := self._shares.pop(self._proxy_addresses.pop(accepted, ""), None):
+            self._proxied.discard(share.peer)
         if not self._connections:
             self._is_empty.set()
 

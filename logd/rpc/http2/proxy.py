@@ -34,7 +34,7 @@ class Proxy:
     ) -> None:
         self._accepted = accepted
         self._inner = inner
-        self._share = share
+        self.share = share
         self._ended = ended
         self._inward = _Inward(accepted, inner, share, stall_s, self.close)
         self._outward = _Outward(inner, accepted, share, stall_s, self.close)
@@ -53,7 +53,7 @@ class Proxy:
             return
         self._inward.stop()
         self._outward.stop()
-        self._share.detach()
+        self.share.detach()
         self._accepted.close()
         self._inner.close()
         self._ended(self._accepted)

@@ -99,6 +99,7 @@ FAULTS = [
         _NODE,
         "",
     ),
+    ("LogdConnectionsRunOut", _of_two(connection_limit_used_ratio="0.8x10 0.9x9"), 12, _NODE, ""),
     ("LogdLoopIsSaturated", _of_two(loop_busy_seconds_total="0+53x10 590+60x9"), 16, _NODE, ""),
     (
         "LogdCertificateExpires",

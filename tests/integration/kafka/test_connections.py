@@ -242,7 +242,8 @@ async def test_clients_that_never_read_give_way(tmp_path, caplog):
 
 
 async def test_a_connection_beyond_the_limit_is_closed(tmp_path, caplog):
-    async with kafka_node(tmp_path, has_room=lambda: False) as kafka:
+    async with kafka_node(tmp_path, {"limits.connections": "1"}) as kafka:
+        await kafka.connect()
         assert await (await kafka.connect()).is_closed()
     assert "limits.connections" in caplog.text
 

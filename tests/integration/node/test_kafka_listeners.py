@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 from logd_client import LogdError, aio
+from logd_proto.v1 import log_pb2
 from logd_wire.errors import ConfigError, InvalidConfigError
 
 from logd.app import running_node
@@ -17,7 +18,7 @@ from logd.observe.software import NAMES_MAX, SoftwareLabels
 from tests.support.kafka import RawClient
 from tests.support.needs import lacking
 from tests.support.nodes import free_port
-from tests.support.rpc_server import connect, hello
+from tests.support.rpc_server import call, connect, hello
 
 ANY = "127.0.0.1:0"
 
@@ -120,8 +121,9 @@ async def test_listeners_share_the_limit_and_the_metrics_and_stop_together(tmp_p
         with closing(await RawClient.connect(inside)) as third:
             assert await third.is_closed()
         async with connect(int(grpc.rpartition(":")[2])) as channel:
-            with pytest.raises(LogdError, match="2 connections are in use"):
-                await hello(channel)
+            await hello(channel)
+            with pytest.raises(LogdError, match="2 of 2 connections are in use"):
+                await call(channel, "/logd.v1.Log/Append", b"", log_pb2.AppendResponse)
         reader, writer = await asyncio.open_connection(*node.config.listeners.admin.split(":"))
         with closing(writer):
             writer.write(b"GET /metrics HTTP/1.0\r\n\r\n")

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from logd.metadata import METADATA_VERSION
+from logd.reports.health import cluster_health, health_document
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.quorum.controller import Controller
 from logd.runtime.quorum.image_codec import decode_image, encode_image
@@ -122,3 +123,34 @@ def test_a_removed_node_gets_no_replicas(replaced):
         assert [topic.replication_factor for topic in topics] == [2, 2]
 
     run(scenario, nodes=3)
+
+
+async def advised(admin):
+    topics = await admin.list_topics(include_internal=True)
+    health = cluster_health(await admin.describe_cluster(), topics, (), {1: (), 2: (), 3: ()})
+    assert health.healthy
+    return " ".join(each["message"] for each in health_document(health).get("advice", ()))
+
+
+@pytest.mark.founded_at(16)
+def test_health_advises_an_upgraded_cluster_to_raise_its_level():
+    async def scenario(cluster):
+        admin = cluster.admin()
+        assert f"logd cluster level --raise-to {METADATA_VERSION}" in await advised(admin)
+        await admin.raise_level(METADATA_VERSION)
+        assert await advised(admin) == ""
+
+    run(scenario)
+
+
+def test_health_names_an_internal_topic_from_a_smaller_cluster():
+    async def scenario(cluster):
+        await formed(cluster, 1, 2)
+        await broker(cluster, 1).groups.find("billing")
+        assert await advised(cluster.admin()) == ""
+        await cluster.add(3, peers=(1, 2))
+        await cluster.admin().add_node(3)
+        await formed(cluster, 1, 2, 3)
+        assert "__consumer_offsets; run `logd cluster balance" in await advised(cluster.admin())
+
+    run(scenario, nodes=2)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from functools import partial
 
 from logd_proto.v1 import admin_pb2
 from logd_wire.errors import AuthError, ErrorCode, LogdError, NetworkError, TimeoutError
 
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._transport import methods
+from logd_client._transport.security import is_socket_file
 from logd_client.connection_values import ClientListing, ConnectionInfo, NodeLoad
 
 _Answer = admin_pb2.ListClientsResponse | LogdError
@@ -19,10 +21,13 @@ async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> Cli
     """Fenced nodes are asked too: their clients may be why they are fenced."""
     await cluster.refresh(())
     node_ids = sorted(cluster.metadata.nodes) if node_id is None else [node_id]
-    answers = await asyncio.gather(*(_ask(cluster, each, limit) for each in node_ids))
+    local_id = await _node_of_socket_file(cluster)
+    answers = await asyncio.gather(
+        *(_ask(cluster, each, limit, is_local=each == local_id) for each in node_ids)
+    )
     errors = [each for each in answers if isinstance(each, LogdError)]
     for error in errors:
-        if isinstance(error, AuthError):
+        if isinstance(error, AuthError) and local_id is None:
             raise error
     if errors and len(errors) == len(answers):
         raise errors[0]
@@ -40,13 +45,22 @@ async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> Cli
     return ClientListing(tuple(nodes), tuple(found[: limit or None]))
 
 
-async def _ask(cluster: Cluster, node_id: int, limit: int) -> _Answer:
+async def _node_of_socket_file(cluster: Cluster) -> int | None:
+    """This node is asked through its file, which needs no login and has limits of its own."""
+    first, *others = cluster.config.bootstrap_servers
+    if others or not is_socket_file(first):
+        return None
+    request, timeout_ms = admin_pb2.DescribeClusterRequest(), cluster.config.request_timeout_ms
+    answer = await cluster.ask(methods.DESCRIBE_CLUSTER, request, timeout_ms=timeout_ms)
+    return int(answer.node_id)
+
+
+async def _ask(cluster: Cluster, node_id: int, limit: int, *, is_local: bool) -> _Answer:
     request = admin_pb2.ListClientsRequest(limit=limit)
     timeout_ms = min(ASK_TIMEOUT_MS, cluster.config.request_timeout_ms)
+    ask = cluster.ask if is_local else partial(cluster.ask_node, node_id)
     try:
-        answer: _Answer = await cluster.ask_node(
-            node_id, methods.LIST_CLIENTS, request, timeout_ms=timeout_ms
-        )
+        answer: _Answer = await ask(methods.LIST_CLIENTS, request, timeout_ms=timeout_ms)
     except (NetworkError, TimeoutError) as error:
         return NetworkError(
             f"node {node_id} does not answer: {error.message}",
