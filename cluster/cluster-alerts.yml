@@ -16,6 +16,13 @@ groups:
           severity: critical
         annotations:
           summary: "A node is down or not ready. `logd cluster health` names it, and the cause."
+      - alert: LogdNodeIsEvicted
+        expr: max by (job, node_id, cause) (logd_cluster_evicted_node) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node_id }} is evicted for {{ $labels.cause }}. `logd cluster health` names the cure."
       - alert: LogdClusterHasNoController
         expr: max by (job) (logd_raft_role{role="leader"}) == 0
         for: 1m

@@ -88,6 +88,7 @@ add up all clusters that a Prometheus scrapes.
 | Alert | Severity | When | For |
 | --- | --- | --- | --- |
 | `LogdNodeIsNotReady` | critical | a node is not ready, cannot be scraped, or has vanished | 2m |
+| `LogdNodeIsEvicted` | warning | the cluster routes around a sick node | 1m |
 | `LogdClusterHasNoController` | critical | no scraped node is the controller | 1m |
 | `LogdPartitionsHaveNoLeader` | critical | a partition has no leader | 1m |
 | `LogdPartitionsRefuseWrites` | critical | acks=all is refused for want of replicas | 1m |

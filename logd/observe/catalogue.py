@@ -162,6 +162,13 @@ _PARTITIONS: Final = (
     ),
     _gauge("logd_cluster_nodes", "Registered nodes of the cluster, fenced or not."),
     _gauge("logd_cluster_fenced_nodes", "Registered nodes that are fenced."),
+    _gauge(
+        "logd_cluster_evicted_node",
+        "1 for each sick node that the cluster routes around. The cause is `disk_full`, "
+        "`disk_hung`, `disk_slow`, `cpu_starved` or `link_slow`.",
+        "node_id",
+        "cause",
+    ),
     _gauge("logd_cluster_leaderless_partitions", "Partitions of the cluster without a leader."),
     _gauge(
         "logd_cluster_under_replicated_partitions",

@@ -9,13 +9,15 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from logd_wire.words import counted
 
 from logd.model.units import rough_size
+from logd.model.vitals import sickness_in_words
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
 from logd.reports.clients import CONNECTIONS_FULL, is_saturated
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
 from logd.reports.health import is_hanging, partition_problems
 from logd.reports.no_quorum import no_quorum
-from logd.reports.nodes import FENCED, NOT_REGISTERED, SILENT, states_of
+from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT, states_of
+from logd.reports.sickness import cure_of
 from logd.reports.times import format_duration, format_figure, format_time
 from logd.reports.transactions import age_ms
 
@@ -102,6 +104,8 @@ def _about(verb: str, name: str, *options: str) -> str:
 
 def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding]:
     who, name = f"Node {node.id}", str(node.id)
+    members = seen.cluster.members if seen.cluster else ()
+    sick = next((each for each in members if each.id == node.id and each.evicted_for), None)
     if node.state in (DOWN, NOT_REGISTERED):
         cause = f"It does not answer at {node.address}."
         if node.state == NOT_REGISTERED:
@@ -113,6 +117,10 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
             remedy += f", after `logd node replace {node.id}` if its disk is lost"
         title = f"{who} is down"
         yield Finding("node_down", CRITICAL, title, cause, remedy, command(*_SERVE), name=name)
+    elif sick is not None:
+        title, cause = f"{who} is evicted", _sentence(sickness_in_words(sick.evicted_for))
+        remedy, watch = f"{_sentence(cure_of(sick))} Watch it", command("cluster", "health", "-w")
+        yield Finding("node_evicted", WARNING, title, cause, remedy, watch, name=name)
     elif node.state in (FENCED, SILENT):
         cause = "It answers, but has not caught up, or the controller does not hear of it."
         remedy = "Check the network between the nodes, and see how far it is"
@@ -203,8 +211,17 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
     users_first = sorted(seen.troubled, key=lambda topic: topic.internal)
     for kind, words in partition_problems(users_first, states_of(cluster.members), named_max=3):
         severity, title, shows = _OF_PARTITIONS[kind]
-        remedy = "Start the nodes that are down, and see what is left"
+        remedy = _remedy_for_replicas(seen)
         yield Finding(kind, severity, title, _sentence(words), remedy, command(*shows))
+
+
+def _remedy_for_replicas(seen: Activity) -> str:
+    states = {node.state for node in seen.nodes()}
+    if states & {DOWN, NOT_REGISTERED}:
+        return "Start the nodes that are down, and see what is left"
+    if states - {IN_SERVICE}:
+        return "Fix the node that is not in service, and see what is left"
+    return "All nodes run. See the cause and the cure for each partition"
 
 
 def _of_transaction(found: TransactionInfo, now_ms: int) -> Finding:

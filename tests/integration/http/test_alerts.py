@@ -29,6 +29,10 @@ _WELL = {f"logd_node_up{{{_ONE}}}": "1x60"}
 _QUEUE = 'queue="emails"'
 
 
+def _filled(summary: str, labels: dict[str, str]) -> str:
+    return re.sub(r"{{ \$labels\.(\w+) }}", lambda found: labels[found[1]], summary)
+
+
 def _of_two(**values: str) -> dict[str, str]:
     return {f"logd_{name}{{{_TWO}}}": text for name, text in values.items()}
 
@@ -40,6 +44,13 @@ FAULTS = [
     ("LogdNodeIsNotReady", _WELL | _of_two(node_up="1x10 stale"), 13, _NODE, ""),
     ("LogdNodeIsNotReady", _WELL | {f"up{{{_TWO}}}": "_x11 0x9"}, 13, _NODE, ""),
     ("LogdNodeIsNotReady", {'up{job="other"}': "0x9"}, 2, {}, ""),
+    (
+        "LogdNodeIsEvicted",
+        {f'logd_cluster_evicted_node{{{_TWO},node_id="3",cause="disk_slow"}}': "_x11 1x9"},
+        12,
+        _JOB | {"node_id": "3", "cause": "disk_slow"},
+        "",
+    ),
     (
         "LogdClusterHasNoController",
         {
@@ -186,7 +197,9 @@ def test_each_fault_raises_its_alert(tmp_path: Path) -> None:
         summary = RULES[name]["annotations"]["summary"].replace("{{ $labels.queue }}", "emails")
         return {
             "exp_labels": labels | RULES[name]["labels"],
-            "exp_annotations": {"summary": re.sub(r"{{ \$value.*?}}", str(value), summary)},
+            "exp_annotations": {
+                "summary": re.sub(r"{{ \$value.*?}}", str(value), _filled(summary, labels))
+            },
         }
 
     tests = [

@@ -1,0 +1,176 @@
+"""Sick nodes in a simulated cluster with default settings. `tests.sim.sick` has the waits."""
+
+import asyncio
+import math
+
+import pytest
+from logd_wire import WireRecord, encode_batch
+from logd_wire.errors import InvalidRequestError, OutcomeUnknownError
+
+from logd.metadata import TransferLeader
+from logd.reports.activity import Activity
+from logd.reports.attention import findings
+from logd.reports.health import cluster_health
+from logd.runtime.quorum.image_codec import decode_image, encode_image
+from logd.testing import run
+from tests.sim.sick.faults import cure, delay_link, fill, stall, starve
+
+
+def image(cluster):
+    return cluster.processes[2].node.broker.image
+
+
+def states(cluster, topic="t"):
+    return image(cluster).topic_named(topic).partitions
+
+
+async def until(condition, limit_s=60):
+    async with asyncio.timeout(limit_s):
+        while not condition():
+            await asyncio.sleep(0.05)
+
+
+async def throughout(seconds, condition):
+    for _ in range(seconds * 20):
+        assert condition()
+        await asyncio.sleep(0.05)
+
+
+async def write_to_all(cluster):
+    producer = cluster.producer(node=2)
+    for state in states(cluster):
+        await producer.send_and_wait("t", b"x", partition=state.partition)
+
+
+async def with_slow_node_3(cluster, **topic):
+    await cluster.create_topic("t", partitions=3, **topic)
+    stall(cluster, 3, 300)
+    await until(lambda: image(cluster).evicted_nodes == {3})
+
+
+@pytest.mark.parametrize(
+    ("cause", "words", "fault"),
+    [
+        ("disk_slow", "much slower", lambda cluster: stall(cluster, 1, 300)),
+        ("disk_hung", "does not answer", lambda cluster: stall(cluster, 1, math.inf)),
+        ("disk_full", "is full", lambda cluster: fill(cluster, 1, 1 << 20)),
+        ("link_slow", "network link", lambda cluster: delay_link(cluster, 1, lambda: 0.1)),
+        ("cpu_starved", "no CPU", lambda cluster: starve(cluster, 1, 0.35)),
+    ],
+)
+def test_a_sick_controller_is_evicted_and_named_and_returns(cause, words, fault):
+    async def scenario(cluster):
+        await cluster.create_topic("t", partitions=3)
+        assert cluster.leader() == 1
+        fault(cluster)
+        await until(lambda: image(cluster).nodes[1].evicted_for == cause)
+        await write_to_all(cluster)
+        await throughout(12, lambda: all({*each.isr} == {2, 3} for each in states(cluster)))
+        assert cluster.leader() != 1
+        assert image(cluster).nodes[1].fenced == (cause == "disk_hung")
+        assert decode_image(encode_image(image(cluster))).nodes == image(cluster).nodes
+        assert cluster.processes[2].node.gauges().evictions == ((1, cause),)
+
+        admin = cluster.admin(node=2)
+        described, topics = await admin.describe_cluster(), await admin.list_topics()
+        name, message = cluster_health(described, topics, (), {1: (), 2: (), 3: ()}).problems[0]
+        assert name == "evicted" and message.startswith("node 1 ") and words in message
+        answers = dict.fromkeys((1, 2, 3), await admin.describe_quorum())
+        first, second = findings(Activity(cluster=described, answers=answers, troubled=topics), 0)
+        assert first.title == "Node 1 is evicted" and words in first.cause
+        assert second.remedy.startswith("Fix the node")
+
+        cure(cluster, 1)
+        await until(lambda: all(len(each.isr) == 3 for each in states(cluster)))
+        assert not image(cluster).evicted_nodes
+
+    run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize("stall_ms", [300, math.inf])
+@pytest.mark.parametrize("slow", [(1, 2, 3), (1, 3)])
+def test_nobody_is_evicted_or_fenced_when_most_disks_are_slow(slow, stall_ms):
+    async def scenario(cluster):
+        await cluster.create_topic("t", partitions=3)
+        before = cluster.processes[1].node.broker.quorum
+        for node in slow:
+            stall(cluster, node, stall_ms)
+            await asyncio.sleep(0.2)
+        await asyncio.sleep(10)
+        for node in slow:
+            cure(cluster, node)
+        await asyncio.sleep(12)
+        after = cluster.processes[1].node.broker.quorum
+        assert (after.term, after.end_index) == (before.term, before.end_index)
+
+    run(scenario, nodes=3)
+
+
+def test_a_slow_node_stays_in_a_set_that_needs_it_but_does_not_lead():
+    async def scenario(cluster):
+        await with_slow_node_3(cluster, config={"min.insync.replicas": "3"})
+        await write_to_all(cluster)
+        assert all(len(each.isr) == 3 and each.leader_id != 3 for each in states(cluster))
+        transfer = TransferLeader(image(cluster).topic_ids["t"], 0, 3)
+        with pytest.raises(InvalidRequestError, match="node 3 is evicted"):
+            await cluster.processes[2].node.broker.submit(transfer)
+
+    run(scenario, nodes=3)
+
+
+def test_a_slow_node_serves_its_only_copies_and_gets_no_new_ones():
+    async def scenario(cluster):
+        await with_slow_node_3(cluster, replication_factor=1)
+        await write_to_all(cluster)
+        assert {each.leader_id for each in states(cluster)} == {1, 2, 3}
+        await cluster.create_topic("new", partitions=6, replication_factor=1, node=2)
+        assert {each.leader_id for each in states(cluster, "new")} == {1, 2}
+
+    run(scenario, nodes=3)
+
+
+def test_an_evicted_node_stands_in_while_another_is_down():
+    async def scenario(cluster):
+        await with_slow_node_3(cluster)
+        await cluster.crash(1)
+        await write_to_all(cluster)
+        assert all({*each.isr} == {2, 3} for each in states(cluster))
+        await cluster.restart(1)
+        await until(lambda: all({*each.isr} == {1, 2} for each in states(cluster)))
+
+    run(scenario, nodes=3)
+
+
+def test_a_write_that_waits_for_a_hung_disk_is_answered():
+    async def scenario(cluster):
+        await cluster.create_topic("t", partitions=3)
+        await write_to_all(cluster)
+        [led] = [each.partition for each in states(cluster) if each.leader_id == 3]
+        stall(cluster, 3, math.inf)
+        broker, topic_id = cluster.processes[3].node.broker, image(cluster).topic_ids["t"]
+        batch, writes = encode_batch([WireRecord(0, 0, None, b"x", ())]), []
+        # The first is in the writer's round, and the second in its queue.
+        for _ in range(2):
+            writes.append(broker.produce(topic_id, led, batch, leader_epoch=-1, acks=-1))
+            await asyncio.sleep(0.1)
+        for write in writes:
+            with pytest.raises(OutcomeUnknownError, match="its disk has not finished"):
+                await asyncio.wait_for(write, 5)
+        cure(cluster, 3)
+        await until(lambda: all(len(each.isr) == 3 for each in states(cluster)))
+
+    run(scenario, nodes=3)
+
+
+def test_a_controller_keeps_sessions_while_it_waits_for_its_disk():
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        stall(cluster, 1, math.inf)
+        creating = asyncio.ensure_future(cluster.create_topic("u", node=2))
+        await throughout(
+            4, lambda: all(it.node.broker.serving for it in cluster.processes.values())
+        )
+        cure(cluster, 1)
+        await creating
+
+    run(scenario, nodes=3, config={"node.eviction": "false"})
