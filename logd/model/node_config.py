@@ -90,6 +90,14 @@ class LogSection:
 
 
 @dataclass(frozen=True, slots=True)
+class ScrubSection:
+    """The background check of all stored batches. `bytes_per_second` 0: there is none."""
+
+    bytes_per_second: int
+    interval_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class CleanerSection:
     """Compaction on this node. `io_bytes_per_second` -1: no limit."""
 
@@ -158,6 +166,7 @@ class NodeConfig:
     replication: ReplicationSection
     log: LogSection
     cleaner: CleanerSection
+    scrub: ScrubSection
     topics: TopicsSection
     topic_defaults: Mapping[str, str]
     groups: GroupsSection
@@ -319,6 +328,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
         replication=ReplicationSection(**sections["replication"]),
         log=LogSection(**sections["log"]),
         cleaner=CleanerSection(**sections["cleaner"]),
+        scrub=ScrubSection(**sections["scrub"]),
         topics=TopicsSection(**sections["topics"]),
         topic_defaults=MappingProxyType(_topic_defaults(given)),
         groups=GroupsSection(**sections["groups"]),

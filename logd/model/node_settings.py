@@ -247,6 +247,26 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
         ),
     ),
     (
+        "scrub.bytes_per_second",
+        Setting(
+            "scrub.bytes_per_second",
+            Kind.SIZE,
+            "4MiB",
+            "Bytes that the scrubber reads in a second to find damaged batches; 0 turns it off.",
+            minimum=0,
+        ),
+    ),
+    (
+        "scrub.interval_ms",
+        Setting(
+            "scrub.interval_ms",
+            Kind.DURATION,
+            "30s",
+            "How long the scrubber waits before each pass over the node's logs.",
+            minimum=10,
+        ),
+    ),
+    (
         "topics.auto_create",
         Setting(
             "auto.create.topics.enable",

@@ -63,6 +63,7 @@ from logd.runtime.records.outcomes import Answer, Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.read_once import read_once, wait_for_records
 from logd.runtime.records.waiting_readers import WaitingReaders
+from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.transactions.coordinator import TransactionCoordinator
@@ -96,6 +97,7 @@ class Broker:
         stalled: Callable[[], bool],
         consensus: ConsensusDriver,
         cleaner: Cleaner,
+        repairs: Repairs,
         groups: GroupCoordinator,
         queues: QueueCoordinator,
         transactions: TransactionCoordinator,
@@ -138,6 +140,7 @@ class Broker:
             metadata=metadata,
             partitions=partitions,
             cleaner=cleaner,
+            repairs=repairs,
             clock=ports.clock,
             check_running=self.check_running,
             find=self.find,

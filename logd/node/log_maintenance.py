@@ -1,4 +1,4 @@
-"""Trims, compacts and measures the logs of this node on request. Reached as `broker.logs`.
+"""Trims, compacts, repairs and measures this node's logs on request. Reached as `broker.logs`.
 
 It trusts its arguments: `topics` checks requests and rights.
 """
@@ -17,6 +17,7 @@ from logd.model.ids import NodeId, TopicId, TopicPartitionId
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.partition import Partition
+from logd.runtime.repair.repairs import RepairOutcome, Repairs
 from logd.runtime.replicas.cleaner import Cleaner, CompactionOutcome
 from logd.runtime.replicas.partition_stats import PartitionStats
 from logd.runtime.replicas.partitions import Partitions
@@ -41,6 +42,7 @@ class LogMaintenance:
         metadata: MetadataDriver,
         partitions: Partitions,
         cleaner: Cleaner,
+        repairs: Repairs,
         clock: Clock,
         check_running: Callable[[], None],
         find: Callable[[TopicPartitionId, int], Partition],
@@ -50,6 +52,7 @@ class LogMaintenance:
         self._metadata = metadata
         self._partitions = partitions
         self._cleaner = cleaner
+        self._repairs = repairs
         self._clock = clock
         self._check_running = check_running
         self._find = find
@@ -93,6 +96,13 @@ class LogMaintenance:
             except LogdError as error:
                 outcomes[partition] = error
         return outcomes
+
+    async def repair(
+        self, key: TopicPartitionId, accept: Sequence[tuple[int, int]]
+    ) -> RepairOutcome:
+        """Repair a partition that is led here, and give up what no replica has within `accept`."""
+        self._check_running()
+        return await self._repairs.repair_now(self._find(key, -1), accept)
 
     def measures(self, state: PartitionImage) -> bool:
         """Whether this node can say how large a partition is: it leads it, or has the only copy."""

@@ -43,6 +43,9 @@ from logd.runtime.queues.loading import offsets_to_keep
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.journal_checkpoints import replay_journal
 from logd.runtime.records.partition import Partition, PartitionContext
+from logd.runtime.repair.log_repair import RepairContext
+from logd.runtime.repair.repairs import Repairs
+from logd.runtime.repair.scrubber import Scrubber
 from logd.runtime.replicas.cleaner import Cleaner, InlineCleaning
 from logd.runtime.replicas.damage_reports import DamageReports
 from logd.runtime.replicas.isr_proposals import IsrProposals
@@ -112,6 +115,7 @@ class Node:
         check_ms = self.config.log.retention_check_interval_ms
         self._retention = self._spawn(self._partitions.reclaimer.run(check_ms), "retention")
         self._cleaner.start(self._spawn)
+        self._spawn(self._scrubber.run(), "scrubber")
         self._groups.start()
         self._queues.start()
 
@@ -281,6 +285,7 @@ class Node:
             on_fatal=self._on_fatal,
         )
         self._coordinate(member)
+        self._repair(member)
         self._replicate(member)
         await member.begin(self.peers, self._introduce(member.incarnation_id))
         await member.register()
@@ -302,6 +307,7 @@ class Node:
             stalled=member.probes.is_stalled,
             consensus=member.consensus,
             cleaner=self._cleaner,
+            repairs=self._repairs,
             groups=self._groups,
             queues=self._queues,
             transactions=self._transactions,
@@ -359,6 +365,27 @@ class Node:
             self.broker.messages.follow(image)
             self.broker.transaction_gate.follow(image)
 
+    def _repair(self, member: Membership) -> None:
+        """Let damage be found here, and be repaired from other replicas."""
+        ports, meters = self.ports, self.meters.repair
+        self._repairs = Repairs(
+            own_id=self.config.node.id,
+            partitions=self._partitions,
+            image=lambda: member.metadata.image,
+            context=RepairContext(self._driver, ports.disk, meters, ports.rng),
+            ports=ports,
+            spawn=self._spawn,
+        )
+        self.peers.ranges = self._repairs.answer
+        self._scrubber = Scrubber(
+            self.config.scrub,
+            self._partitions.all,
+            self._repairs.begin,
+            meters,
+            ports.disk,
+            ports.clock,
+        )
+
     def _replicate(self, member: Membership) -> None:
         """Let partitions be led and copied here, as this member of the cluster."""
         ports, transport = self.ports, self.ports.transport
@@ -398,6 +425,7 @@ class Node:
             monotonic_ms=ports.clock.monotonic_ms,
             lag_ms_max=self.config.replication.lag_ms_max,
             propose=proposals,
+            repair=self._repairs.begin,
             report_damage=self._damage,
             serving=lambda: member.session.serving,
             led=self._led,

@@ -128,9 +128,19 @@ class RequestMeters:
         return sorted(self._meters.items())
 
 
+class RepairMeters:
+    """What the scrubber has read, and what was repaired."""
+
+    def __init__(self) -> None:
+        self.scrubbed_bytes = 0
+        self.scrub_passes = 0
+        self.repaired_ranges = 0
+
+
 class Meters:
     """Everything that one node counts."""
 
     def __init__(self, *, topics_max: int = 0) -> None:
         self.traffic = TrafficTable(topics_max)
         self.requests = RequestMeters()
+        self.repair = RepairMeters()

@@ -174,6 +174,31 @@ class DenialsTold:
     denials: tuple[Denial, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class ReadRange:
+    """Which batches of this epoch does your replica have in a range? Answered by `RangeRead`."""
+
+    partition: TopicPartitionId
+    offset: int
+    end_offset: int
+    leader_epoch: int
+    #: The bytes of a large batch that earlier answers have brought.
+    position: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class RangeRead:
+    """The fields of `ReadRangeResponse`."""
+
+    next_offset: int
+    damaged: bool = False
+    batches: bytes = b""
+    size_bytes: int = 0
+    append_time_ms: int = -1
+    cleaned_end: int = 0
+    forgotten_end: int = 0
+
+
 class AddressedMarker(NamedTuple):
     """A marker for one leadership of its partition."""
 
@@ -243,7 +268,14 @@ class TransactionOutcomes:
 TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
 TransactionAnswer = MarkersWritten | PartitionsAdded | TransactionOutcomes
 PeerCall = (
-    Identify | Submit | NodeHeartbeat | SnapshotChunk | AskBounds | AskDenials | TransactionCall
+    Identify
+    | Submit
+    | NodeHeartbeat
+    | SnapshotChunk
+    | AskBounds
+    | AskDenials
+    | ReadRange
+    | TransactionCall
 )
 PeerAnswer = (
     Identified
@@ -252,6 +284,7 @@ PeerAnswer = (
     | ChunkTaken
     | BoundsTold
     | DenialsTold
+    | RangeRead
     | TransactionAnswer
 )
 

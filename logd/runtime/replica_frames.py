@@ -48,6 +48,14 @@ class ReplicaPosition(NamedTuple):
     stop: bool = False
 
 
+class Hole(NamedTuple):
+    """Offsets of one leader epoch that the leader has lost. The end is exclusive."""
+
+    start_offset: int
+    end_offset: int
+    epoch: int
+
+
 class ReplicaChunk(NamedTuple):
     """What comes next in a partition: `records`, or why there are none."""
 
@@ -71,6 +79,8 @@ class ReplicaChunk(NamedTuple):
     error: LogdError | None = None
     #: (offset, ms), ascending: batches that begin below the offset were appended by then.
     earlier_times: tuple[tuple[int, int], ...] = ()
+    #: Comes with `error`, which a follower that knows no holes takes for a refusal.
+    hole: Hole | None = None
 
 
 class ReplicaStream(Protocol):

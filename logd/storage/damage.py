@@ -18,6 +18,17 @@ class Damage(NamedTuple):
     position: int
     reason: str
 
+    def overlaps(self, start: int, end: int) -> bool:
+        """Whether it has an offset of `[start, end)`."""
+        return self.start_offset < end and start < self.end_offset
+
+    def located(self, directory: str) -> str:
+        """In words, with the path of its file."""
+        return (
+            f"offsets {self.start_offset} to {self.end_offset - 1} "
+            f"({directory}/{self.segment_base:020d}.log, byte {self.position}: {self.reason})"
+        )
+
     def __str__(self) -> str:
         return (
             f"offsets {self.start_offset} to {self.end_offset - 1}: {self.reason} "
@@ -60,4 +71,12 @@ class DamageMap:
             for d in self.ranges
             if d.start_offset < offset
         )
+        return result
+
+    def without(self, start: int, end: int) -> DamageMap:
+        """Return a map without `[start, end)`, which a new segment holds. See `below`."""
+        result = self.below(start)
+        for damage in self.ranges:
+            rest = damage._replace(start_offset=end, segment_base=end, position=0)
+            result.add(damage if damage.start_offset >= end else rest)
         return result

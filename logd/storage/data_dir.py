@@ -360,6 +360,14 @@ class DataDirectory:
         self.files.rename(path, path + _DELETE_SUFFIX)
         self.files.sync_dir(PARTITIONS)
 
+    def quarantine_partition(self, key: LogKey, now_ms: int) -> None:
+        """Move a closed partition log to quarantine, where it stays for a day."""
+        path = self.partition_path(key)
+        if self.files.exists(path):
+            self.files.rename(path, join(QUARANTINE, f"{now_ms}-{path.rpartition('/')[2]}"))
+            self.files.sync_dir(QUARANTINE)
+            self.files.sync_dir(PARTITIONS)
+
     def unlink_deleted_log(self, key: LogKey) -> None:
         """Unlink the files of a deleted log, before another log of this key is deleted.
 

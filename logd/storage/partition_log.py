@@ -12,25 +12,31 @@ written any more. The `journal` takes its place for small appends; `recovery` de
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import copy
 
-from logd_wire import BatchHeader, Buffer
+from logd_wire import BatchHeader, Buffer, read_header
 from logd_wire.batch import TRANSACTIONAL_BIT
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError, StorageFullError
 from logd_wire.timestamps import with_append_time
 
 from logd.storage.cleaner.control import CleaningControl, CleaningInputs
+from logd.storage.cleaner.swap import begin_swap, swap_in
 from logd.storage.config import LogConfig
+from logd.storage.damage import Damage
 from logd.storage.deletion import Deletion
+from logd.storage.epochs import FILE_NAME as EPOCHS_FILE
 from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import Files, parent_of, write_plain
 from logd.storage.first_batch import begin_inside
 from logd.storage.handles import HandleCache
+from logd.storage.holes import empty_segment, hole_batch, with_files
 from logd.storage.journaling import Journaling
 from logd.storage.log_context import LogContext, new_context
 from logd.storage.open_transactions import OpenTransactions
 from logd.storage.producers import KnownProducer, ProducerState
 from logd.storage.reader import LogView
+from logd.storage.rebuilding import SegmentRebuild
 from logd.storage.recovery import Recovered, Recovery, RecoveryReport
 from logd.storage.retention import DeletedSegment, Moment
 from logd.storage.retention_check import RetentionCheck
@@ -359,6 +365,9 @@ class PartitionLog(RunLog):
         self._sync.bound()
 
     def _write_snapshot(self) -> None:
+        if self._producers.is_incomplete and self.view.damage:
+            # The repair replays from the last snapshot that is complete.
+            return
         self._snapshots.write(self._producers, self.written_end, self._segments.all[0].base_offset)
 
     def trim(self, offset: int) -> None:
@@ -434,6 +443,83 @@ class PartitionLog(RunLog):
         self._segments.replace(sources, segment)
         self._version += 1
 
+    @property
+    def is_repairable(self) -> bool:
+        """Whether the leader epochs of all damage are known, by which its batches are told."""
+        damage, epochs = self.view.damage, self._context.epochs
+        if damage and self.recovery.damage and EPOCHS_FILE in self.recovery.rebuilt:
+            return False
+        return all(epochs.epoch_at(one.end_offset - 1) >= 0 for one in damage)
+
+    def prepare_repair(self, offset: int) -> None:
+        """Have `offset` lie in a sealed segment that has a file. Raises as `append`."""
+        self._sync.check_usable()
+        self._sync.guarded(self._restore_files)
+        if offset >= self._segments.active.base_offset:
+            self.roll()
+
+    def _restore_files(self) -> None:
+        self._segments.reset(with_files(self._context, self._segments.all, self.start_offset))
+        self._version += 1
+
+    def rebuild(self, segment: Segment, tag: str) -> SegmentRebuild:
+        """Begin the replacement of a sealed segment below the ledger's end. Raises OSError."""
+        return SegmentRebuild(self._seen_context, segment, self._sync.generation, tag)
+
+    def take_rebuilt(self, rebuild: SegmentRebuild) -> bool:
+        """Swap a finished rebuild in; durable on return. False: its segment is gone or was cut.
+
+        If it ends early, all the rest of the old segment must be damaged. Raises as `append`.
+        """
+        self._sync.check_usable()
+        context, old, new = self._context, rebuild.old, rebuild.result()
+        if rebuild.generation != self._sync.generation or old not in self._segments.all:
+            return False
+        self._sync_now()
+        self.journaling.leave()
+        self._writer.drop()
+        # The new generation voids a pass of the cleaner that has read the old file.
+        self._sync.reset()
+        segments = list(self._segments.all)
+        at = segments.index(old)
+        with self._sync.irrevocably():
+            if new.next_offset < old.next_offset:
+                segments.insert(at + 1, empty_segment(context, new.next_offset, old.next_offset))
+            begin_swap(context, new)
+            segments[at] = swap_in(context, self._deletion, new, [old])
+        self._segments.reset(segments)
+        if self._producers.is_incomplete:
+            # A file that is missing too has its own repair, which replays again.
+            with suppress(FileNotFoundError):
+                self._replay_producers()
+        context.damage = context.damage.without(new.base_offset, new.next_offset)
+        for hole in rebuild.holes:
+            context.damage.add(hole)
+        self._publish_context()
+        self._version += 1
+        return True
+
+    def append_hole(self, end_offset: int, leader_epoch: int, now_ms: int) -> None:
+        """Go on behind offsets that the leader has lost, or the first of them. Raises as `append`.
+
+        They are damage here too. The ledger must have the new end before another batch counts.
+        """
+        self._sync_now()
+        self.journaling.leave()
+        start = self.written_end
+        hole = hole_batch(start, end_offset, leader_epoch)
+        self.append_stored(hole, read_header(hole), append_ms=now_ms)
+        active, reason = self._segments.active, "the leader has lost them"
+        self._context.damage.add(
+            Damage(start, self.written_end, active.base_offset, active.last_position, reason)
+        )
+        self._producers.clear()
+
+    def _replay_producers(self) -> None:
+        snapshots, ids_max = self._snapshots.offsets, self._config.producer_ids_max
+        segments = self._segments.all
+        self._take_producers(rebuild_producers(self._context, segments, snapshots, ids_max))
+
     def truncate(self, offset: int) -> int:
         """Cut the log to whole batches below `offset`; durable on return. Returns the new end.
 
@@ -444,6 +530,8 @@ class PartitionLog(RunLog):
         if offset > self.written_end:
             return self.written_end
         offset = max(offset, self.start_offset)
+        if self.view.damage:
+            self._sync.guarded(self._restore_files)
         self._sync_now()
         self.journaling.leave()
         self._writer.drop()
@@ -460,8 +548,7 @@ class PartitionLog(RunLog):
         self._context.damage = self._context.damage.below(self.written_end)
         self._publish_context()
         self._version += 1
-        snapshots, ids_max = self._snapshots.offsets, self._config.producer_ids_max
-        self._take_producers(rebuild_producers(self._context, segments, snapshots, ids_max))
+        self._replay_producers()
         # There may be no room for that: the next append does it then.
         self._forget_empty_epochs()
         if self._segments.active.next_offset < self.written_end:

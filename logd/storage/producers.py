@@ -111,6 +111,8 @@ class ProducerState:
         self.by_id: Mapping[int, _Producer] = self._producers
         self.transactions = OpenTransactions()
         self._open = self.transactions.by_producer
+        #: Whether it was replayed over damage, and may therefore lack batches.
+        self.is_incomplete = False
 
     def __len__(self) -> int:
         return len(self._producers)
@@ -222,6 +224,7 @@ class ProducerState:
     def clear(self) -> None:
         """Forget all sequences. Open transactions stay open: their outcome is not known here."""
         self._producers.clear()
+        self.is_incomplete = True
 
     def epoch_of(self, producer_id: int) -> int:
         """Return the newest epoch of an id; -1: it has no state. Any thread."""

@@ -22,6 +22,7 @@ from logd_wire.errors import (
 from logd.storage.aborted import AbortedTransaction
 from logd.storage.damage import Damage
 from logd.storage.log_context import LogContext, index_of, summarize
+from logd.storage.scrubbing import read_stored
 from logd.storage.segment import Segment
 from logd.storage.segment_reader import ReadResult, read_segment
 from logd.storage.tail_cache import read_recent
@@ -68,6 +69,15 @@ class LogView:
     @property
     def segment_count(self) -> int:
         return len(self._segments)
+
+    @property
+    def segments(self) -> tuple[Segment, ...]:
+        """Oldest first. The last one may have grown beyond this view."""
+        return self._segments
+
+    @property
+    def directory(self) -> str:
+        return self._context.directory
 
     @property
     def damage(self) -> tuple[Damage, ...]:
@@ -158,6 +168,14 @@ class LogView:
         if result is None:
             raise self._data_loss(offset)
         return result
+
+    def read_stored(self, offset: int, end: int, bytes_max: int) -> ReadResult:
+        """As `scrubbing.read_stored`, for offsets that this view spans."""
+        index = bisect_right(self._segments, offset, key=_base_offset) - 1
+        end = min(end, self._segment_end(index))
+        if index < 0:
+            return ReadResult(b"", end)
+        return read_stored(self._context, self._segments[index], offset, end, bytes_max)
 
     def _segment_end(self, index: int) -> int:
         if index + 1 < len(self._segments):
@@ -290,7 +308,7 @@ class LogView:
         return DataLossError(
             f"offset {offset} of {self._context.directory} is damaged on this replica; "
             f"reading can go on at {next_offset}",
-            hint="copy the range from another replica, or accept the loss and read on",
+            hint="accept the loss and read on, or give the range up with `logd topic repair`",
             next_offset=next_offset,
         )
 

@@ -249,6 +249,7 @@ class Recovery:
                 Damage(start, first, start, 0, "the files of these offsets are missing")
             )
         self._choose_snapshot(found, first, below[-1] if below else ledger_end)
+        self._producers.is_incomplete = first > max(start, self._replayed_from)
         sealed = self._known_segments(layout, below)
         if sealed:
             sealed[-1].next_offset = ledger_end

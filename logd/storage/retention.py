@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from logd.storage.clock_guard import SKEW_MS_MAX
 from logd.storage.config import LogConfig
+from logd.storage.holes import missing_file
 from logd.storage.log_context import LogContext, summarize
 from logd.storage.segment import Segment
 
@@ -116,8 +117,11 @@ def _by_age(context: LogContext, segment: Segment, config: LogConfig, moment: Mo
     try:
         summarize(context, segment)
     except FileNotFoundError:
-        return "missing"
+        context.damage.add(missing_file(segment))
     born_ms = retention_time_ms(segment, config.retention_ms, moment)
+    if segment.last_append_ms < 0:
+        # No batch is left to tell its age, and other replicas would delete their copies with it.
+        born_ms = max(born_ms, context.opened_ms)
     return "retention.ms" if moment.now_ms - born_ms > config.retention_ms else None
 
 

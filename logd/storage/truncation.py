@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from logd_wire.control import is_marker
 
 from logd.storage.damage import Damage
+from logd.storage.files import pwrite_all
+from logd.storage.holes import hole_batch
 from logd.storage.layout import snapshot_path
 from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState
@@ -48,13 +50,14 @@ def cut_segments(
         remove_segment_files(files, segment)
         files.sync_dir(context.directory)
     old = kept.pop()
-    active = _recount(context, old, offset)
+    active, hole = _recount(context, old, offset)
     drop_snapshots(context, snapshots, active.next_offset)
     for suffix in SIDECAR_SUFFIXES:
         if files.exists(old.sidecar(suffix)):
             files.unlink(old.sidecar(suffix))
     file = files.open(old.path)
     try:
+        pwrite_all(file, hole, active.size - len(hole))
         file.truncate(active.size)
         file.sync()
     finally:
@@ -74,8 +77,9 @@ def drop_snapshots(context: LogContext, snapshots: list[int], end_offset: int) -
     return bool(dropped)
 
 
-def _recount(context: LogContext, old: Segment, offset: int) -> Segment:
-    """Walk a segment up to `offset` and return fresh counters."""
+def _recount(context: LogContext, old: Segment, offset: int) -> tuple[Segment, bytes]:
+    """Walk a segment up to `offset`; return fresh counters, and the hole that ends it, if any."""
+    hole = b""
     fresh = Segment(old.directory, old.base_offset)
     fresh.index = SegmentIndex()
     append_ms = old.last_append_ms if old.last_append_ms >= 0 else context.opened_ms
@@ -92,10 +96,15 @@ def _recount(context: LogContext, old: Segment, offset: int) -> Segment:
         for item in walker:
             if isinstance(item, Damage):
                 context.damage.add(item)
+                start, end = item.start_offset, item.end_offset
+                if start < end:
+                    hole = hole_batch(start, end, context.epochs.epoch_at(start))
                 fresh.next_offset = item.end_offset
             elif item.header.next_offset <= offset:
                 fresh.add_found(item, append_ms, context.index_interval)
-    return fresh
+                hole = b""
+    fresh.size += len(hole)
+    return fresh, hole
 
 
 def rebuild_producers(
@@ -127,6 +136,7 @@ def _replay(context: LogContext, segment: Segment, state: ProducerState, start: 
     ) as walker:
         for item in walker:
             if isinstance(item, Damage):
+                context.damage.add(item)
                 if item.end_offset > start:
                     state.clear()
                 continue

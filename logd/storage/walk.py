@@ -6,9 +6,9 @@ is covered: what the CRC leaves out is bound by the chain of offsets, by the epo
 length) by the CRC being taken over the wrong bytes.
 
 After damage the walk can go on at the next batch that can be believed: the one where the damaged
-header says that its batch ends or, if that length is damaged too, the first place that holds a
-valid batch and behind it another one that follows it (or the end). The second condition keeps
-batches that lie in record values from being taken for batches of the log.
+headers say that their batches end or, if a length is damaged too, the first place that holds a
+valid batch. The CRC does not cover its base offset, so the headers before or behind it must confirm
+that. This also keeps batches that lie in record values from being taken for batches of the log.
 """
 
 from __future__ import annotations
@@ -33,6 +33,8 @@ _LENGTH_POSITION = 8
 _LENGTH_PREFIX = 12
 _MAGIC_POSITION = 16
 _MAGIC = bytes([MAGIC])
+#: How many headers beside damage are followed by their lengths, though they may be damaged too.
+_HEADERS_FOLLOWED = 4
 OFFSET_MAX = (1 << 63) - 1
 
 
@@ -241,14 +243,33 @@ class Walker:
 
     def _resynchronise(self) -> Found | None:
         """Return the next batch behind `position` that can be believed."""
-        at = self._ensure(self.position, BATCH_HEADER_BYTES)
-        if len(self._buffer) - at >= BATCH_HEADER_BYTES:
-            size = _LENGTH.unpack_from(self._buffer, at + _LENGTH_POSITION)[0] + _LENGTH_PREFIX
-            if BATCH_HEADER_BYTES <= size <= BATCH_BYTES_MAX:
-                found = self._batch_at(self.position + size, None)
-                if found is not None and self._may_follow(found):
-                    return found
+        for position, offset in self._borders(self.position, self.expected):
+            found = self._batch_at(position, None)
+            if (
+                found is not None
+                and self._may_follow(found)
+                and position > self.position
+                and (found.header.base_offset == offset or self._is_followed(found))
+            ):
+                return found
         return self._search(self.position + 1)
+
+    def _borders(self, position: int, offset: int) -> Iterator[tuple[int, int]]:
+        """Yield this border and the next ones, as unverified headers give position and offset."""
+        for _ in range(_HEADERS_FOLLOWED):
+            yield position, offset
+            head = self._head_at(position)
+            if head is None or not BATCH_HEADER_BYTES <= head.size <= self._end - position:
+                return
+            position, offset = position + head.size, offset + head.last_offset_delta + 1
+
+    def _head_at(self, position: int) -> BatchHeader | None:
+        if self._end - position < BATCH_HEADER_BYTES:
+            return None
+        at = self._ensure(position, BATCH_HEADER_BYTES)
+        if len(self._buffer) - at < BATCH_HEADER_BYTES:
+            return None
+        return BatchHeader(*HEADER.unpack_from(self._buffer, at))
 
     def _search(self, position: int) -> Found | None:
         while position + BATCH_HEADER_BYTES <= self._end:
@@ -268,7 +289,10 @@ class Walker:
         return self.expected <= found.header.base_offset <= self._bound
 
     def _is_followed(self, found: Found) -> bool:
-        end = found.end_position
-        if end == self._end or found.header.next_offset == self._bound:
-            return True
-        return self._batch_at(end, found.header.next_offset) is not None
+        for position, offset in self._borders(found.end_position, found.header.next_offset):
+            if position == self._end:
+                return self._bound in (offset, found.header.base_offset, OFFSET_MAX)
+            head = self._head_at(position)
+            if head is not None and head.base_offset == offset:
+                return True
+        return False

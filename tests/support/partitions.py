@@ -69,6 +69,7 @@ def alone(own_id: NodeId) -> PartitionContext:
         lag_ms_max=3_000,
         propose=lambda _partition, _proposal: None,
         report_damage=_never_reported,
+        repair=lambda _: None,
         serving=lambda: True,
         led=lambda _partition: None,
     )
@@ -114,6 +115,7 @@ class ReplicatedBench(Bench):
         self.serving = True
         self.proposals: list[ProposeIsr] = []
         #: Whether the node would lead on, of each report.
+        self.repairs = []
         self.damage_reports: list[bool] = []
         self.traffic = Traffic()
         self.partition = Partition(
@@ -133,6 +135,7 @@ class ReplicatedBench(Bench):
                 lag_ms_max=LAG_MS,
                 propose=lambda _partition, proposal: self.proposals.append(proposal),
                 report_damage=self._report_damage,
+                repair=self.repairs.append,
                 serving=lambda: self.serving,
                 led=lambda _partition: None,
             ),

@@ -35,6 +35,7 @@ CALLS: Final[dict[str, type[Message]]] = {
     codec.HEARTBEAT: pb.HeartbeatRequest,
     codec.SNAPSHOT_CHUNK: pb.SnapshotChunkRequest,
     codec.ASK_BOUNDS: pb.AskBoundsRequest,
+    codec.READ_RANGE: pb.ReadRangeRequest,
     codec.ASK_DENIALS: pb.AskDenialsRequest,
     transaction_codec.WRITE_MARKERS: pb.WriteMarkersRequest,
     transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionRequest,

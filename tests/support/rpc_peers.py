@@ -38,6 +38,8 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    RangeRead,
+    ReadRange,
     SnapshotChunk,
     Submit,
     Submitted,
@@ -106,7 +108,7 @@ class FakePeerHandler:
             return await self.answers(call)
         return self._usual_answer(call)
 
-    def _usual_answer(self, call: PeerCall) -> PeerAnswer:
+    def _usual_answer(self, call: PeerCall) -> PeerAnswer:  # noqa: C901
         match call:
             case Identify():
                 return Identified(self.me, Term(1), NO_NODE, "")
@@ -116,6 +118,8 @@ class FakePeerHandler:
                 return NodeHeartbeatAnswer(True)
             case SnapshotChunk():
                 return ChunkTaken(call.position + len(call.data))
+            case ReadRange():
+                return RangeRead(call.end_offset)
             case AskDenials():
                 return DenialsTold(())
             case WriteMarkers():

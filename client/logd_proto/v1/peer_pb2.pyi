@@ -352,7 +352,7 @@ class ReplicateResponse(_message.Message):
     def __init__(self, chunks: _Optional[_Iterable[_Union[ReplicaChunk, _Mapping]]] = ..., part: _Optional[bytes] = ...) -> None: ...
 
 class ReplicaChunk(_message.Message):
-    __slots__ = ("topic_id", "partition", "leader_epoch", "records", "append_time_ms", "high_watermark", "log_start_offset", "diverging", "too_low", "error", "replicated_end", "forgotten_end", "earlier_times")
+    __slots__ = ("topic_id", "partition", "leader_epoch", "records", "append_time_ms", "high_watermark", "log_start_offset", "diverging", "too_low", "error", "replicated_end", "forgotten_end", "earlier_times", "hole")
     class EarlierTimesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -373,6 +373,7 @@ class ReplicaChunk(_message.Message):
     REPLICATED_END_FIELD_NUMBER: _ClassVar[int]
     FORGOTTEN_END_FIELD_NUMBER: _ClassVar[int]
     EARLIER_TIMES_FIELD_NUMBER: _ClassVar[int]
+    HOLE_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     leader_epoch: int
@@ -386,7 +387,18 @@ class ReplicaChunk(_message.Message):
     replicated_end: int
     forgotten_end: int
     earlier_times: _containers.ScalarMap[int, int]
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[bytes] = ..., append_time_ms: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., diverging: _Optional[_Union[EpochEnd, _Mapping]] = ..., too_low: bool = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., replicated_end: _Optional[int] = ..., forgotten_end: _Optional[int] = ..., earlier_times: _Optional[_Mapping[int, int]] = ...) -> None: ...
+    hole: Hole
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[bytes] = ..., append_time_ms: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., diverging: _Optional[_Union[EpochEnd, _Mapping]] = ..., too_low: bool = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., replicated_end: _Optional[int] = ..., forgotten_end: _Optional[int] = ..., earlier_times: _Optional[_Mapping[int, int]] = ..., hole: _Optional[_Union[Hole, _Mapping]] = ...) -> None: ...
+
+class Hole(_message.Message):
+    __slots__ = ("start_offset", "end_offset", "epoch")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    end_offset: int
+    epoch: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class EpochEnd(_message.Message):
     __slots__ = ("epoch", "end_offset")
@@ -1029,6 +1041,42 @@ class AccessChangesReply(_message.Message):
     COUNT_FIELD_NUMBER: _ClassVar[int]
     count: int
     def __init__(self, count: _Optional[int] = ...) -> None: ...
+
+class ReadRangeRequest(_message.Message):
+    __slots__ = ("sender", "topic_id", "partition", "offset", "end_offset", "leader_epoch", "position")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    topic_id: bytes
+    partition: int
+    offset: int
+    end_offset: int
+    leader_epoch: int
+    position: int
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., position: _Optional[int] = ...) -> None: ...
+
+class ReadRangeResponse(_message.Message):
+    __slots__ = ("next_offset", "damaged", "batches", "size_bytes", "append_time_ms", "cleaned_end", "forgotten_end")
+    NEXT_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    APPEND_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    CLEANED_END_FIELD_NUMBER: _ClassVar[int]
+    FORGOTTEN_END_FIELD_NUMBER: _ClassVar[int]
+    next_offset: int
+    damaged: bool
+    batches: bytes
+    size_bytes: int
+    append_time_ms: int
+    cleaned_end: int
+    forgotten_end: int
+    def __init__(self, next_offset: _Optional[int] = ..., damaged: bool = ..., batches: _Optional[bytes] = ..., size_bytes: _Optional[int] = ..., append_time_ms: _Optional[int] = ..., cleaned_end: _Optional[int] = ..., forgotten_end: _Optional[int] = ...) -> None: ...
 
 class AskDenialsRequest(_message.Message):
     __slots__ = ("sender",)

@@ -15,7 +15,7 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire import BatchHeader, empty_batch, read_header, verify_batch
 from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
-from logd_wire.limits import MIB
+from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
 from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_parallel
 from logd.cli.backups.folder import Backup, ChunkWriter, Folder, SavedLog, log_name
@@ -77,6 +77,23 @@ class _LogCopy:
         answer: pb.ReadLogResponse = await self._calls.at_leader(methods.READ_LOG, request)
         return answer
 
+    async def _read_next(self, progress: Progress) -> pb.ReadLogResponse:
+        """The batches behind the copy. An empty one stands for a range that no replica has."""
+        offset = self.saved.end_offset
+        try:
+            return await self._read(offset, READ_BYTES)
+        except DataLossError as error:
+            if error.next_offset <= offset:
+                raise
+            end = min(error.next_offset, offset + BATCH_RECORDS_MAX)
+        progress.say(
+            f"{self.topic.name}-{self._partition}: offsets {offset} to {end - 1} are damaged on "
+            f"every replica, and are left out; see `logd topic repair {self.topic.name}`"
+        )
+        part = await self._read(offset, 0)
+        part.batches, part.cleaned_end = empty_batch(offset, end, 0), 0
+        return part
+
     async def cut(self) -> None:
         """Note where the log ends. A log may be cut several times, and is copied to its last cut.
 
@@ -119,7 +136,7 @@ class _LogCopy:
             self.saved = SavedLog(start, start)
         decided_end, restarts = first.end_offset, 0
         while self.saved.end_offset < self._end_offset:
-            part = await self._read(self.saved.end_offset, READ_BYTES)
+            part = await self._read_next(progress)
             # Retention or the cleaner has overtaken the copy, which starts again from the start.
             is_passed = not part.batches or self._may_miss_deletes(part)
             if is_passed:
@@ -158,7 +175,10 @@ class _LogCopy:
         needed = sum(each.size for each in saved.chunks if each.base_offset >= found.start_offset)
         if needed > 2 * found.size_bytes + OUTGROWN_BYTES:
             return False
-        last = (await self._read(saved.end_offset - 1, 1)).batches
+        try:
+            last = (await self._read(saved.end_offset - 1, 1)).batches
+        except DataLossError:
+            return False
         return bool(last) and _mark(read_header(last)) == saved.last_batch
 
     def _may_miss_deletes(self, part: pb.ReadLogResponse) -> bool:

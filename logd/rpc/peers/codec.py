@@ -33,7 +33,7 @@ from logd.consensus.messages import (
 )
 from logd.model.access import Denial
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc.peers import transaction_codec, values
+from logd.rpc.peers import range_codec, transaction_codec, values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.rpc.peers.vitals_codec import decode_vitals, encode_vitals
@@ -54,6 +54,8 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    RangeRead,
+    ReadRange,
     SnapshotChunk,
     Submit,
     Submitted,
@@ -70,6 +72,7 @@ HEARTBEAT: Final = f"/{PEER_SERVICE}/Heartbeat"
 SNAPSHOT_CHUNK: Final = f"/{PEER_SERVICE}/SnapshotChunk"
 ASK_BOUNDS: Final = f"/{PEER_SERVICE}/AskBounds"
 ASK_DENIALS: Final = f"/{PEER_SERVICE}/AskDenials"
+READ_RANGE: Final = f"/{PEER_SERVICE}/ReadRange"
 REPLICATE: Final = f"/{PEER_SERVICE}/Replicate"
 RELAY: Final = f"/{PEER_SERVICE}/Relay"
 
@@ -81,6 +84,7 @@ PEER_RESPONSES: Final[dict[str, type[ProtoMessage]]] = {
     HEARTBEAT: pb.HeartbeatResponse,
     SNAPSHOT_CHUNK: pb.SnapshotChunkResponse,
     ASK_BOUNDS: pb.AskBoundsResponse,
+    READ_RANGE: pb.ReadRangeResponse,
     ASK_DENIALS: pb.AskDenialsResponse,
     transaction_codec.WRITE_MARKERS: pb.WriteMarkersResponse,
     transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionResponse,
@@ -106,6 +110,7 @@ CallRequest = (
     | pb.SnapshotChunkRequest
     | pb.AskBoundsRequest
     | pb.AskDenialsRequest
+    | pb.ReadRangeRequest
     | transaction_codec.Request
 )
 CallResponse = (
@@ -115,6 +120,7 @@ CallResponse = (
     | pb.SnapshotChunkResponse
     | pb.AskBoundsResponse
     | pb.AskDenialsResponse
+    | pb.ReadRangeResponse
     | transaction_codec.Response
 )
 
@@ -353,6 +359,8 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
             )
         case WriteMarkers() | AddToTransaction() | AskTransactions():
             return transaction_codec.encode_call(speaker, call)
+        case ReadRange():
+            return READ_RANGE, range_codec.encode_call(speaker, call)
         case AskDenials():
             return ASK_DENIALS, pb.AskDenialsRequest(sender=speaker)
         case AskBounds():
@@ -390,6 +398,8 @@ def decode_call(request: CallRequest) -> PeerCall:
             return _chunk(request)
         case pb.WriteMarkersRequest() | pb.AddToTransactionRequest() | pb.AskTransactionsRequest():
             return transaction_codec.decode_call(request)
+        case pb.ReadRangeRequest():
+            return range_codec.decode_call(request)
         case pb.AskDenialsRequest():
             return AskDenials()
         case pb.AskBoundsRequest():
@@ -437,6 +447,8 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
             return pb.SnapshotChunkResponse(position=answer.position)
         case MarkersWritten() | PartitionsAdded() | TransactionOutcomes():
             return transaction_codec.encode_answer(answer)
+        case RangeRead():
+            return range_codec.encode_answer(answer)
         case DenialsTold():
             return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
         case BoundsTold():
@@ -470,6 +482,8 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
             pb.WriteMarkersResponse() | pb.AddToTransactionResponse() | pb.AskTransactionsResponse()
         ):
             return transaction_codec.decode_answer(response)
+        case pb.ReadRangeResponse():
+            return range_codec.decode_answer(response)
         case pb.AskDenialsResponse():
             values_of = attrgetter(*Denial._fields)
             return DenialsTold(tuple(Denial(*values_of(each)) for each in response.denials))

@@ -19,7 +19,7 @@ from logd.node.checks import INT32_MAX
 from logd.rpc.errors import from_proto, to_proto
 from logd.rpc.peers import values
 from logd.rpc.peers.codec import Route
-from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
+from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition
 
 #: Positions or chunks of one frame.
 FRAME_PARTITIONS_MAX: Final = 1_000
@@ -39,7 +39,7 @@ _POSITIONS: Final = _layout(
     "iqqsobb",
 )
 _CHUNKS: Final = _layout(
-    pb.ReplicateResponse.CHUNKS_FIELD_NUMBER, pb.ReplicaChunk, ReplicaChunk._fields, "iyzqqqqnbnt"
+    pb.ReplicateResponse.CHUNKS_FIELD_NUMBER, pb.ReplicaChunk, ReplicaChunk._fields, "iyzqqqqnbntn"
 )
 
 
@@ -178,6 +178,8 @@ def _without_records(chunk: ReplicaChunk) -> pb.ReplicaChunk:
     if chunk.diverging is not None:
         message.diverging.epoch = chunk.diverging.epoch
         message.diverging.end_offset = chunk.diverging.end_offset
+    if chunk.hole is not None:
+        message.hole.CopyFrom(pb.Hole(**chunk.hole._asdict()))
     if chunk.error is not None:
         message.error.CopyFrom(to_proto(chunk.error))
     return message
@@ -209,7 +211,14 @@ def _chunk(message: pb.ReplicaChunk, broker: str) -> ReplicaChunk:
         message.too_low,
         from_proto(message.error, broker=broker) if message.HasField("error") else None,
         _earlier_times(message) if message.earlier_times else (),
+        _hole(message.hole) if message.HasField("hole") else None,
     )
+
+
+def _hole(message: pb.Hole) -> Hole:
+    start_offset = values.number("start_offset", message.start_offset)
+    end_offset = values.number("end_offset", message.end_offset, minimum=start_offset + 1)
+    return Hole(start_offset, end_offset, _epoch_or_none("epoch", message.epoch))
 
 
 def _earlier_times(message: pb.ReplicaChunk) -> tuple[tuple[int, int], ...]:

@@ -54,6 +54,7 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    ReadRange,
     SnapshotChunk,
     Submit,
     TransactionCall,
@@ -102,6 +103,8 @@ class PeerService:
         self._identity: PeerIdentity | None = None
         self._member: Member | None = None
         self._left = False
+        #: Answers the repairs of other replicas, also while this node is starting.
+        self.ranges: Callable[[ReadRange], Awaitable[PeerAnswer]] | None = None
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
         self._relay: Callable[[RelaySource], Awaitable[None]] | None = None
         self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
@@ -172,6 +175,9 @@ class PeerService:
             case AskBounds():
                 _check_directory(sender, member)
                 return BoundsTold(await member.bounds.here(call.queries))
+            case ReadRange():
+                _check_directory(sender, member)
+                return await self._read_range(call)
             case AskDenials():
                 _check_directory(sender, member)
                 return DenialsTold(self._denials())
@@ -201,6 +207,11 @@ class PeerService:
         if self._relay is None:
             raise self._not_yet("is starting")
         await self._relay(source)
+
+    async def _read_range(self, call: ReadRange) -> PeerAnswer:
+        if self.ranges is None:
+            raise self._not_yet("is starting")
+        return await self.ranges(call)
 
     def _identified(self) -> Identified:
         if (identity := self._identity) is None:

@@ -185,7 +185,12 @@ class Leadership(ABC, Generic[S]):
                 return
             now_ms = clock.monotonic_ms()
         except (LogdError, InconsistentLogError) as error:
-            self._failure = error if isinstance(error, LogdError) else self._contradictory(error)
+            failure = error if isinstance(error, LogdError) else self._contradictory(error)
+            if isinstance(partition.read_failed(failure), NotLeaderError):
+                # The log is being repaired, and callers try again.
+                self._failure = None
+                return
+            self._failure = failure
             self._logger.error(
                 "%s: %s cannot be loaded: %s", partition.name, self._subject, self._failure
             )

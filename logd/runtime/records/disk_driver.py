@@ -25,7 +25,7 @@ from contextvars import copy_context
 from typing import Protocol, TypeVar
 
 from logd_wire.batch import CONTROL_BIT
-from logd_wire.errors import DataLossError, OutcomeUnknownError, StorageFailedError
+from logd_wire.errors import OutcomeUnknownError, StorageFailedError
 
 from logd.runtime.ports import Disk, Spawn
 from logd.runtime.records.control_types import ControlType
@@ -266,21 +266,30 @@ class DiskDriver:
         )
 
     def truncate(self, target: WrittenLog, offset: int) -> asyncio.Future[int]:
-        """Queue a cut to whole batches below `offset`; the future yields the new end, durable.
-
-        A damaged log is not cut but refused with DataLossError: nothing says where its batches end.
-        """
+        """Queue a cut to whole batches below `offset`; the future yields the new end, durable."""
 
         def work() -> int:
             view = target.log.view
-            low = min(view.batch_border(offset), view.durable_end_offset)
-            if view.damage:
-                raise DataLossError(f"it is damaged, and not cut: {view.damage[0]}")
+            border = view.batch_border(offset)
+            if any(one.overlaps(offset, offset + 1) for one in view.damage):
+                # A hole can end anywhere.
+                border = offset
+            low = min(border, view.durable_end_offset)
             # The ledger is lowered first. After a crash in between, recovery would otherwise find
             # the log shorter than the ledger says, and take that for damage.
             self._ledger.append({target.key: low})
             self._ledger.sync()
             return target.log.truncate(offset)
+
+        return self.call(work, target, sync=True)
+
+    def record_end(self, target: WrittenLog) -> asyncio.Future[None]:
+        """Sync the log's durable end to the ledger, so that no recovery cuts the log below it."""
+
+        def work() -> None:
+            if not target.log.closed:
+                self._ledger.append({target.key: target.log.durable_end})
+                self._ledger.sync()
 
         return self.call(work, target, sync=True)
 

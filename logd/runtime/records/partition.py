@@ -41,8 +41,8 @@ from logd.runtime.records.record_faults import faults_of
 from logd.runtime.records.refusals import (
     appended_then,
     end_unknown,
-    given_up,
     other_epoch,
+    under_repair,
 )
 from logd.runtime.records.replica import Replica, ReplicaContext
 from logd.storage import AppendedWithTime, LogKey, PartitionLog
@@ -265,10 +265,15 @@ class Partition(Replica):
         return view.start_offset <= offset <= view.written_end_offset
 
     def read_failed(self, error: LogdError) -> LogdError:
-        """What a reader is told: what is lost only here is read at the next leader."""
-        if not isinstance(error, DataLossError) or not self.hand_over_damage():
+        """What a reader is told: to try again, unless every replica lacks what it wanted."""
+        if not isinstance(error, DataLossError) or error.next_offset < 0:
             return error
-        return given_up(self.name, error.message)
+        self._context.repair(self)
+        # The reader's view may be older than a repair, so its range must still be lost.
+        is_lost = self.lost.issuperset(damage := self.view.damage) and any(
+            one.end_offset == error.next_offset for one in damage
+        )
+        return error if is_lost or len(self.state.replicas) == 1 else under_repair(self.name)
 
     def check_latest(self) -> None:
         """Refuse to name the end of the log before this leadership knows what is committed."""

@@ -69,11 +69,11 @@ def other_epoch(name: str, leader_epoch: int, named: int) -> NotLeaderError:
     return error
 
 
-def given_up(name: str, damage: str) -> NotLeaderError:
-    """The answer for a read that the next leader can serve."""
+def under_repair(name: str) -> NotLeaderError:
+    """The answer for a read that a repair, or the next leader, will serve."""
     return NotLeaderError(
-        f"{name} is given up by its leader, whose log is damaged: {damage}",
-        hint="refresh the metadata, then try again",
+        f"{name} is damaged on its leader, and waits for the records from another replica",
+        hint="try again; if it lasts, `logd topic repair` names the node that is needed",
     )
 
 

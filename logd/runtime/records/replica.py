@@ -17,7 +17,7 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final, Protocol
 
 from logd_wire.errors import NotEnoughReplicasError, NotLeaderError
 
@@ -44,7 +44,12 @@ from logd.runtime.records.refusals import (
     not_led_here,
     too_few_in_sync,
 )
-from logd.storage import LogView, PartitionLog
+from logd.storage import Damage, LogView, PartitionLog
+
+#: How long readers wait for the repair of a leader, before another replica is asked to lead.
+HAND_OVER_MS: Final = 2_000
+#: Between two such requests, so that replicas with long repairs do not pass the lead around.
+HAND_OVER_AGAIN_MS: Final = 30_000
 
 
 class ReportsDamage(Protocol):
@@ -65,6 +70,8 @@ class ReplicaContext:
     #: Takes a proposal to the controller; answered by `proposal_answered`, some time.
     propose: Callable[[Replica, ProposeIsr], None]
     report_damage: ReportsDamage
+    #: Begins the repair of a damaged log, unless that is under way.
+    repair: Callable[[Replica], None]
     #: Whether the controller counts on this node.
     serving: Callable[[], bool]
 
@@ -104,6 +111,11 @@ class Replica(ABC):
         self._told_replicated_end = 0
         self._leader: PartitionLeader | None = None
         self._must_begin = False
+        #: Damage that every replica shares which may lead. Followers copy it as a hole.
+        self.unavailable: frozenset[Damage] = frozenset()
+        #: Damage that no replica at all can repair. Readers are told so.
+        self.lost: frozenset[Damage] = frozenset()
+        self._hand_over_ms: int | None = None
         self.leader_epoch = -1
         #: Whether this node leads, though it may not have begun to; the epoch, once it has.
         self.is_led_here = self.has_followers = False
@@ -211,27 +223,46 @@ class Replica(ABC):
 
     @property
     def must_report(self) -> bool:
-        """Whether the log is damaged, and other replicas may have what it lacks."""
-        return bool(self.view.damage) and len(self.state.replicas) > 1
+        """Whether the log is damaged beyond a repair by ranges, and must be copied anew."""
+        return len(self.state.replicas) > 1 and not self.log.is_repairable
 
-    def hand_over_damage(self) -> bool:
-        """Have another replica lead that holds what is damaged here. False: nothing is damaged, or
-        nobody else is in sync: what is intact is served on."""
-        if self._leader is None or not self.must_report:
-            return False
-        others = (node for node in self.state.isr if node != self._context.own_id)
-        if not any(node in self._node_epochs for node in others):
-            return False
-        # The log is copied anew once another replica leads. This node's view of the in-sync set may
-        # be outdated, so `leads_on` lets it go on leading if the controller finds no successor.
-        self._context.report_damage(self, leads_on=True)
-        return True
+    @property
+    def is_damaged(self) -> bool:
+        return bool(self.view.damage)
+
+    @property
+    def awaits_repair(self) -> bool:
+        """Whether a replica that may lead could have what is damaged here."""
+        return len(self.state.replicas) > 1 and not self.unavailable.issuperset(self.view.damage)
+
+    def repair_ended(self, *, unavailable: frozenset[Damage], lost: frozenset[Damage]) -> None:
+        """Take what an attempt to repair the log has found out."""
+        self.unavailable, self.lost = unavailable, lost
+        if not self.awaits_repair:
+            self._hand_over_ms = None
+        self._notify()
+
+    def _tend_damage(self, now_ms: int) -> None:
+        """Have the log repaired, and another replica lead if that takes long."""
+        self._context.repair(self)
+        if not (self.is_led_here and self.awaits_repair):
+            return
+        others = {*self.state.isr, *self.state.eligible} - {self._context.own_id}
+        if self._hand_over_ms is None:
+            self._hand_over_ms = now_ms + HAND_OVER_MS
+        elif now_ms >= self._hand_over_ms and not others.isdisjoint(self._node_epochs):
+            self._hand_over_ms = now_ms + HAND_OVER_AGAIN_MS
+            # This node's view of the sets may be outdated, so `leads_on` lets it go on leading if
+            # the controller finds no successor.
+            self._context.report_damage(self, leads_on=True)
 
     def _begin_to_lead(self) -> None:
-        self._must_begin = self.must_report
-        if self._must_begin:
+        # Until its repair, the log may not know the sequences and transactions of its producers.
+        self._must_begin = self.awaits_repair
+        if self.must_report:
             # Nobody may copy from it. The controller lets another one lead, or nobody.
             self._context.report_damage(self)
+        if self._must_begin:
             return
         leader_epoch = self.leader_epoch
         began = self._on_writer(lambda: self._begin(leader_epoch))
@@ -315,11 +346,12 @@ class Replica(ABC):
         if self.has_followers and not self.node_serves:
             # Another one may lead by now.
             self.stand_back("may be led elsewhere: this node has no contact to the cluster")
+        if self.is_damaged:
+            self._tend_damage(now_ms)
         if self._must_begin:
             self._begin_to_lead()
         if self._leader is None:
             return self.is_led_here
-        self.hand_over_damage()
         deadline_ms = self._leader.next_deadline_ms()
         if deadline_ms is not None and deadline_ms <= now_ms:
             self._tell_leader(Tick(now_ms))

@@ -68,11 +68,13 @@ class LogCopies:
         # Taken after the read, so that they cover whatever was cleaned before it.
         view, end = partition.view, partition.high_watermark
         cleaned_end = partition.log.cleaning.needed.as_of if partition.config.queue else 0
+        # In a log that is never cleaned, a gap is a range that was given up.
+        is_cleaned = partition.config.is_cleaned or partition.log.cleaning.state.first_dirty
         return LogPart(
             batches,
             view.start_offset,
             end,
-            cleaned_end or end,
+            (cleaned_end or end) if is_cleaned else 0,
             partition.forgotten_end,
             view.size_bytes,
         )

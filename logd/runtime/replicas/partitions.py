@@ -383,7 +383,11 @@ class Partitions:
 
     def _make_anew(self, partition: Partition, offset: int) -> None:
         """On the writer. A crash in between leaves an old log, or none: it is done again."""
+        is_kept = partition.must_report and partition.view.size_bytes > 0
         partition.log.close(clean=False)
+        if is_kept:
+            # It may hold the only copy of a range that is damaged on the leader.
+            self._directory.quarantine_partition(partition.key, self._steady.wall_ms())
         self._forget(partition.key)
         self._directory.unlink_deleted_log(partition.key)
         partition.log = create_log(

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from logd_wire.errors import LogdError, NetworkError
-from logd_wire.limits import BASE_BATCH_BYTES_MAX
+from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 from logd_wire.shield import shield
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
@@ -53,6 +53,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.replica import ReportsDamage
 from logd.runtime.replica_frames import (
     STEP_PARTITIONS,
+    Hole,
     ReplicaChunk,
     ReplicaPosition,
     ReplicaStream,
@@ -131,7 +132,7 @@ class ReplicaFetcher:
             copying.link.remove(copying)
 
     def repair(self, key: TopicPartitionId) -> None:
-        """Damage was met in what is copied here: it is copied anew."""
+        """What is copied here is damaged beyond a repair by ranges: it is copied anew."""
         copying = self._copying.get(key)
         if copying is not None:
             copying.repair()
@@ -298,11 +299,11 @@ class _Copying:
         self._later(done, self._begin_behind)
 
     def _begin_behind(self, _: object) -> None:
-        """A log with damage does not hold what its ends say: it is copied anew, as a whole. So is
-        one that was deleted for that, perhaps in another leadership, and could not be made yet."""
+        """A damaged log that has lost its leader epochs is set aside, and copied anew. So is one
+        that was closed for that, perhaps in another leadership, and could not be made yet."""
         if self.partition.log.closed:
             self._copy_anew(None)
-        elif self.partition.view.damage:
+        elif self.partition.must_report:
             _logger.warning("%s is damaged here, and is copied anew", self.partition.name)
             # Its leader has not heard of this log yet: reported now, it comes in sync only anew.
             self._later(self._context.report_damage(self.partition), self._copy_anew)
@@ -358,14 +359,14 @@ class _Copying:
         self.handle(
             Chunk(
                 chunk.leader_epoch,
-                len(chunk.records),
+                len(chunk.records) if chunk.hole is None else BATCH_HEADER_BYTES,
                 chunk.high_watermark,
                 chunk.log_start_offset,
                 chunk.append_time_ms,
                 chunk.forgotten_end,
                 diverging,
                 chunk.too_low,
-                error is not None,
+                error is not None and chunk.hole is None,
                 now_ms,
             )
         )
@@ -415,6 +416,9 @@ class _Copying:
                 _logger.critical("%s is not copied any more: %s", partition.name, effect.text)
 
     def _append(self, chunk: ReplicaChunk, forgotten_end: int) -> None:
+        if chunk.hole is not None:
+            self._append_hole(chunk.hole, forgotten_end)
+            return
         self._driver.append_copied(
             self.partition,
             chunk.records,
@@ -424,6 +428,20 @@ class _Copying:
             earlier=chunk.earlier_times,
             of_queue=self.partition.config.queue is not None,
         )
+
+    def _append_hole(self, hole: Hole, forgotten_end: int) -> None:
+        partition, log, now_ms = self.partition, self.partition.log, self._clock.wall_ms()
+
+        def append() -> int:
+            log.cleaning.forget_below(forgotten_end)
+            while hole.start_offset <= log.written_end < hole.end_offset:
+                log.append_hole(hole.end_offset, hole.epoch, now_ms)
+            return log.written_end
+
+        def record(end_offset: int) -> None:
+            self._later(self._driver.record_end(partition), lambda _: self._appended(end_offset))
+
+        self._later(self._driver.call(append, partition, sync=True), record)
 
     def _appended(self, end_offset: int | LogdError) -> None:
         if isinstance(end_offset, int):

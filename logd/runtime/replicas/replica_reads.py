@@ -11,7 +11,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import KIB, MIB
 
 from logd.runtime.ports import Disk
-from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+from logd.runtime.replica_frames import Hole, ReplicaChunk, ReplicaPosition
 from logd.runtime.replicas.replica_feed import Feed
 from logd.storage import AppendTimes, LogView
 
@@ -101,8 +101,23 @@ def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
         return None
     if isinstance(result, LogdError):
         feed.asked = None
-        return refusal_of(read.asked, result)
+        return _failed(read, result)
     return feed.chunk(*result)
+
+
+def _failed(read: _Read, error: LogdError) -> ReplicaChunk:
+    """Refuse the read. If no repair is in sight, tell the follower where it can go on."""
+    partition, offset = read.feed.partition, read.asked.end_offset
+    view, refusal = partition.view, refusal_of(read.asked, partition.read_failed(error))
+    ends = [one.end_offset for one in view.damage if one.overlaps(offset, offset + 1)]
+    if not ends or partition.awaits_repair or (epoch := view.epoch_at(offset)) < 0:
+        return refusal
+    return refusal._replace(
+        hole=Hole(offset, min(*ends, view.end_offset_for_epoch(epoch)[1]), epoch),
+        high_watermark=partition.high_watermark,
+        log_start_offset=view.start_offset,
+        forgotten_end=partition.forgotten_end,
+    )
 
 
 def _read_until_full(reads: list[_Read], room: int, chunk_bytes: int) -> list[_Found | LogdError]:

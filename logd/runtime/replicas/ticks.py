@@ -72,12 +72,12 @@ class Ticks:
             self._active.update(self._replicated)
         for replica in some:
             self._replicated[replica] = self._replicated.pop(replica)
-            if replica.must_report:
+            if replica.is_damaged:
                 self._active[replica] = None
 
     def _tick(self, replica: Replica, now_ms: int, fetcher: ReplicaFetcher | None) -> None:
         del self._active[replica]
-        if replica.tick(now_ms) or replica.must_report:
+        if replica.tick(now_ms) or replica.is_damaged:
             self._active[replica] = None
         if fetcher is not None and replica.must_report:
             fetcher.repair(replica.id)

@@ -192,7 +192,7 @@ def test_a_flipped_bit_of_one_replica_goes_nowhere() -> None:
         await cluster.admin(node=leader).transfer_leader("t", 0, leader)
         await until(lambda: leading(cluster) == leader)
         assert await everything(cluster, 40) == list(range(40))
-        assert leading(cluster) != leader
+        assert leading(cluster) == leader, "it has repaired both ranges"
         await until(lambda: len(copy_on(cluster, leading(cluster)).state.isr) == 3)
         assert await all_alike(cluster) == before
 

@@ -121,12 +121,12 @@ BUGS = (
         "        return False\n",
     ),
     Bug(
-        "a leader with damage leads on",
+        "a leader calls its own damage a loss",
         "a_flipped_bit_of_one_replica",
         ON_DISK,
-        "logd/runtime/records/replica.py",
-        "        self._context.report_damage(self, leads_on=True)\n        return True\n",
-        "        return False\n",
+        "logd/runtime/records/partition.py",
+        "        return error if is_lost or len",
+        "        return error if True or len",
     ),
     Bug(
         "what nobody knows is deleted",

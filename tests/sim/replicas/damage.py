@@ -1,7 +1,7 @@
 """Stored bytes of one replica go bad while its node is down, below what its ledger vouches for.
 
 Only where another intact copy is in sync: what was acknowledged must then survive. The node must
-find the damage when it starts, count for nothing, and get its copy anew from one that is intact.
+find the damage when it starts, and repair it from a copy that is intact.
 """
 
 from __future__ import annotations

@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 
 from tests.sim.commands import Command
+from tests.sim.replicas import bit_rot
 from tests.sim.replicas.coverage import RARE, STATES
 from tests.sim.replicas.faults import FAULTS
 from tests.sim.replicas.simulation import run_seed
@@ -16,7 +17,7 @@ COMMAND = Command(
     "tests.sim.replicas.run",
     __doc__,
     run_seed,
-    tuple(FAULTS),
+    (*FAULTS, bit_rot.NAME),
     STATES,
     RARE,
     {

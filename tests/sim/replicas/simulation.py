@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+from collections import ChainMap
 from collections.abc import Awaitable
 from dataclasses import replace
 from typing import TextIO, TypeVar
@@ -32,6 +33,7 @@ from tests.sim.journal.states import JOURNAL_SIZES, noting_journal_states
 from tests.sim.keyed import KeyedWorker
 from tests.sim.nodes import Nodes
 from tests.sim.producers import ProducerWorker
+from tests.sim.replicas import bit_rot
 from tests.sim.replicas.changes import Changes
 from tests.sim.replicas.copies import KeyedCopies
 from tests.sim.replicas.coverage import RARE, STATES
@@ -75,8 +77,7 @@ class ReplicaSimulation:
         self.trace = Trace(self.loop.time, sink=sink)
         self.sometimes = Sometimes(STATES, RARE)
         self.plan = draw_plan(self.rng.child("plan"), short=is_short)
-        if faults:
-            self.plan = replace(self.plan, faults=faults)
+        self._choose_faults(faults)
         journal_bytes = self.rng.child("journal").choice(JOURNAL_SIZES)
         self.trace(f"plan {self.plan}, journal {journal_bytes}")
         self.network = SimNetwork(
@@ -100,7 +101,11 @@ class ReplicaSimulation:
             self.rng,
             latency=self.plan.latency,
             restart_max=self.plan.restart_max,
-            config={**CLEANER, "disk.journal_bytes": journal_bytes},
+            config={
+                **CLEANER,
+                **(bit_rot.SCRUBBER if self.rots else {}),
+                "disk.journal_bytes": journal_bytes,
+            },
             may_be_damaged=self._note_damage,
         )
         self.processes = self.nodes.processes
@@ -115,12 +120,20 @@ class ReplicaSimulation:
             sometimes=self.sometimes,
             operator=self.operator,
         )
+        self.bit_rot = bit_rot.BitRot(self.world, self.processes)
+        self.damaged = ChainMap(self.nemesis.damaged, self.bit_rot.touched)
         self.watch = ReplicaWatch(
-            self.processes, self.sometimes, self.loop.time, damaged=self.nemesis.damaged
+            self.processes, self.sometimes, self.loop.time, damaged=self.damaged
         )
         self.network.interceptor = self.watch
         self.changes = Changes(self.sometimes)
         self.problems = self.world.problems
+
+    def _choose_faults(self, only: tuple[str, ...]) -> None:
+        self.rots = bit_rot.NAME in only if only else self.rng.child(bit_rot.NAME).chance(0.25)
+        left_out = (bit_rot.NAME, *bit_rot.EXCLUDED) if self.rots else ()
+        faults = tuple(name for name in only or self.plan.faults if name not in left_out)
+        self.plan = replace(self.plan, faults=faults)
 
     def run(self) -> Outcome:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
@@ -165,12 +178,14 @@ class ReplicaSimulation:
         readers = [ConsumerWorker(world, f"c{n}") for n in range(self.plan.consumers)]
         reading = [loop.create_task(each.run(), name="consumer") for each in readers]
         nemesis = loop.create_task(self.nemesis.run(), name="nemesis")
+        rotting = [loop.create_task(self.bit_rot.run(), name="bit rot")] if self.rots else []
         observers = [
             loop.create_task(self._observe(), name="observer"),
             loop.create_task(copies.watch(), name="observer of copies"),
         ]
         await world.client_clock.sleep_ms(self.phase_s * 1000)
-        nemesis.cancel()
+        for task in (nemesis, *rotting):
+            task.cancel()
         self.nemesis.heal()
         self.network.link = LinkProfile()
         if self.watch.acks < ACKS_MIN:
@@ -181,6 +196,7 @@ class ReplicaSimulation:
         await self._within("replicas are brought back", self.operator.bring_back())
         partitions = sum(topic.partitions for topic in world.topics)
         await self._within("every replica is in sync", self.nodes.wait_in_sync(partitions))
+        await self._within("flipped bits are repaired", self.bit_rot.wait_repaired())
         world.consuming = False
         await self._within("consumers end", asyncio.gather(*reading))
         await self._within("everything is read", drain(world))
@@ -224,17 +240,14 @@ class ReplicaSimulation:
     def _note_damage(self, node_id: int, found: Partition) -> bool:
         """A start has found damage; return whether a fault has caused it."""
         self.sometimes("damage found by a start")
-        return (node_id, found.id) in self.nemesis.damaged
+        return (node_id, found.id) in self.damaged
 
     def _note_repair(self, node_id: int, each: Partition) -> None:
-        """A copy that was damaged, and has none now, is one that was made anew."""
+        """A copy that was damaged, and has none now, has been repaired."""
         copy = (node_id, each.id)
-        # A start reports the damage, and may have dropped the log by the time it returns.
-        if copy in self.nemesis.damaged and node_id in each.state.damaged:
-            self.sometimes("damage found by a start")
         if copy in self.nemesis.damaged and not each.view.damage and node_id in each.state.isr:
             del self.nemesis.damaged[copy]
-            self.sometimes("damaged copy made anew")
+            self.sometimes("damaged copy repaired")
 
     # --- the verdict -------------------------------------------------------------------------
 

@@ -286,10 +286,10 @@ BUGS = (
         CLUSTER_TESTS,
     ),
     Bug(
-        "a damaged replica goes on where it ended",
-        FETCHER,
-        "        elif self.partition.view.damage:\n",
-        "        elif False:\n",
+        "a damaged replica is not repaired",
+        "logd/runtime/records/replica.py",
+        "        self._context.repair(self)\n",
+        "",
         CLUSTER_TESTS,
     ),
     Bug(
@@ -430,13 +430,13 @@ BUGS = (
         seeds="1000000:1000010",
     ),
     Bug(
-        "a damaged copy goes on where it ended, in a cluster",
-        FETCHER,
-        "        elif self.partition.view.damage:\n",
-        "        elif False:\n",
-        faults="damage",
-        found_as=LOST,
-        seeds="1000101:1000110",
+        "range repair is turned off",
+        "logd/runtime/repair/repairs.py",
+        "                left = await repair.run()\n",
+        "                left = frozenset()\n",
+        faults="bit_rot",
+        found_as="flipped bits are repaired|producers end|every replica is in sync",
+        seeds="1000000:1000002",
     ),
 )
 

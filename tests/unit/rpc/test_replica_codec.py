@@ -26,7 +26,7 @@ from logd.rpc.parsing import parse_request
 from logd.rpc.peers import replica_codec as codec
 from logd.rpc.peers.codec import Route
 from logd.runtime.peers import PeerIdentity
-from logd.runtime.replica_frames import EpochEnd, ReplicaChunk, ReplicaPosition
+from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition
 from tests.support.needs import compiled_only
 from tests.support.peer_values import INT32_MAX, INT64_MAX, ids, strategy_for
 
@@ -65,6 +65,7 @@ chunks = st.builds(
     st.booleans(),
     st.none(),
     st.dictionaries(offsets, offsets, max_size=3).map(lambda times: tuple(sorted(times.items()))),
+    st.none() | st.builds(Hole, st.integers(0, 9), st.integers(10, INT64_MAX), leader_epochs),
 )
 
 
@@ -232,7 +233,7 @@ def test_an_error_of_a_kind_that_is_not_known_is_an_error() -> None:
 
 # --- the compiled shortcut ------------------------------------------------------------------------
 
-plain_chunks = chunks.map(lambda each: each._replace(diverging=None, earlier_times=()))
+plain_chunks = chunks.map(lambda each: each._replace(diverging=None, earlier_times=(), hole=None))
 
 
 def outcome(decode, *arguments, **named):
@@ -301,6 +302,7 @@ def test_only_ordinary_frames_take_the_shortcut() -> None:
     for other in (
         {"error": NotLeaderError("led elsewhere")},
         {"earlier_times": ((1, 2),)},
+        {"hole": Hole(1, 2, 0)},
         {"leader_epoch": INT32_MAX + 1},
         {"high_watermark": INT64_MAX + 1},
         {"high_watermark": -1},

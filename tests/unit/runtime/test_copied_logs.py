@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from logd_wire.errors import (
     CorruptBatchError,
-    DataLossError,
     OutcomeUnknownError,
     StorageFullError,
 )
@@ -167,7 +166,10 @@ async def test_a_cut_inside_of_a_batch_leaves_no_ledger_that_leads(
     assert not view.damage
 
 
-async def test_a_log_is_not_cut_in_the_middle_of_damage(copied_bench: CopiedBench) -> None:
+@pytest.mark.parametrize("cut", [4, 5, 6], ids=["before", "at its end", "behind"])
+async def test_a_cut_beside_damage_keeps_every_other_batch(
+    copied_bench: CopiedBench, cut: int
+) -> None:
     bench, stored = copied_bench, copied_bench.stored
     await bench.copied(stored)
     await bench.copied(stored)
@@ -177,9 +179,12 @@ async def test_a_log_is_not_cut_in_the_middle_of_damage(copied_bench: CopiedBenc
         if bench.files.exists(path_of(next_batch.base_offset)):
             segment, position = next_batch.base_offset, 0
     corrupt(bench.files, path_of(segment), position + 70)
-    with pytest.raises(DataLossError):
-        await bench.answered(bench.driver.truncate(bench.target, stored[4].base_offset))
-    assert bench.reopened().view.damage, "the next start knows of it too"
+    end = await bench.answered(bench.driver.truncate(bench.target, stored[cut].base_offset))
+    assert end == stored[cut].base_offset
+    await bench.copied(stored[cut:])
+    view = bench.reopened().view
+    read = [view.read_stored(one.base_offset, one.next_offset, 1).records for one in stored]
+    assert read == [b"" if one is stored[4] and cut > 4 else one.data for one in stored]
 
 
 async def test_what_was_due_in_the_ledger_does_not_come_behind_a_cut(

@@ -18,6 +18,7 @@ from logd_wire.errors import (
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.topic_config import parse_topic_config
 from logd.runtime.adapters import SystemClock
+from logd.runtime.records.replica import HAND_OVER_MS
 from logd.runtime.replicas.trimming import trim
 from tests.sim.rot import corrupt
 from tests.support.driver_bench import Target
@@ -441,14 +442,14 @@ async def damaged_leader(bench: ReplicatedBench) -> DataLossError:
     return caught.value
 
 
-async def test_a_leader_with_damage_gives_way_to_a_replica_that_has_what_it_lacks(
+async def test_a_leader_with_damage_has_it_repaired_and_readers_try_again(
     make: Make,
 ) -> None:
     bench = make()
     error = await damaged_leader(bench)
     told = bench.partition.read_failed(error)
     assert isinstance(told, NotLeaderError) and told.retriable
-    assert bench.damage_reports == [True]
+    assert (bench.repairs, bench.damage_reports) == ([bench.partition], [])
     other = OffsetNotAvailableError("not yet")
     assert bench.partition.read_failed(other) is other
 
@@ -458,7 +459,10 @@ async def test_damage_that_nobody_has_read_here_is_looked_for_now_and_then(make:
     bench = make()
     await damaged_leader(bench)
     bench.partition.tick(bench.now_ms)
-    assert bench.damage_reports == [True]
+    assert (bench.repairs, bench.damage_reports) == ([bench.partition], [])
+    for later_ms in (HAND_OVER_MS, 2 * HAND_OVER_MS):
+        bench.partition.tick(bench.now_ms + later_ms)
+        assert bench.damage_reports == [True], "a slow repair hands over, once"
 
 
 @pytest.mark.parametrize("isr", [(1,), (1, 9)], ids=["alone", "the other is out of service"])
@@ -468,9 +472,13 @@ async def test_a_leader_with_damage_leads_on_where_nobody_else_is_in_sync(
     bench = make({"min.insync.replicas": "1"})
     error = await damaged_leader(bench)
     bench.follow(led_by(1, isr=isr, partition_epoch=1, replicas=(1, 2, 9)))
-    assert bench.partition.read_failed(error) is error
     bench.partition.tick(bench.now_ms)
+    bench.partition.tick(bench.now_ms + HAND_OVER_MS)
     assert bench.damage_reports == []
+    assert bench.partition.read_failed(error).retriable
+    damage = frozenset(bench.partition.view.damage)
+    bench.partition.repair_ended(unavailable=damage, lost=damage)
+    assert bench.partition.read_failed(error) is error
 
 
 async def test_a_trim_keeps_its_place_while_other_logs_begin_an_epoch(make: Make) -> None:

@@ -17,7 +17,7 @@ class Ticking:
 
     state = SimpleNamespace(replicas=(1, 2))
     node_serves = True
-    must_report = False
+    is_damaged = must_report = False
 
     def __init__(self, number):
         self.id = number
@@ -101,7 +101,7 @@ async def test_a_node_out_of_service_ticks_all_that_are_open(timer):
 
 async def test_damage_in_an_idle_copy_is_found_in_its_turn(timer):
     partitions = await timer.watching(3 * PATROL_PARTITIONS)
-    partitions[0].must_report = True
+    partitions[0].is_damaged = partitions[0].must_report = True
     await timer.rounds(2)
     assert timer.repaired == []
     await timer.rounds()
