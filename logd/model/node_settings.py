@@ -455,7 +455,8 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "limits.connections",
             Kind.INTEGER,
             "4000",
-            "Maximum concurrent client connections: gRPC, Kafka and AMQP together.",
+            "Maximum concurrent client connections: gRPC, Kafka and AMQP together. One user gets "
+            "90 % of what others leave free.",
             minimum=1,
             maximum=_INT32_MAX,
         ),
