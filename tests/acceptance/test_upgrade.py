@@ -24,13 +24,10 @@ from tests.support.load import Load, find_losses, read_all
 from tests.support.nodes import START_S, RealNode, free_port, installed_environment
 from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
 from tests.support.registry_http import Rest, record
-from tests.support.releases import install_release
+from tests.support.releases import RELEASES, install_release
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 
-OLDEST_RELEASE = "6619831"
-WITHOUT_JOURNAL = "c319c8b"
-LAST_RELEASE = "222c18d"
 NEW = METADATA_VERSION
 #: Node 1 is the first controller, so these change it first, second and last.
 ORDERS = ["123", "321", "213", "231", "132"]
@@ -39,7 +36,7 @@ _RETENTIONS_MS = itertools.count(10**9)
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(OLDEST_RELEASE, tmp_path_factory.mktemp("release"))
+    return install_release(RELEASES[6], tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture
@@ -249,15 +246,20 @@ def test_a_queue_waits_for_old_nodes(cluster: RealCluster, old: Path) -> None:
 
 @pytest.fixture(scope="module")
 def without_journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(WITHOUT_JOURNAL, tmp_path_factory.mktemp("release"))
+    return install_release(RELEASES[10], tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture(scope="module")
+def without_schemas(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_release(RELEASES[13], tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture(scope="module")
 def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(LAST_RELEASE, tmp_path_factory.mktemp("release"))
+    return install_release(RELEASES[16], tmp_path_factory.mktemp("release"))
 
 
-@pytest.mark.parametrize("release", ["without_journal", "last_release"])
+@pytest.mark.parametrize("release", ["without_journal", "without_schemas", "last_release"])
 def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path):
     earlier = request.getfixturevalue(release)
     cluster = RealCluster(tmp_path)
@@ -275,12 +277,39 @@ def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path)
         assert load.acknowledged
 
 
-def test_schemas_wait_for_the_last_old_node(last_release, tmp_path):
+def test_the_last_release_is_upgraded_and_raised_as_health_advises(last_release, tmp_path):
+    cluster = RealCluster(tmp_path)
+    for node in cluster.nodes.values():
+        node.installation = last_release
+    logd = partial(old_cli, Path(sys.executable), cluster, "cluster")
+    health = partial(logd, "health", "--exit-when-healthy", "--timeout", "60s")
+    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
+        logd("level", "--raise-to", "16")
+        for number in (3, 2, 1):
+            assert "level_behind" not in health()
+            restart(cluster, number, None)
+            load.wait_for_progress()
+        wait_for("all versions are known", lambda: versions(cluster) == (16, NEW, NEW, NEW))
+        assert f"--raise-to {NEW}" in health()
+        logd("level", "--raise-to", str(NEW))
+        load.wait_for_progress()
+        assert "level_behind" not in health()
+
+
+@pytest.mark.parametrize("older", [1, 3])
+def test_the_last_release_founds_a_cluster_with_this_one(last_release, tmp_path, older):
+    cluster = RealCluster(tmp_path)
+    cluster.nodes[older].installation = last_release
+    with cluster:
+        assert versions(cluster)[0] == 6
+
+
+def test_schemas_wait_for_the_last_old_node(without_schemas, tmp_path):
     cluster = RealCluster(tmp_path)
     registries = {number: Rest(f":{free_port()}") for number in cluster.nodes}
     register = partial(registries[3].send, "POST /subjects/orders-value/versions", record("id"))
     for node in cluster.nodes.values():
-        node.installation = last_release
+        node.installation = without_schemas
     with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
         for number in (3, 1, 2):
             if number != 3:
@@ -290,7 +319,7 @@ def test_schemas_wait_for_the_last_old_node(last_release, tmp_path):
             address = registries[number].address
             cluster.nodes[number].set("LOGD__LISTENERS__SCHEMA_REGISTRY", address)
             restart(cluster, number, None)
-            old_cli(last_release, cluster, "cluster", "health", "--exit-when-healthy")
+            old_cli(without_schemas, cluster, "cluster", "health", "--exit-when-healthy")
             load.wait_for_progress()
         wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
         assert (register()[1]["id"], versions(cluster)[0]) == (1, 16)
@@ -315,7 +344,9 @@ with Database(url) as db:
 """
 
 
-def test_the_backup_and_the_tables_of_the_last_release_go_on(last_release, tmp_path):
+@pytest.mark.parametrize("release", ["without_schemas", "last_release"])
+def test_the_backup_and_the_tables_of_a_release_go_on(release, request, tmp_path):
+    older = request.getfixturevalue(release)
     url, backup = f"sqlite:///{tmp_path}/shop.db", tmp_path / "backup"
 
     def run(python, *arguments):
@@ -335,15 +366,15 @@ def test_the_backup_and_the_tables_of_the_last_release_go_on(last_release, tmp_p
         run(python, "-c", _SHOP, node.address, url, value)
 
     earlier = RealNode(tmp_path / "earlier")
-    earlier.installation = last_release
+    earlier.installation = older
     with earlier:
-        run(last_release, "-m", "logd", "topic", "create", "orders", "-b", earlier.address)
-        run(last_release, "-c", _SHOP, earlier.address, url, "1")
-        relay_and_take(last_release, earlier, "2")
-        run(last_release, "-m", "logd", "backup", "create", backup, "-b", earlier.address)
+        run(older, "-m", "logd", "topic", "create", "orders", "-b", earlier.address)
+        run(older, "-c", _SHOP, earlier.address, url, "1")
+        relay_and_take(older, earlier, "2")
+        run(older, "-m", "logd", "backup", "create", backup, "-b", earlier.address)
     with RealNode(tmp_path / "later") as later:
         run(sys.executable, "-m", "logd", "backup", "restore", backup, "-b", later.address)
-        for value, python in enumerate([sys.executable, last_release, sys.executable], 3):
+        for value, python in enumerate([sys.executable, older, sys.executable], 3):
             relay_and_take(python, later, str(value))
     assert rows("taken") == [*"1234"]
 

@@ -89,7 +89,9 @@ async def make(target: Path) -> None:
         root = Path(scratch)
         async with running_node(config_for(root / "clean")) as node:
             await fill(node)
-            shutil.copytree(root / "clean", root / "crashed")
+            shutil.copytree(
+                root / "clean", root / "crashed", ignore=shutil.ignore_patterns("*.sock")
+            )
         with tarfile.open(target, "w:gz", compresslevel=9) as archive:
             for name in ("clean", "crashed"):
                 archive.add(root / name, arcname=name)
