@@ -37,7 +37,7 @@ from logd.metadata.replay import replay
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topic_levels import level_for
-from logd.metadata.vacancies import default_replicas, unjoined, vacancies
+from logd.metadata.vacancies import default_replicas, growing, unjoined, vacancies
 from logd.model.access import Mode
 from logd.model.ids import TopicId, format_id
 from logd.model.names import (
@@ -86,6 +86,8 @@ def create_topic(
     else:
         nodes = _nodes_for(image, settings, command.name, replicas)
         placed = place_partitions(nodes, replicas, partitions, start=len(image.topics))
+        if command.internal or max(command.replication_factor, settings.replication_factor) < 1:
+            placed = growing(image, settings.peers, placed)
     overrides = canonical_topic_config({**settings.agreed_defaults(replicas), **command.config})
     _check_config(settings, overrides, replicas)
     topic = TopicImage(command.topic_id, command.name, placed, overrides)
@@ -264,9 +266,9 @@ def _more_partitions(
         return PartitionsAdded(topic.topic_id, placed)
     nodes = _nodes_for(image, settings, topic.name, replicas)
     more = wanted - len(topic.partitions)
-    return PartitionsAdded(
-        topic.topic_id, place_partitions(nodes, replicas, more, existing=topic.partitions)
-    )
+    placed = place_partitions(nodes, replicas, more, existing=topic.partitions)
+    aim = min(len(state.target or state.replicas) for state in topic.partitions)
+    return PartitionsAdded(topic.topic_id, growing(image, settings.peers, placed, aim))
 
 
 def _topic(image: ClusterImage, name: str) -> TopicImage:

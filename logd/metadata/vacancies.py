@@ -7,9 +7,11 @@ that fills a vacancy copies those replicas like any others, so the topic needs n
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Final
 
 from logd.metadata.image import ClusterImage, NodeImage
+from logd.metadata.records import PartitionImage
 from logd.model.ids import DirectoryId, NodeId
 
 #: A new topic gets so many replicas where there are so many voters and nothing else is said.
@@ -24,7 +26,7 @@ def unjoined(image: ClusterImage, peers: Collection[NodeId]) -> set[NodeId]:
 def vacancies(image: ClusterImage, peers: Collection[NodeId]) -> list[NodeImage]:
     """A fenced stand-in for each node that is being replaced, and each peer that has not joined."""
     if len(image.voters) < 2:
-        # A lone node could not acknowledge writes to a topic with three replicas.
+        # A lone node could not acknowledge writes to a topic with three replicas; see `growing`.
         return []
     absent = unjoined(image, peers) | (_replaced(image) - image.nodes.keys())
     return [
@@ -46,6 +48,27 @@ def default_replicas(
             if _has_replicas(image, node_id) if node.vote_withdrawn else node_id in expected:
                 counted.add(node_id)
     return min(REPLICATION_FACTOR_AIM, max(1, len(counted)))
+
+
+def growing(
+    image: ClusterImage,
+    peers: Collection[NodeId],
+    placed: tuple[PartitionImage, ...],
+    replicas: int = REPLICATION_FACTOR_AIM,
+) -> tuple[PartitionImage, ...]:
+    """Start reassignments that bring new partitions up to `replicas` on replaced peers.
+
+    The survivor of a recovery acknowledges writes alone until those have returned and caught up.
+    """
+    lacking = replicas - len(placed[0].replicas)
+    expected = sorted(_replaced(image).intersection(peers)) if lacking > 0 else []
+
+    def grown(state: PartitionImage) -> PartitionImage:
+        adding = tuple(each for each in expected if each not in state.replicas)[:lacking]
+        target = (*state.replicas, *adding)
+        return replace(state, replicas=target, adding=adding, target=target) if adding else state
+
+    return tuple(map(grown, placed))
 
 
 def _replaced(image: ClusterImage) -> set[NodeId]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
@@ -62,6 +63,14 @@ def remove(
 ) -> None:
     """`logd node remove`; `drains`: move its replicas to other nodes first."""
     cluster = _with_quorum(invocation, admin, 0 if dry_run else wait_seconds)
+    if not dry_run and all(each.id != number for each in cluster.members):
+        # After `node replace` it is no member, but new topics count on its return until this call.
+        check_holds_nothing(admin, number)
+        with contextlib.suppress(InvalidRequestError):
+            voters = admin.remove_node(number, directory_id="")
+            invocation.say(f"node {number} has left the cluster, and is not expected back")
+            _emit(invocation, "remove", number, voters, voters, dry_run=False)
+            return
     member = member_of(cluster, number)
     if not drains:
         check_holds_nothing(admin, number)

@@ -320,9 +320,11 @@ def test_a_node_is_removed_and_another_replaced(cluster: Cluster, logd: Shell) -
     done = logd.run("node", "remove", "3", "-y")
     assert done.returncode == 0, said(done)
     assert "next: stop node 3" in said(done)
-    gone = logd.run("node", "remove", "3", "-y")
+    replaced = logd.run("node", "remove", "2", "-y")
+    assert (replaced.returncode, "is not expected back" in said(replaced)) == (0, True)
+    gone = logd.run("node", "remove", "9", "-y")
     assert gone.returncode == 1
-    assert "the cluster has no node 3" in said(gone)
+    assert "the cluster has no node 9" in said(gone)
     last = logd.run("node", "remove", "1", "-y", "--wait", "100ms")
     assert last.returncode == 1
     assert "node 1 is the only voter" in said(last)

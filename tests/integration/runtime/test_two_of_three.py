@@ -13,6 +13,7 @@ from logd.runtime.quorum.controller import Controller
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing import run
 from tests.integration.node.test_schemas import ROOT, avro
+from tests.integration.runtime import test_recovery as recovery
 from tests.integration.runtime.test_clusters import broker, formed
 from tests.support.loops import until
 from tests.support.rights import services_of
@@ -121,6 +122,24 @@ def test_a_removed_node_gets_no_replicas(replaced):
         await broker(cluster, 1).groups.find("billing")
         topics = broker(cluster, 1).image.topics.values()
         assert [topic.replication_factor for topic in topics] == [2, 2]
+
+    run(scenario, nodes=3)
+
+
+def test_what_a_lone_survivor_creates_grows_when_the_others_return():
+    async def scenario(cluster):
+        await recovery.filled(cluster)
+        await recovery.crash(cluster, 1, 2, 3)
+        recovery.recover(cluster)
+        await cluster.restart()
+        await cluster.create_topic("alone")
+        await cluster.admin().add_partitions("t", 4)
+        await recovery.write(cluster, [7], topic="alone")
+        assert await recovery.read(cluster, topic="alone", group_id="billing") == [7]
+        await cluster.add(2, peers=(1, 2, 3))
+        await cluster.create_topic("with-two")
+        await cluster.add(3, peers=(1, 2, 3))
+        await assert_fully_durable(cluster, 4)
 
     run(scenario, nodes=3)
 
