@@ -69,7 +69,13 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Damaged partitions: {{ $value }}. Check the disk, and see `logd cluster health`."
+          summary: "Damaged partitions: {{ $value }}. Check the disk. `logd cluster health` names them, and `logd topic repair` says what is lost."
+      - alert: LogdDamageWasRepaired
+        expr: increase(logd_repaired_ranges_total[1h]) > 0 or (logd_repaired_ranges_total > 0 and logd_uptime_seconds < 3600)
+        labels:
+          severity: warning
+        annotations:
+          summary: "Damaged records were repaired from another replica. Check the disk; the node's log names file and offset."
       - alert: LogdSyncsAreSlow
         expr: histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1
         for: 5m

@@ -242,6 +242,9 @@ def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
     yield "logd_amqp_channels", snapshot.amqp_channels
     yield "logd_amqp_published_total", snapshot.amqp_published
     yield "logd_amqp_unroutable_total", snapshot.amqp_unroutable
+    yield "logd_scrubbed_bytes_total", snapshot.scrubbed_bytes
+    yield "logd_scrub_passes_total", snapshot.scrub_passes
+    yield "logd_repaired_ranges_total", snapshot.repaired_ranges
     for log, histogram in snapshot.syncs:
         yield "logd_fsync_duration_seconds", histogram, log
 

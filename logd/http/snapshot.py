@@ -60,6 +60,9 @@ class Snapshot:
     amqp_channels: int = 0
     amqp_published: int = 0
     amqp_unroutable: int = 0
+    scrubbed_bytes: int = 0
+    scrub_passes: int = 0
+    repaired_ranges: int = 0
     gauges: Gauges | None = None
     traffic: tuple[TrafficNumbers, ...] = ()
     requests: tuple[ApiNumbers, ...] = ()

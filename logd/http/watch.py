@@ -174,6 +174,9 @@ class NodeWatch:
             amqp_published=sum(port.published for port in self._amqp),
             amqp_unroutable=sum(port.unroutable for port in self._amqp),
             gauges=gauges,
+            scrubbed_bytes=self._node.meters.repair.scrubbed_bytes,
+            scrub_passes=self._node.meters.repair.scrub_passes,
+            repaired_ranges=self._node.meters.repair.repaired_ranges,
             traffic=_traffic(self._node.meters),
             requests=_requests(self._node.meters),
         )

@@ -213,6 +213,9 @@ _PARTITIONS: Final = (
 
 _RECOVERY: Final = (
     _gauge("logd_damaged_partitions", "Partitions on this node with known damage."),
+    _counter("logd_repaired_ranges_total", "Damaged ranges that were repaired on this node."),
+    _counter("logd_scrubbed_bytes_total", "Bytes that the scrubber has verified."),
+    _counter("logd_scrub_passes_total", "Passes of the scrubber over all partitions of this node."),
     _gauge(
         "logd_recovery_clean_logs",
         "Partition logs opened without a scan, after a clean stop.",

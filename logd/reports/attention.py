@@ -212,6 +212,12 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
     for kind, words in partition_problems(users_first, states_of(cluster.members), named_max=3):
         severity, title, shows = _OF_PARTITIONS[kind]
         remedy = _remedy_for_replicas(seen)
+        if kind == "damaged":
+            topic = next(it for it in users_first if any(part.damage for part in it.partitions))
+            remedy = "Check the disk, and see what no replica has"
+            repair = _about("topic repair", topic.name)
+            yield Finding(kind, severity, title, _sentence(words), remedy, repair)
+            continue
         yield Finding(kind, severity, title, _sentence(words), remedy, command(*shows))
 
 

@@ -237,7 +237,7 @@ def partition_problems(
             refusing,
         ),
         ("under_replicated", f"with a replica that is not in sync ({reasons})", behind),
-        ("damaged", "with damaged ranges (logd topic describe lists them)", damaged),
+        ("damaged", "with damaged ranges (logd topic repair TOPIC says what is lost)", damaged),
     ):
         if names:
             more = f" and {len(names) - named_max} more" if len(names) > named_max else ""

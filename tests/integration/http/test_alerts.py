@@ -98,6 +98,7 @@ FAULTS = [
         _NODE,
         "",
     ),
+    ("LogdDamageWasRepaired", _of_two(repaired_ranges_total="0x10 1x9"), 11, _NODE, ""),
     ("LogdDataAreDamaged", _of_two(damaged_partitions="0x10 1x9"), 11, _NODE, 1),
     (
         "LogdSyncsAreSlow",
