@@ -298,6 +298,8 @@ class Connection:
         wire.has_received = wire.has_sent = wire.has_drained = False
 
     def _stall(self, now_ms: int, heartbeat_ms: int) -> AmqpError | None:
+        if (of_node := self._edge.services.cluster.stall).is_on:
+            return AmqpError(Code.CONNECTION_FORCED, of_node.reason)
         if self._session is None and now_ms - self._opened_ms > LOGIN_TIMEOUT_MS:
             text = f"the handshake took more than {LOGIN_TIMEOUT_MS // 1000} s"
             return AmqpError(Code.CONNECTION_FORCED, text)

@@ -52,6 +52,7 @@ class AmqpServer:
             clock=clock,
             warn=self._edge.warn,
             limits=services.connections,
+            stall=services.cluster.stall,
             tls=tls,
             closed=closed,
             insecure=insecure,

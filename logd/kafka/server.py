@@ -60,6 +60,7 @@ class KafkaServer:
             clock=edge.clock,
             warn=edge.warn,
             limits=edge.services.connections,
+            stall=edge.services.cluster.stall,
             tls=tls,
             closed=closed,
             insecure=insecure,
@@ -123,7 +124,10 @@ class KafkaServer:
             waited_ms = now_ms - each.phase_since_ms
             if each.session.share.awaits_read and each.phase is not Phase.SENDING:
                 waited_ms = 0
-            if waited_ms > timeouts_ms.get(each.phase, waited_ms):
+            if self._listener.stall.is_on:
+                # Only a lost connection makes these clients ask another node for metadata.
+                each.abort()
+            elif waited_ms > timeouts_ms.get(each.phase, waited_ms):
                 why = f"it {each.phase.value} within {waited_ms // 1000} s"
                 each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))
             elif each.phase is Phase.IDLE and 0 < each.session.idle_ms_max < waited_ms:

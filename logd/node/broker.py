@@ -43,6 +43,7 @@ from logd.node.limits import READ_WAIT_MS_MAX
 from logd.node.log_maintenance import LogMaintenance
 from logd.node.topic_commands import TopicCommands
 from logd.observe import Meters
+from logd.runtime.cluster.stall import Stall
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.messages import Messages
@@ -94,7 +95,7 @@ class Broker:
         metadata: MetadataDriver,
         partitions: Partitions,
         serving: Callable[[], bool],
-        stalled: Callable[[], bool],
+        stall: Stall,
         consensus: ConsensusDriver,
         cleaner: Cleaner,
         repairs: Repairs,
@@ -114,7 +115,8 @@ class Broker:
         self.copies = partitions.copies
         self.local_partitions = partitions.all
         self.steady_ms = steady.wall_ms
-        self._serving, self._stalled = serving, stalled
+        self._serving = serving
+        self.stall = stall
         self._consensus = consensus
         self.groups = groups
         self.queues = queues
@@ -183,11 +185,6 @@ class Broker:
     def serving(self) -> bool:
         """Whether the controller counts on this node: else it leads and acknowledges nothing."""
         return self._serving()
-
-    @property
-    def is_stalled(self) -> bool:
-        """Whether the node is out of service with a hung disk, so that its image is outdated."""
-        return self._stalled()
 
     async def submit(self, command: Command[R]) -> R:
         """Have the cluster decide on a command, for tools; raises what it is refused with."""

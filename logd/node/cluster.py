@@ -42,6 +42,7 @@ from logd.node.shares import Shares, Usage
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
+from logd.runtime.cluster.stall import Stall
 from logd.runtime.pacing import paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
@@ -115,6 +116,11 @@ class ClusterService:
         self._access = access
         #: Set by whatever watches the node's disk.
         self.find_condition: Callable[[], Awaitable[NodeCondition]] | None = None
+
+    @property
+    def stall(self) -> Stall:
+        """Tells the edges when to send their clients to other nodes."""
+        return self._broker.stall
 
     def hello(self, caller: Caller, client_software: str, client_id: str) -> NodeIdentity:
         """Tell a new client which node answers."""

@@ -304,7 +304,7 @@ class Node:
             metadata=member.metadata,
             partitions=self._partitions,
             serving=lambda: member.session.serving,
-            stalled=member.probes.is_stalled,
+            stall=member.probes.stall,
             consensus=member.consensus,
             cleaner=self._cleaner,
             repairs=self._repairs,

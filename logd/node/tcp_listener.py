@@ -26,6 +26,7 @@ from logd.node.connections import Connections, Slot
 from logd.node.logins.origin import Origin, certificate_names, peer_name
 from logd.node.scheduler import Scheduler, Share
 from logd.node.tls_transport import connect_accepted
+from logd.runtime.cluster.stall import Stall
 from logd.runtime.pacing import Pacer, slices
 from logd.runtime.ports import Clock
 
@@ -82,6 +83,7 @@ class TcpListener(Generic[C]):
     clock: Clock
     warn: Warnings
     limits: Connections
+    stall: Stall
     #: Returns the context for a new connection, so that certificates can be renewed.
     tls: Callable[[], SSLContext] | None
     #: A login is required in every mode.
@@ -153,6 +155,10 @@ class TcpListener(Generic[C]):
             slot = self.limits.open(self.name, Caller(peer_name(host, port)))
         except OverloadedError as error:
             self.warn("connections", f"refusing {self.noun} from {host}: {error}")
+            accepted.close()
+            return
+        if self.stall.is_on:
+            self.warn("stall", f"refusing {self.noun} from {host}: {self.stall.reason}")
             accepted.close()
             return
         private = self.insecure or self.tls is not None

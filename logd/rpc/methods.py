@@ -29,6 +29,7 @@ from logd.rpc.produce import ProduceHandlers
 from logd.rpc.queue import QueueHandlers
 from logd.rpc.quorum import QuorumHandlers
 from logd.rpc.registry import RegistryHandlers
+from logd.rpc.stalling import unless_stalled
 from logd.rpc.transaction import TransactionHandlers
 
 LOG_SERVICE: Final = log_pb2.DESCRIPTOR.services_by_name["Log"].full_name
@@ -72,7 +73,7 @@ def build_methods(edge: Edge) -> Methods:
     queue = QueueHandlers(edge)
     work = StreamMethod(queue_pb2.WorkRequest, queue_pb2.WorkResponse, queue.work)
     many = StreamMethod(queue_pb2.WorkManyRequest, queue_pb2.WorkManyResponse, queue.work_many)
-    return Methods(
+    methods = Methods(
         unary={
             **{f"/{LOG_SERVICE}/{name}": method for name, method in log.items()},
             **{f"/{ADMIN_SERVICE}/{name}": method for name, method in _admin(edge).items()},
@@ -88,6 +89,7 @@ def build_methods(edge: Edge) -> Methods:
             f"/{QUEUE_SERVICE}/WorkMany": many,
         },
     )
+    return unless_stalled(methods, edge.services.cluster)
 
 
 def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:

@@ -16,6 +16,7 @@ from tests.acceptance.sick.cluster import FAULTS, cluster_for
 from tests.acceptance.sick.mixed import mixed_load
 from tests.acceptance.sick.writes import steady_writes
 from tests.support.load import without_collections
+from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.acceptance
 
@@ -104,3 +105,16 @@ def test_an_alternating_disk_does_not_flap(tmp_path, record_figure):
     record_figure(f"{name}: longest wait, s", round(writes.waits(0)[-1], 2))
     assert evicted in ([sick], [sick] * 2, [sick] * 3)
     assert writes.waits(0)[-1] <= WAIT_S_MAX
+
+
+@pytest.mark.timeout(300)
+def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path):
+    fault = "controller-hung-io"
+    with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster) as load:
+        load.lead_from(sick)
+        with FAULTS[fault].on(cluster, sick):
+            wait_for("the node is evicted", lambda: sick in cluster.logged("evicted"))
+            load.run()
+            load.check()
+        cluster.wait_in_sync()
+        assert sick in cluster.logged("readmitted")

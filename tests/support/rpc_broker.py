@@ -31,6 +31,7 @@ from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId
 from logd.model.node_config import load_node_config
 from logd.model.topic_config import TopicConfig, parse_topic_config
 from logd.node.log_maintenance import CopyStats
+from logd.runtime.cluster.stall import Stall
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
@@ -171,6 +172,7 @@ class FakeBroker:
     def __init__(self, *, produce_bytes: int | None = None) -> None:
         self.config, self.config_entries = load_node_config()
         self.identity = SimpleNamespace(cluster_id=CLUSTER_ID, node_id=1, version="0.0.0-test")
+        self.stall = Stall(1)
         self._machine = MetadataMachine(MetadataSettings())
         #: The metadata quorum: this node leads it.
         self.view = FakeQuorum()

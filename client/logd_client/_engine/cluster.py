@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
@@ -223,12 +224,21 @@ class Cluster:
                 if has_stood and error.code is ErrorCode.NETWORK:
                     # Perhaps only the connection is gone. A new one is tried after the other nodes.
                     stale.append(address)
-                if self.go_elsewhere(address, error):
+                if self.go_elsewhere(address, error) or await self._finds_others(method, error):
                     waiting = [each for each in self._in_order() if each not in causes]
                 continue
             self._candidates.answered(address)
             return answer, address
         raise _no_node(causes)
+
+    async def _finds_others(self, method: str, error: LogdError) -> bool:
+        """A node with a hung disk refuses calls, but still tells a new client of the others."""
+        is_refused = error.code is ErrorCode.SHUTTING_DOWN and method != GET_METADATA
+        if not is_refused or self.metadata.nodes:
+            return False
+        with contextlib.suppress(LogdError):
+            await self.refresh(())
+        return bool(self.metadata.nodes)
 
     def address_of(self, node_id: int) -> str | None:
         """Where a node is; None: not known."""

@@ -16,6 +16,7 @@ from logd.metadata import ClusterImage
 from logd.model.ids import NodeId
 from logd.model.vitals import HUNG_MS, PROBE_MS, SAMPLES, WITNESSES, DelayWindow, Link, Vitals
 from logd.observe.readiness import WRITE_STALLED_MS
+from logd.runtime.cluster.stall import Stall
 from logd.runtime.peers import Identify, PeerTransport
 from logd.runtime.ports import Ports, Spawn
 from logd.storage.probe import ProbeFile
@@ -59,6 +60,7 @@ class Probes:
         self._serving = serving
         self._ports = ports
         self._clock = ports.clock
+        self.stall = Stall(node_id)
         self._is_started = False
         self._disk, self._loop = DelayWindow(), DelayWindow()
         #: The probed peers, by their distance in the ring of node ids.
@@ -93,10 +95,6 @@ class Probes:
             knows_eviction=self._node_id in self._image().evicted_nodes,
         )
 
-    def is_stalled(self) -> bool:
-        """Whether the node is out of service with a hung disk, so that its image is outdated."""
-        return self._stalled_ms >= HUNG_MS and not self._serving()
-
     def _cpu_percent(self) -> int:
         """The use of a core while the loop was late. Idle times would make a burst look starved."""
         late = [each for each in self._timers if each[0] >= self._loop.delay.usual_ms]
@@ -118,6 +116,7 @@ class Probes:
         work_ms = max(self._writer.busy_ms, self._saving_ms()) - (WRITE_STALLED_MS - HUNG_MS)
         # The time of a frozen process is not the disk's, so each look adds one period at most.
         self._stalled_ms = min(max(probe_ms, work_ms), self._stalled_ms + PROBE_MS)
+        self.stall.update(is_on=self._stalled_ms >= HUNG_MS and not self._serving())
         if self._writer.busy_ms >= PROBE_MS and not self._serving():
             self._writer.abandon_appends()
 

@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 
 import pika
+from pika.exceptions import ConnectionClosedByBroker
 
 from tests.acceptance import kafka_load
 from tests.acceptance.soak.jobs import Jobs
@@ -18,28 +19,31 @@ from tests.support.quorum import PATIENCE_S
 
 
 class MessagesAtEachNode(Messages):
-    """An AMQP publisher and a consumer for each node. They come back to the same node."""
+    """An AMQP publisher and a consumer for each node. They stay while it keeps them."""
 
     def __init__(self, cluster, admin):
         super().__init__(cluster, admin)
         self.confirmed_at = Counter(dict.fromkeys(cluster.nodes, 0))
-        self.senders = [partial(self.publish_at, number) for number in cluster.nodes]
-        self.receivers = [partial(self.consume_at, number) for number in cluster.nodes]
+        self.senders = [partial(self.at, n, partial(self.publish_for, n)) for n in cluster.nodes]
+        self.receivers = [partial(self.at, n, self.consume) for n in cluster.nodes]
 
-    def publish_at(self, node, turns):
+    def at(self, node, work, turns):
+        try:
+            with self.cluster.connect_amqp(node) as connection:
+                work(connection.channel(), turns)
+        except ConnectionClosedByBroker as closed:
+            if closed.reply_code != 320 or "its disk does not answer" not in closed.reply_text:
+                raise
+            self.at(node % 3 + 1, work, turns)
+
+    def publish_for(self, node, channel, turns):
+        channel.confirm_delivery()
         persistent = pika.BasicProperties(delivery_mode=2)
-        with self.cluster.connect_amqp(node) as connection:
-            channel = connection.channel()
-            channel.confirm_delivery()
-            for _ in turns(0.2):
-                body = b"%d" % next(self.numbers)
-                channel.basic_publish("shop", "parcel.sent", body, persistent, mandatory=True)
-                self.confirmed.add(int(body))
-                self.confirmed_at[node] += 1
-
-    def consume_at(self, node, turns):
-        with self.cluster.connect_amqp(node) as connection:
-            self.consume(connection.channel(), turns)
+        for _ in turns(0.2):
+            number = next(self.numbers)
+            channel.basic_publish("shop", "parcel.sent", b"%d" % number, persistent, mandatory=True)
+            self.confirmed.add(number)
+            self.confirmed_at[node] += 1
 
 
 class MixedLoad:
