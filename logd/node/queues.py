@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.words import counted
@@ -15,12 +15,13 @@ from logd.model.ids import TopicPartitionId
 from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
-from logd.node.audit import Audit, listed
+from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range
 from logd.node.flows import check_may_remove, may_remove, reach_level
 from logd.node.protection import check_may_destroy
+from logd.node.queue_changes import QueueChange, apply_change
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
@@ -73,30 +74,7 @@ _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
 )
 _PLACEMENTS: Final = tuple(filter(None, work.Placement))
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
-_UNSTARTED: Final = (JobState.WAITING, JobState.DELAYED)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
-_DESTROYING: Final = ("purge", "discard", "discard_failed")
-_AUDITED: Final = {
-    "purge": "purged {queue} ({states})",
-    "discard": "discarded from {queue} at offsets {offsets}",
-    "discard_failed": "discarded from the failed jobs of {queue} at offsets {offsets}",
-    "cancel": "cancelled the jobs of {queue} at offsets {offsets}",
-    "unschedule": "removed schedule {schedule!r} of {queue}",
-    "pause": "paused {queue}",
-    "resume": "resumed {queue}",
-}
-
-
-class _Change(NamedTuple):
-    """The checked arguments of `QueueService.change`."""
-
-    action: str
-    offsets: Sequence[int]
-    states: list[JobState]
-    delay_ms: int
-    priority: int
-    schedule: bytes
-    notes: Sequence[JobNote]
 
 
 class WorkerLink:
@@ -432,72 +410,20 @@ class QueueService:
         which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
         _check_notes(notes)
-        change = _Change(action, offsets, which, delay_ms, priority, schedule, notes)
-        if action not in _AUDITED:
-            return await self._apply(led, change)
-        what = _AUDITED[action].format(
-            queue=f"queue {name}[{partition}]",
-            states=listed(state.value for state in which),
-            offsets=listed(offsets),
-            schedule=schedule[:200].decode(errors="replace"),
-        )
+        change = QueueChange(action, offsets, which, delay_ms, priority, schedule, notes)
+        what = change.in_words(name, partition)
         routine = f"{action} {name}" if offsets and action != "purge" else ""
         with self._audit.changing(caller, what, routine=routine) as audited:
-            if action in _DESTROYING:
-                await check_may_destroy(self._broker, led.id.topic_id, "purged of any job")
-            count = await self._apply(led, change)
-            if action in _DESTROYING:
+            if change.destroys:
+                done = "purged" if action == "purge" else "made to discard jobs"
+                await check_may_destroy(
+                    self._broker, led.id.topic_id, done, is_routine=bool(routine)
+                )
+            dispatcher = await self._writable(led, _LEVELS.get(action, 0))
+            count = await apply_change(dispatcher, change, self._broker.image.level)
+            if change.destroys:
                 audited.what += f": {counted(count, 'job')}"
         return count
-
-    async def _apply(  # noqa: C901 (its `match` only dispatches)
-        self, led: Partition, change: _Change
-    ) -> int:
-        action, offsets, which, delay_ms, priority, schedule, notes = change
-        dispatcher = await self._writable(led, _LEVELS.get(action, 0))
-        queue, wall_ms, count = dispatcher.queue, dispatcher.clock.wall_ms(), 0
-        # A note belongs to the change, so a job that the change skips keeps its note and its place.
-        allowed_before = (which or [JobState.FAILED]) if action == "retry" else _UNSTARTED
-        is_noted = (
-            action in ("retry", "reschedule") and self._broker.image.level >= CONTROLS_VERSION
-        )
-        notes = [n for n in notes if is_noted and queue.state.state_of(n.offset) in allowed_before]
-        match action:
-            case "retry":
-                count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
-            case "discard" | "discard_failed":
-                count = _discard(dispatcher, offsets, only_failed=action != "discard")
-            case "purge":
-                count = sum([await dispatcher.purge(state) for state in which])
-            case "cancel":
-                count = queue.cancel(offsets, wall_ms)
-            case "reschedule":
-                count = queue.reschedule(offsets, wall_ms, delay_ms, priority)
-            case "detach":
-                count = queue.detach(offsets)
-            case "throttle":
-                queue.throttle(delay_ms, wall_ms)
-            case "release":
-                count = queue.release(schedule, offsets, wall_ms)
-            case "unschedule":
-                count = queue.unschedule(schedule, wall_ms)
-            case "pause" | "resume":
-                queue.pause(paused=action == "pause")
-            case _:
-                pass
-        queue.annotate(notes, wall_ms)
-        await dispatcher.commit()
-        return count
-
-
-def _discard(dispatcher: Dispatcher, offsets: Sequence[int], *, only_failed: bool) -> int:
-    queue = dispatcher.queue
-    kept = queue.state.failed if only_failed else queue.state.alive
-    count = queue.discard([each for each in offsets if each in kept], dispatcher.clock.wall_ms())
-    if count > 1 and not queue.count(JobState.WAITING):
-        # At a terminal, `logd queue purge` names the jobs that it has asked about.
-        dispatcher.note_purge()
-    return count
 
 
 def _checked_terms(action: str, delay_ms: int | None, priority: int | None) -> tuple[int, int]:

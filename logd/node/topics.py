@@ -338,6 +338,8 @@ class TopicService:
             raise InvalidRequestError("no partitions", hint="name the partitions to trim")
         with self._audit.changing(caller, _trimmed(name, offsets)) as change:
             await check_may_destroy(self._broker, topic.topic_id, "trimmed")
+            # The name may belong to a new topic after that wait.
+            self._broker.image.topic(topic.topic_id)
             starts = await self._broker.logs.trim(name, offsets)
             change.what = _trimmed(name, {n: at for n, at in starts.items() if isinstance(at, int)})
         # A trim that fails while it waits for the followers has removed the leader's records.

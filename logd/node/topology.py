@@ -304,7 +304,7 @@ class TopologyService:
             raise InvalidRequestError(f"{located('queue', name)} not empty")
         what = f"deleted {located('queue', name)} with {counted(waiting, 'waiting message')}"
         with self._audit.changing(caller, what, routine="exclusive" if queue.owner else ""):
-            await check_may_destroy(self._broker, queue.queue_id, "deleted")
+            await check_may_destroy(self._broker, queue.queue_id, "deleted", is_routine=True)
             await self._change(DeleteQueue(queue.queue_id))
         return waiting
 

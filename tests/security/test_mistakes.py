@@ -102,10 +102,9 @@ def test_protection_binds_a_super_user_on_two_of_three_nodes(caplog):
         await cluster.stop(down)
         admin = cluster.admin(node=asked, principal="Node:1")
         await admin.alter_topic_config("q", {"deletion.protection": "True"})
-        await asyncio.sleep(1)
         for destroy in (
-            lambda: admin.delete_topic("q"),
             lambda: admin.delete_records("q", {0: 0}),
+            lambda: admin.delete_topic("q"),
             admin.queue("q").purge,
             lambda: raw.queues.change(ME, "q", 0, "discard", offsets=[0]),
         ):

@@ -37,6 +37,13 @@ class _Seen(NamedTuple):
     at_ms: int
 
 
+class _Passed(NamedTuple):
+    """The records that members have passed over, and when they last did."""
+
+    lost: int
+    at_ms: int
+
+
 class Losses:
     """The losses of the groups that this node coordinates.
 
@@ -54,8 +61,7 @@ class Losses:
         self._clock = clock
         #: Both have their oldest entry first.
         self._seen: dict[_Key, _Seen] = {}
-        #: The records that members have passed over, and when they last did.
-        self._passed: dict[_Key, tuple[int, int]] = {}
+        self._passed: dict[_Key, _Passed] = {}
 
     def counted(self, group_id: str, lag: Lag) -> Lag:
         """Return a new measurement with its `lost`."""
@@ -89,7 +95,7 @@ class Losses:
 
     def _note_passed(self, key: _Key, lost: int, start: int) -> None:
         earlier, _ = self._passed.pop(key, (0, 0))
-        self._passed[key] = earlier + lost, self._clock.monotonic_ms()
+        self._passed[key] = _Passed(earlier + lost, self._clock.monotonic_ms())
         group_id, (topic_id, number) = key
         _logger.warning(
             "group %r has lost %d unread records of %s[%d], before offset %d",
@@ -102,9 +108,8 @@ class Losses:
 
     def forget_old(self) -> None:
         limit_ms = self._clock.monotonic_ms() - REMEMBERED_MS
-        for entries in (self._seen, self._passed):
-            for key, _ in list(takewhile(lambda item: item[1][-1] < limit_ms, entries.items())):
-                del entries[key]
+        _forget_before(self._seen, limit_ms)
+        _forget_before(self._passed, limit_ms)
 
     def _skipped(self, key: _Key, offset: int) -> int | None:
         seen = self._seen.get(key)
@@ -119,3 +124,8 @@ class Losses:
         # A group that has read everything stands before the last marker, or a queue's decisions.
         may_be_marker = start - offset == 1 and TRANSACTION_TOPIC_ID in topics
         return 0 if may_be_marker or is_queue(topic.config) else start - offset
+
+
+def _forget_before(entries: dict[_Key, _Seen] | dict[_Key, _Passed], limit_ms: int) -> None:
+    for key in list(takewhile(lambda key: entries[key].at_ms < limit_ms, entries)):
+        del entries[key]
