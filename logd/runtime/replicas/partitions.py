@@ -16,6 +16,7 @@ from logd.model.ids import NO_NODE, NodeId, TopicId, TopicPartitionId
 from logd.model.node_config import NodeConfig
 from logd.model.settings import FlushMode
 from logd.model.topic_config import TopicConfig, decided_topic_config
+from logd.model.vitals import Sickness
 from logd.observe import TrafficTable
 from logd.runtime.ports import Clock, Disk, Spawn
 from logd.runtime.records.disk_driver import DiskDriver
@@ -101,7 +102,7 @@ class Partitions:
         self.get: Callable[[TopicPartitionId], Partition | None] = self._partitions.get
         self.reclaimer = Reclaimer(
             self._partitions,
-            lacks_follower=self._lacks_follower,
+            has_full_replica=self._has_full_replica,
             directory=directory,
             driver=driver,
             needs=self.needs,
@@ -455,9 +456,9 @@ class Partitions:
         partition.check_led_here()
         return await trim(partition, offset, self._driver, self._clock)
 
-    def _lacks_follower(self, partition: Partition) -> bool:
-        state = partition.state
-        return any(node in self._nodes and node not in state.isr for node in state.replicas)
+    def _has_full_replica(self, partition: Partition) -> bool:
+        nodes = map(self._newest.nodes.get, partition.state.replicas)
+        return any(node and node.evicted_for == Sickness.DISK_FULL for node in nodes)
 
     def start(self) -> None:
         """Begin what goes on in the background while the node serves."""

@@ -39,15 +39,15 @@ _QUEUE_SEGMENT_BYTES: Final = MIB
 class Reclaimer:
     """The part of a node that removes the segments and directories that it need not keep.
 
-    `lacks_follower` says whether a running node is out of a partition's in-sync set. Its disk may
-    be full, and only the leader can move the start of the log for it.
+    `has_full_replica` says whether one of a partition's nodes is evicted for a full disk. Only the
+    leader can move the start of the log for it.
     """
 
     def __init__(
         self,
         partitions: Mapping[TopicPartitionId, Partition],
         *,
-        lacks_follower: Callable[[Partition], bool],
+        has_full_replica: Callable[[Partition], bool],
         directory: DataDirectory,
         driver: DiskDriver,
         needs: QueueNeeds,
@@ -55,7 +55,7 @@ class Reclaimer:
         steady: SteadyClock,
     ) -> None:
         self._partitions = partitions
-        self._lacks_follower = lacks_follower
+        self._has_full_replica = has_full_replica
         self._directory = directory
         self._driver = driver
         self._needs = needs
@@ -131,7 +131,7 @@ class Reclaimer:
         now_ms = self._steady.wall_ms()
         for partition in list(self._partitions.values()):
             is_changed = partition.is_purged or partition.id in self._reconfigured
-            if is_changed and self._lacks_follower(partition):
+            if is_changed and self._has_full_replica(partition):
                 await self._drop_purged(partition)
                 await self._retain(partition, self._steady.check())
             partition.is_purged = False

@@ -66,6 +66,18 @@ def test_a_follower_that_cannot_append_gets_room(way):
     run(scenario, nodes=3, config=CONFIG)
 
 
+def test_a_follower_that_is_full_by_itself_gets_room_in_an_idle_topic():
+    async def scenario(cluster):
+        raw = await filled(cluster)
+        follower = others(raw.leader)[0]
+        files = fill_disk(cluster, follower)
+        await until(lambda: raw.node.broker.image.nodes[follower].evicted_for)
+        await WAYS["retention"](cluster.admin())
+        await has_room_soon(files)
+
+    run(scenario, nodes=3, config=CONFIG)
+
+
 def test_a_purge_keeps_the_jobs_in_other_states():
     async def scenario(cluster):
         raw = await filled(cluster, is_queue=True)
