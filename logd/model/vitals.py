@@ -87,10 +87,11 @@ class DelayWindow:
     def __init__(self) -> None:
         self._samples: deque[int] = deque([0] * SAMPLES, maxlen=SAMPLES)
         self.delay = Delay()
+        self.longest_ms = 0
 
     def add(self, took_ms: int) -> None:
         # A long probe has displaced the next one, and counts for it too. It counts for no more,
         # because a single pause of any length is no sickness.
         self._samples.extend([took_ms] * (2 if took_ms > PROBE_MS else 1))
         longest = sorted(self._samples, reverse=True)
-        self.delay = Delay(longest[4], longest[2])
+        self.longest_ms, self.delay = longest[0], Delay(longest[4], longest[2])

@@ -176,6 +176,7 @@ class Membership:
             node_id=self._node_id,
             image=lambda: self.metadata.image,
             address_of=self.addresses.of,
+            slow_ms=config.node.slow_ms,
             writer=writer,
             saving_ms=self.consensus.saving_ms,
             serving=lambda: self.session.serving,

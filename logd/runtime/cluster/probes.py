@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
 from typing import Final, Protocol, TypeVar
 
 from logd_wire.errors import LogdError
@@ -24,6 +26,9 @@ from logd.storage.probe import ProbeFile
 T = TypeVar("T")
 
 PING_TIMEOUT_MS: Final = 5_000
+#: After a slow sample, a probe is the slowest of up to this many attempts. Writes queue behind each
+#: other, so a fault that hits one call in twenty delays most of them, and single calls miss it.
+ATTEMPTS_MAX: Final = 10
 
 
 class Writer(Protocol):
@@ -46,6 +51,7 @@ class Probes:
         node_id: NodeId,
         image: Callable[[], ClusterImage],
         address_of: Callable[[NodeId], str],
+        slow_ms: int,
         writer: Writer,
         saving_ms: Callable[[], int],
         serving: Callable[[], bool],
@@ -55,6 +61,7 @@ class Probes:
         self._node_id = node_id
         self._image = image
         self._address_of = address_of
+        self._slow_ms = slow_ms
         self._writer = writer
         self._saving_ms = saving_ms
         self._serving = serving
@@ -120,15 +127,28 @@ class Probes:
         if self._writer.busy_ms >= PROBE_MS and not self._serving():
             self._writer.abandon_appends()
 
+    async def _sample(self, window: DelayWindow, attempt: Callable[[], Awaitable[int]]) -> int:
+        """Add one probe to the window. Returns the time until the next one is due."""
+        due_ms, longest_ms = self._clock.monotonic_ms() + PROBE_MS, 0
+        for _ in range(ATTEMPTS_MAX if window.longest_ms >= self._slow_ms else 1):
+            longest_ms = max(longest_ms, await attempt())
+            if longest_ms >= self._slow_ms or self._clock.monotonic_ms() >= due_ms:
+                break
+        window.add(longest_ms)
+        return max(due_ms - self._clock.monotonic_ms(), 0)
+
     async def _probe_disk(self) -> None:
         # These pools are nearly idle, so a probe does not queue behind the work of clients.
         disk, file = self._ports.metadata_disk, ProbeFile(self._ports.files)
-        while True:
+
+        async def attempt() -> int:
             has_room, write_ms = await self._timed(disk.sync(file.write))
             free_bytes, read_ms = await self._timed(disk.read(file.read))
             self._is_full = not has_room or self._writer.is_full(free_bytes)
-            self._disk.add(max(write_ms, read_ms))
-            await self._clock.sleep_ms(max(PROBE_MS - write_ms - read_ms, 0))
+            return max(write_ms, read_ms)
+
+        while True:
+            await self._clock.sleep_ms(await self._sample(self._disk, attempt))
 
     async def _timed(self, call: Awaitable[T]) -> tuple[T, int]:
         began_ms = self._called_ms = self._clock.monotonic_ms()
@@ -141,11 +161,15 @@ class Probes:
             window, peer = DelayWindow(), self._peer_at(distance)
             self._links.pop(distance, None)
             while peer == self._peer_at(distance):
-                began_ms = self._clock.monotonic_ms()
-                if peer is not None and await self._ping(transport, peer):
-                    window.add(self._clock.monotonic_ms() - began_ms)
-                    self._links[distance] = Link(peer, window.delay)
-                await self._clock.sleep_ms(max(began_ms + PROBE_MS - self._clock.monotonic_ms(), 0))
+                rest_ms = PROBE_MS
+                if peer is not None and (address := self._address_of(peer)):
+                    # A peer that does not answer at all is left to its session.
+                    with suppress(LogdError):
+                        rest_ms = await self._sample(
+                            window, partial(self._ping, transport, address)
+                        )
+                        self._links[distance] = Link(peer, window.delay)
+                await self._clock.sleep_ms(rest_ms)
 
     def _peer_at(self, distance: int) -> NodeId | None:
         """The next node in service by id, or the one after it. Two probes a node scale to any
@@ -154,12 +178,7 @@ class Probes:
         ring = sorted(others, key=lambda each: (each < self._node_id, each))
         return ring[distance] if distance < len(ring) else None
 
-    async def _ping(self, transport: PeerTransport, peer: NodeId) -> bool:
-        """Whether the peer answers. One that does not is left to its session."""
-        if not (address := self._address_of(peer)):
-            return False
-        try:
-            await transport.call(address, Identify(), timeout_ms=PING_TIMEOUT_MS)
-        except LogdError:
-            return False
-        return True
+    async def _ping(self, transport: PeerTransport, address: str) -> int:
+        began_ms = self._clock.monotonic_ms()
+        await transport.call(address, Identify(), timeout_ms=PING_TIMEOUT_MS)
+        return self._clock.monotonic_ms() - began_ms

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import random
 
 import pytest
 from logd_wire import WireRecord, encode_batch
@@ -102,6 +103,15 @@ def test_nobody_is_evicted_or_fenced_when_most_disks_are_slow(slow, stall_ms):
         await asyncio.sleep(12)
         after = cluster.processes[1].node.broker.quorum
         assert (after.term, after.end_index) == (before.term, before.end_index)
+
+    run(scenario, nodes=3)
+
+
+def test_a_link_that_loses_few_packets_is_found():
+    async def scenario(cluster):
+        rng = random.Random(0)
+        delay_link(cluster, 3, lambda: 0.2 * (rng.random() < 0.02))
+        await until(lambda: image(cluster).nodes[3].evicted_for == "link_slow", 30)
 
     run(scenario, nodes=3)
 

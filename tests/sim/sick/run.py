@@ -150,6 +150,7 @@ class SickSimulation:
 
 def run_seed(seed, *, sink=None, faults=(), config=None):
     """Run one seed from nothing; `faults` are those to choose from."""
+    gc.collect()
     gc.freeze()
     with silenced():
         run = SickSimulation(seed, faults, config)
