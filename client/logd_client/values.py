@@ -341,6 +341,20 @@ class PartitionInfo:
 
 
 @dataclass(frozen=True, slots=True)
+class RepairedPartition:
+    """What a repair has left of a partition's damage.
+
+    No replica has the offsets in `lost`. Those in `given_up` have become gaps by this call.
+    `obstacle` says why the repair could not be finished, and is empty otherwise.
+    """
+
+    partition: int
+    lost: tuple[range, ...]
+    given_up: tuple[range, ...]
+    obstacle: str
+
+
+@dataclass(frozen=True, slots=True)
 class CompactedPartition:
     """What came of compacting a copy of a partition. Sizes are those of the segments that were
     read.

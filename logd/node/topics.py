@@ -37,6 +37,7 @@ from logd.model.ids import (
     ID_BYTES,
     NodeId,
     TopicId,
+    TopicPartitionId,
 )
 from logd.model.names import check_topic_name
 from logd.model.protection import ProtectedError
@@ -70,6 +71,7 @@ from logd.node.topic_finder import Found, TopicFinder
 from logd.node.topology_rights import check_queue_settings
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
+from logd.runtime.repair.repairs import GIVEN_UP_MAX, RepairOutcome
 from logd.runtime.replicas.cleaner import CompactionOutcome
 from logd.runtime.replicas.partition_stats import PartitionStats
 
@@ -376,6 +378,24 @@ class TopicService:
         ):
             return await self._broker.logs.compact(name, partitions, now=now, wait_ms=wait_ms)
 
+    async def repair(
+        self, caller: Caller, name: str, partition: int, give_up: Sequence[tuple[int, int]]
+    ) -> RepairOutcome:
+        """Repair a partition; within each (start, end), give up what no replica has."""
+        topic = self._access.topic(caller, Operation.ALTER, name)
+        if give_up:
+            self._access.topic(caller, Operation.DELETE, name)
+        check_partition(partition)
+        check_count("ranges", len(give_up), GIVEN_UP_MAX)
+        for start, end in give_up:
+            check_range("start_offset", start, 0, INT64_MAX - 1)
+            check_range("end_offset", end, start + 1, INT64_MAX)
+        key = TopicPartitionId(topic.topic_id, partition)
+        with self._audit.changing(caller, _given_up(name, partition, give_up)) as change:
+            outcome = await self._broker.logs.repair(key, give_up)
+            change.what = _given_up(name, partition, outcome.given_up)
+        return outcome
+
     def placement(self, caller: Caller, name: str) -> TopicImage:
         """The topic, for a caller who may move leaders and replicas."""
         self._access.check_cluster(caller, Operation.ALTER)
@@ -471,3 +491,8 @@ class TopicService:
 def _trimmed(name: str, starts: Mapping[int, int]) -> str:
     places = listed(f"partition {n} to {'its end' if at < 0 else at}" for n, at in starts.items())
     return places and f"trimmed topic {name}: {places}"
+
+
+def _given_up(name: str, partition: int, spans: Sequence[tuple[int, int]]) -> str:
+    offsets = ", ".join(f"{start} to {end - 1}" for start, end in spans)
+    return offsets and f"accepted the loss of offsets {offsets} of {name}-{partition}"

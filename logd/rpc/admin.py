@@ -117,6 +117,20 @@ class AdminHandlers:
             partitions=[_compacted(number, outcome) for number, outcome in outcomes.items()]
         )
 
+    async def repair_partition(
+        self, request: admin_pb2.RepairPartitionRequest, caller: Caller
+    ) -> admin_pb2.RepairPartitionResponse:
+        """Repair a partition from its other replicas."""
+        give_up = [(span.start_offset, span.end_offset) for span in request.give_up]
+        outcome = await self._topics.repair(caller, request.name, request.partition, give_up)
+        lost, given_up = (
+            [admin_pb2.OffsetSpan(start_offset=start, end_offset=end) for start, end in spans]
+            for spans in (outcome.lost, outcome.given_up)
+        )
+        return admin_pb2.RepairPartitionResponse(
+            lost=lost, given_up=given_up, obstacle=outcome.obstacle
+        )
+
     async def transfer_leader(
         self, request: admin_pb2.TransferLeaderRequest, caller: Caller
     ) -> admin_pb2.TransferLeaderResponse:

@@ -115,6 +115,7 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "ReassignPartitions": UnaryMethod(
             admin_pb2.ReassignPartitionsRequest, admin.reassign_partitions
         ),
+        "RepairPartition": UnaryMethod(admin_pb2.RepairPartitionRequest, admin.repair_partition),
         "TrimTopic": UnaryMethod(admin_pb2.TrimTopicRequest, admin.trim_topic),
         "DescribeCluster": UnaryMethod(admin_pb2.DescribeClusterRequest, quorum.describe_cluster),
         "DescribeQuorum": UnaryMethod(admin_pb2.DescribeQuorumRequest, quorum.describe_quorum),

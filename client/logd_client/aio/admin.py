@@ -38,6 +38,7 @@ from logd_client.values import (
     PartitionInfo,
     QuorumInfo,
     RaftLogPage,
+    RepairedPartition,
     TopicInfo,
     TopicPartition,
 )
@@ -193,6 +194,15 @@ class Admin:
         """Compact every copy of partitions (none named: all) whatever their dirty share. `now`:
         with what is in the segments that are written to; `wait` until nothing is left to do."""
         call = self._life.use().compact_topic(name, partitions, now=now, wait=wait)
+        return await self._life.arun(call)
+
+    async def repair_partition(
+        self, name: str, partition: int, *, give_up: Iterable[range] = ()
+    ) -> RepairedPartition:
+        """Repair a partition's known damage from its other replicas, and tell what is lost.
+
+        Lost ranges within `give_up` become gaps for good. Records that a replica has are kept."""
+        call = self._life.use().repair_partition(name, partition, give_up)
         return await self._life.arun(call)
 
     async def describe_cluster(self) -> ClusterInfo:

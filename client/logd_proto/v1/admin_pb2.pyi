@@ -775,3 +775,31 @@ class AskRegistryResponse(_message.Message):
     status: int
     body: bytes
     def __init__(self, status: _Optional[int] = ..., body: _Optional[bytes] = ...) -> None: ...
+
+class OffsetSpan(_message.Message):
+    __slots__ = ("start_offset", "end_offset")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    end_offset: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+
+class RepairPartitionRequest(_message.Message):
+    __slots__ = ("name", "partition", "give_up")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    GIVE_UP_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    partition: int
+    give_up: _containers.RepeatedCompositeFieldContainer[OffsetSpan]
+    def __init__(self, name: _Optional[str] = ..., partition: _Optional[int] = ..., give_up: _Optional[_Iterable[_Union[OffsetSpan, _Mapping]]] = ...) -> None: ...
+
+class RepairPartitionResponse(_message.Message):
+    __slots__ = ("lost", "given_up", "obstacle")
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    GIVEN_UP_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    lost: _containers.RepeatedCompositeFieldContainer[OffsetSpan]
+    given_up: _containers.RepeatedCompositeFieldContainer[OffsetSpan]
+    obstacle: str
+    def __init__(self, lost: _Optional[_Iterable[_Union[OffsetSpan, _Mapping]]] = ..., given_up: _Optional[_Iterable[_Union[OffsetSpan, _Mapping]]] = ..., obstacle: _Optional[str] = ...) -> None: ...

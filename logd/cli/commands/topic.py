@@ -15,7 +15,7 @@ from logd.cli.input.arguments import parse_assignment, parse_pairs, parse_partit
 from logd.cli.options import Command, DryRun, asks, confirm, group, invocation_of
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
-app = group("Create, list, describe, alter, delete, trim and compact topics.", name="topic")
+app = group("Create, list, describe, alter, delete, trim, compact and repair topics.", name="topic")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", autocompletion=topic_names)]
 Names = Annotated[list[str], typer.Argument(metavar="NAME", autocompletion=topic_names)]
@@ -357,6 +357,39 @@ def trim(
     numbers = parse_partitions(partitions)
     bound = topic_trim.parse_before(before)
     topic_trim.trim_topic(invocation, name, bound, numbers, dry_run=dry_run)
+
+
+REPAIR_HELP = """Repair damaged records from other replicas, and list those that none has.
+
+Nodes do this by themselves for the damage that a read or the scrubber has found. A range that no
+replica has stops its readers until it is given up. It then becomes a gap, which readers pass over.
+Nothing is given up while a replica does not answer. The exit code is 1 if damage is left.
+
+NAME may also be a queue or an internal topic.
+
+\b
+Examples:
+  logd topic repair orders
+  logd topic repair orders -p 3 --accept-data-loss
+"""
+
+
+@app.command("repair", cls=Command, help=REPAIR_HELP)
+def repair(
+    ctx: typer.Context,
+    name: Name,
+    partitions: Annotated[
+        str | None,
+        typer.Option("--partitions", "-p", metavar="N[,N…]", help="Only these partitions."),
+    ] = None,
+    accept_data_loss: Annotated[
+        bool, typer.Option("--accept-data-loss", help="Give up the ranges that no replica has.")
+    ] = False,
+) -> None:
+    from logd.cli.actions.topic_repair import repair_topic
+
+    numbers = parse_partitions(partitions)
+    repair_topic(invocation_of(ctx), name, numbers, accept_data_loss=accept_data_loss)
 
 
 COMPACT_HELP = """Compact a topic now, whatever share of it is new.

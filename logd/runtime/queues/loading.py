@@ -75,12 +75,28 @@ def offsets_to_keep(view: LogView, end_offset: int) -> PinnedOffsets:
 
 
 def restore(view: LogView, end_offset: int) -> State:
-    """The state of the last checkpoint; `replay` goes on from its `seen_end`."""
-    state = State()
-    state.checkpoint = last_checkpoint(view, end_offset)
-    if state.checkpoint:
-        checkpoint.restore(state, _pieces(view, state.checkpoint, end_offset))
-    return state
+    """The state of the last checkpoint; `replay` goes on from its `seen_end`.
+
+    If an operator has given that one up as lost, an earlier one serves, or the start of the log.
+    """
+    offset = last_checkpoint(view, end_offset)
+    if not offset:
+        return State()
+    while True:
+        state = State()
+        state.checkpoint = offset
+        try:
+            checkpoint.restore(state, _pieces(view, offset, end_offset))
+        except InconsistentLogError:
+            if all(header.records_count for *_, header in _batches(view, offset, end_offset)):
+                raise
+        else:
+            return state
+        offset = last_checkpoint(view, offset)
+        if offset < max(view.start_offset, 1):
+            state = State()
+            state.seen_end = view.start_offset
+            return state
 
 
 def restore_with_age(view: LogView, end_offset: int, wall_ms: int) -> tuple[State, int]:

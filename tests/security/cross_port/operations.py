@@ -74,6 +74,7 @@ KEEPING = {
     "grpc AlterTopic grow": _grpc("alter_topic", partitions=2),
     "grpc AlterTopic reset": _grpc("alter_topic", delete_config=["queue", "queue.name"]),
     **{f"grpc AlterTopic {k}={v}": _grpc("alter_topic", set_config={k: v}) for k, v in _PAIRS},
+    "grpc RepairPartition": _grpc("repair_partition", 0),
     "grpc CompactTopic": _grpc("compact_topic", now=True),
     "grpc Change pause": _queue("pause"),
     "grpc Change retry": _queue("retry_failed"),
@@ -94,6 +95,7 @@ KEEPING = {
         it.name, if_empty=True
     ),
     "cli topic alter": _cli("topic alter IT -p 2"),
+    "cli topic repair": _cli("topic repair IT"),
     "cli topic compact": _cli("topic compact IT"),
     "cli queue create": _cli("queue create IT -p 2"),
     "cli queue pause": _cli("queue pause IT"),

@@ -46,6 +46,7 @@ from logd_client.values import (
     PartitionInfo,
     QuorumInfo,
     RaftLogPage,
+    RepairedPartition,
     TopicInfo,
 )
 
@@ -294,6 +295,25 @@ class AdminEngine:
         return await self.calls.retry(
             lambda left_ms: self.cluster.ask_node(node_id, method, request, timeout_ms=left_ms)
         )
+
+    async def repair_partition(
+        self, name: str, partition: int, give_up: Iterable[range]
+    ) -> RepairedPartition:
+        """Have the leader repair a partition. Like a trim, it can be done twice."""
+        request = admin_pb2.RepairPartitionRequest(name=name, partition=partition)
+        for span in give_up:
+            request.give_up.add(start_offset=span.start, end_offset=span.stop)
+
+        async def at_leader(left_ms: float) -> Any:
+            (node_id,) = await self._by_leader(name, [partition])
+            return await self._ask_once(node_id, methods.REPAIR_PARTITION, request, left_ms)
+
+        answer = await self.calls.retry(at_leader, _TRIMMED_LATER)
+        lost, given_up = (
+            tuple(range(span.start_offset, span.end_offset) for span in spans)
+            for spans in (answer.lost, answer.given_up)
+        )
+        return RepairedPartition(partition, lost, given_up, answer.obstacle)
 
     async def compact_topic(
         self, name: str, partitions: Iterable[int], *, now: bool, wait: bool
