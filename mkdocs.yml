@@ -79,6 +79,7 @@ nav:
       - operating/upgrading.md
       - operating/securing.md
       - operating/operations.md
+      - operating/runbook.md
       - operating/faults.md
       - operating/mistakes.md
       - operating/backups.md

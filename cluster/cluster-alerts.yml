@@ -15,6 +15,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md
           summary: "A node is down or not ready. `logd cluster health` names it, and the cause."
       - alert: LogdNodeIsEvicted
         expr: max by (job, node_id, cause) (logd_cluster_evicted_node) > 0
@@ -22,6 +23,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md
           summary: "Node {{ $labels.node_id }} is evicted for {{ $labels.cause }}. `logd cluster health` names the cure."
       - alert: LogdClusterHasNoController
         expr: max by (job) (logd_raft_role{role="leader"}) == 0
@@ -29,6 +31,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#nothing-is-served
           summary: "No node is the controller. Start a majority of the voters."
       - alert: LogdPartitionsHaveNoLeader
         expr: max by (job) (logd_cluster_leaderless_partitions) > 0
@@ -36,6 +39,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#a-node-is-down
           summary: "Partitions without a leader: {{ $value }}. See `logd cluster partitions`."
       - alert: LogdPartitionsRefuseWrites
         expr: max by (job) (logd_cluster_under_min_isr_partitions) > 0
@@ -43,6 +47,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#a-node-is-down
           summary: "Partitions below min.insync.replicas: {{ $value }}. See `logd cluster partitions --under-replicated`."
       - alert: LogdReplicasAreBehind
         expr: max by (job) (logd_cluster_under_replicated_partitions) > 0
@@ -50,12 +55,14 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#a-node-is-down
           summary: "Under-replicated partitions: {{ $value }}. See `logd cluster partitions --under-replicated`."
       - alert: LogdDiskIsNearlyFull
         expr: logd_disk_free_bytes <= 4 * logd_disk_free_min_bytes
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#a-disk-is-full
           summary: "Free space: {{ $value | humanize1024 }}B. Shorten retention, trim a topic or grow the disk."
       - alert: LogdDiskFillsUp
         expr: predict_linear(logd_disk_free_bytes[1h], 6 * 3600) < logd_disk_free_min_bytes
@@ -63,18 +70,21 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#a-disk-is-full
           summary: "At the rate of the last hour, the disk is full within six hours."
       - alert: LogdDataAreDamaged
         expr: logd_damaged_partitions > 0
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#records-are-damaged
           summary: "Damaged partitions: {{ $value }}. Check the disk. `logd cluster health` names them, and `logd topic repair` says what is lost."
       - alert: LogdDamageWasRepaired
         expr: increase(logd_repaired_ranges_total[1h]) > 0 or (logd_repaired_ranges_total > 0 and logd_uptime_seconds < 3600)
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#records-are-damaged
           summary: "Damaged records were repaired from another replica. Check the disk; the node's log names file and offset."
       - alert: LogdSyncsAreSlow
         expr: histogram_quantile(0.99, rate(logd_fsync_duration_seconds_bucket[5m])) > 0.1
@@ -82,6 +92,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#writes-are-slow
           summary: "More than one sync in a hundred takes over 100 ms. Check the disk."
       - alert: LogdLoopIsSaturated
         expr: rate(logd_loop_busy_seconds_total[5m]) > 0.9
@@ -89,6 +100,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#writes-are-slow
           summary: "The node's event loop is over 90 % busy. See `logd cluster clients`."
       - alert: LogdConnectionsRunOut
         expr: logd_connection_limit_used_ratio > 0.8
@@ -96,24 +108,28 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#clients-cannot-connect
           summary: "Over 80 % of the node's connections are in use. Find the leak with `logd cluster clients --limit 0`, or raise limits.connections."
       - alert: LogdCertificateExpires
         expr: logd_tls_certificate_expires_seconds < 14 * 86400
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#clients-cannot-connect
           summary: "The certificate has less than two weeks left. See `logd tls issue NAME --renew`."
       - alert: LogdCertificateIsRefused
         expr: increase(logd_tls_reload_failures_total[5m]) > 3
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#clients-cannot-connect
           summary: "The node cannot use its renewed TLS files. Its log says why."
       - alert: LogdGroupLostRecords
         expr: sum by (job, group) (logd_group_lost_records) > 0
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#records-or-a-topic-are-gone
           summary: "Records removed before the group read them: {{ $value }}. See `logd group lag`, and check the topic's retention."
       - alert: LogdGroupFallsBehind
         # Raise it, or leave groups out, where they are meant to read only now and then.
@@ -122,4 +138,5 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "The group is {{ $value | humanizeDuration }} behind. See `logd group lag`."

@@ -8,12 +8,14 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "Failed jobs: {{ $value }}. See `logd queue jobs {{ $labels.queue }} --state failed`."
       - alert: LogdQueueHasManyFailedJobs
         expr: sum by (queue) (logd_queue_jobs{state="failed"}) > 10
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "Failed jobs: {{ $value }}. See `logd queue jobs {{ $labels.queue }} --state failed`."
       - alert: LogdQueueHasNoWorkers
         # The last term is for the queues that share one series, where any worker would hide them.
@@ -25,4 +27,5 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "Waiting jobs: {{ $value }}, and no worker is connected."

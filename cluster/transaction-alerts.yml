@@ -9,4 +9,5 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "Readers wait for a transaction. `logd cluster health` names it, and the remedy."

@@ -81,7 +81,8 @@ prometheus-client adds `process_*` and `python_gc_*`. Of the first, macOS has on
 
 List the three rule files under `rule_files`, and scrape each cluster as one job whose name begins
 with `logd` ([example](../operating/deploying.md#monitor)). The rules for queues and transactions
-add up all clusters that a Prometheus scrapes.
+add up all clusters that a Prometheus scrapes. The annotation `runbook` names the place in
+[the runbook](../operating/runbook.md) that has the cure.
 
 [cluster-alerts.yml](../../cluster/cluster-alerts.yml):
 
@@ -96,6 +97,7 @@ add up all clusters that a Prometheus scrapes.
 | `LogdDiskIsNearlyFull` | critical | at most four times `disk.free_bytes_min` is free | |
 | `LogdDiskFillsUp` | warning | the last hour's growth fills the disk within six hours | 30m |
 | `LogdDataAreDamaged` | critical | a replica has known damage | |
+| `LogdDamageWasRepaired` | warning | a node has repaired a damaged range | |
 | `LogdSyncsAreSlow` | warning | the 99th percentile of syncs is above 100 ms | 5m |
 | `LogdLoopIsSaturated` | warning | a node's event loop is over 90 % busy | 5m |
 | `LogdConnectionsRunOut` | warning | over 80 % of a node's connections are in use | 1m |

@@ -198,9 +198,8 @@ def test_each_fault_raises_its_alert(tmp_path: Path) -> None:
         summary = RULES[name]["annotations"]["summary"].replace("{{ $labels.queue }}", "emails")
         return {
             "exp_labels": labels | RULES[name]["labels"],
-            "exp_annotations": {
-                "summary": re.sub(r"{{ \$value.*?}}", str(value), _filled(summary, labels))
-            },
+            "exp_annotations": RULES[name]["annotations"]
+            | {"summary": re.sub(r"{{ \$value.*?}}", str(value), _filled(summary, labels))},
         }
 
     tests = [
@@ -241,15 +240,22 @@ def test_the_shipped_rules_fire_on_the_failed_jobs_of_a_node(tmp_path: Path) -> 
         await queue.retry_failed()
         return [dict(map(str.split, lines)) for lines in (*scrapes, queue_lines(cluster))]
 
-    def alert(severity, failed):
+    def alert(name, severity, failed):
         summary = f"Failed jobs: {failed}. See `logd queue jobs emails --state failed`."
         labels = {"queue": "emails", "severity": severity}
-        return {"exp_labels": labels, "exp_annotations": {"summary": summary}}
+        return {
+            "exp_labels": labels,
+            "exp_annotations": RULES[name]["annotations"] | {"summary": summary},
+        }
 
     scrapes = run(scenario)
     series = [{"series": key, "values": " ".join(s[key] for s in scrapes)} for key in scrapes[0]]
     expected = [
-        {"alertname": name, "eval_time": f"{minute}m", "exp_alerts": [alert(level, n)] * (n > most)}
+        {
+            "alertname": name,
+            "eval_time": f"{minute}m",
+            "exp_alerts": [alert(name, level, n)] * (n > most),
+        }
         for minute, n in enumerate((0, 1, 10, 11, 0))
         for name, level, most in (
             ("LogdQueueHasFailedJobs", "warning", 0),
@@ -274,9 +280,12 @@ def test_the_shipped_rule_fires_while_a_transaction_holds_readers_back(tmp_path:
             await completed(cluster)
         return [*scrapes, transaction_samples(cluster)[OLDEST]]
 
-    summary = "Readers wait for a transaction. `logd cluster health` names it, and the remedy."
-    alert = {"exp_labels": {"severity": "warning"}, "exp_annotations": {"summary": summary}}
     name = "LogdTransactionHoldsReadersBack"
+    summary = "Readers wait for a transaction. `logd cluster health` names it, and the remedy."
+    alert = {
+        "exp_labels": {"severity": "warning"},
+        "exp_annotations": RULES[name]["annotations"] | {"summary": summary},
+    }
     test = {
         "interval": "1m",
         "input_series": [{"series": OLDEST, "values": " ".join(map(str, run(scenario)))}],

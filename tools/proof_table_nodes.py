@@ -1,0 +1,199 @@
+"""The rows of `tools.proof_table` that put real nodes through faults, overload and upgrades."""
+
+from __future__ import annotations
+
+from tools.proof_rows import Proof, of_nodes, of_trials, tests
+
+WITH_REAL_NODES: tuple[Proof, ...] = (
+    of_nodes(
+        "one-node",
+        "a node killed fifty times and without power twenty times: nothing acknowledged is lost",
+        "test_nothing_lost.py",
+    ),
+    of_nodes(
+        "three-nodes",
+        "the controller killed twenty times; ten minutes of writing at the disk's limit cause no "
+        "election",
+        "test_quorum.py",
+        "test_the_controller_is_killed",
+        "test_all_nodes_are_killed_at_once",
+        "test_the_controller_is_killed_twenty_times",
+        "test_saturated_produce_costs_no_election",
+    ),
+    of_nodes(
+        "overload",
+        "ten minutes at three times the capacity of three nodes, on 300 connections to all ports: "
+        "no node is fenced or evicted, no member or lease expires, nothing is refused or lost, "
+        "memory stays within the budgets, and waits are normal 5 s later",
+        "test_overload.py",
+    ),
+    of_nodes(
+        "idle",
+        "the CPU and memory of three idle nodes",
+        "test_quorum.py",
+        "test_three_idle_nodes_cost_little",
+    ),
+    of_trials(
+        "kill",
+        "300 partitions on three nodes, one or all of them killed: nothing is lost, and nobody "
+        "waits for long; twenty times each, as all trials",
+        "kill",
+        "kill-controller",
+        "kill-all",
+    ),
+    of_trials(
+        "pause",
+        "as trials-kill, with a node frozen for ten seconds",
+        "pause",
+        "pause-controller",
+    ),
+    of_trials(
+        "cut",
+        "as trials-kill, a node that cannot send, cannot receive, or neither",
+        "cut",
+        "cut-sends",
+        "cut-receives",
+    ),
+    of_trials("power", "as trials-kill, all three nodes without power at once", "power-all"),
+    of_trials("restart", "every node stopped in good order and started: no send fails", "restart"),
+    of_nodes(
+        "sick-trials",
+        "one of three nodes has a slow, hung or full disk, a slow or lossy link, or almost no CPU, "
+        "five times each: no write waits over 8 s, after 15 s 99 % take under 100 ms, and nothing "
+        "is lost or doubled",
+        "test_sick_nodes.py",
+        "test_trial",
+    ),
+    of_nodes(
+        "sick-mixed",
+        "streams, groups, transactions, jobs, Kafka's clients and AMQP go on through each of those "
+        "faults, and lose nothing",
+        "test_sick_nodes.py",
+        "test_mixed_load",
+    ),
+    of_nodes(
+        "sick-alarms",
+        "ten minutes with syncs of 50 ms on all nodes evict nobody; a disk that alternates every "
+        "20 s is evicted at most three times in ten minutes",
+        "test_sick_nodes.py",
+        "test_equally_slow_disks_evict_nobody",
+        "test_an_alternating_disk_does_not_flap",
+    ),
+    of_nodes(
+        "transfers",
+        "leaderships handed over twenty times under load, and how long writes waited",
+        "test_trials.py",
+        "test_twenty_transfers",
+    ),
+    of_nodes("cuts", "a controller that is cut off serves nobody and is replaced", "test_cuts.py"),
+    of_nodes(
+        "chaos",
+        "ten kinds of faults ten times each, then forty in a row: nothing is lost, every replica "
+        "is the same",
+        "test_chaos.py",
+    ),
+    of_nodes(
+        "soak",
+        "three secured nodes serve every kind of work for two hours, with a kill every three "
+        "minutes: nothing acknowledged is lost, and their resources are level in the second hour",
+        "test_soak.py",
+    ),
+    of_nodes(
+        "soak-planted",
+        "the soak's checks see planted bugs that lose or double records, keys, jobs, ticks, the "
+        "results of flows and AMQP messages, and a leak of each resource",
+        "test_soak_planted.py",
+    ),
+    of_nodes(
+        "members",
+        "members of a group that die, freeze, come and go, and their coordinator too: nothing is "
+        "skipped, nobody waits for long",
+        "test_groups.py",
+    ),
+    of_nodes(
+        "upgrade",
+        "three nodes of each earlier release upgraded one by one under load and taken back: no "
+        "send fails, nothing is lost; snapshots cross releases; queues and schemas wait for the "
+        "last old node, and a raised level keeps old nodes out",
+        "test_upgrade.py",
+    ),
+    of_nodes(
+        "securing",
+        "three open nodes secured under load: no send fails, nothing is lost; the slowest send of "
+        "each step beside that of plain rolling restarts",
+        "test_securing.py",
+    ),
+    Proof(
+        "secured-clients",
+        "Kafka's clients, grpcurl and openssl with the right login and with each mistake; the "
+        "commands of docs/operating/securing.md on the secured compose file's services, "
+        "as plain processes",
+        tests("tests/security/test_real_clients.py", "tests/security/test_secure_compose.py"),
+    ),
+    of_nodes(
+        "queue-kills",
+        "200 kills of a queue's leaders and workers under load: no acknowledged job is lost, and "
+        "none runs twice whose worker lived",
+        "test_queue_kills.py",
+    ),
+    of_nodes(
+        "flow-kills",
+        "100 kills of leaders under schedules of one second and flows of 1 000 children: one job "
+        "for each tick that had a leader, and each parent runs once with all results",
+        "test_flow_kills.py",
+    ),
+    of_nodes(
+        "transaction-kills",
+        "a group copies 10^6 records in transactions through 960 kills of copiers, 40 of nodes, "
+        "and commits up to 60 s late: none is doubled, missing or out of order",
+        "test_transaction_kills.py",
+    ),
+    of_nodes(
+        "transaction-upgrade",
+        "three nodes of commit `3738dc2a` upgraded, taken back and upgraded under load: no send "
+        "fails, and transactions are refused with the old nodes' names until the last has gone",
+        "test_transaction_upgrade.py",
+    ),
+    of_nodes(
+        "transaction-failover",
+        "the coordinator of 100 000 transactional ids killed six times: an open transaction is "
+        "committed within 3 s of each kill",
+        "test_transaction_failover.py",
+    ),
+    of_nodes(
+        "queue-burst",
+        "10 000 jobs a second for 10 s into a queue limited to 500: no send fails, and each job "
+        "runs once",
+        "test_queue_burst.py",
+    ),
+    of_nodes(
+        "amqp-kills",
+        "200 kills under pika's clients: no confirmed message is lost, none comes again after its "
+        "ack is committed or without `redelivered`, and each dead letter arrives once",
+        "test_amqp_kills.py",
+    ),
+    of_nodes(
+        "schemas",
+        "20 clients register schemas at three nodes under 20 kills of the controller: every "
+        "answered id resolves to its schema on every node, and no incompatible version gets in",
+        "test_schemas.py",
+    ),
+    of_nodes(
+        "large-messages",
+        "20 clients send and read 16 MiB each within the budgets, on every port; one byte too many "
+        "is refused; 64 MiB pass three nodes without an election, and survive their kill",
+        "test_large_messages.py",
+    ),
+    of_nodes(
+        "kafka-failover",
+        "leader and coordinator killed 20 times under Kafka clients: nothing lost or doubled, no "
+        "rebalance; a member of each library follows a failover",
+        "test_kafka_failover.py",
+    ),
+    of_nodes(
+        "kafka-migration",
+        "eager, static and transactional members change their group protocol and back under load, "
+        "and the coordinator is killed: each record is read once",
+        "test_kafka_migration.py",
+    ),
+)
