@@ -67,6 +67,7 @@ def answer_vote(member: Member, candidate: NodeId, request: VoteRequest) -> None
         is_free = request.term > member.term
     else:
         is_free = member.vote == candidate or (member.vote == NO_NODE and member.leader_id is None)
+    is_free = is_free and not member.has_lost_beyond(request.last)
     # Whoever leads has to have everything that is committed [Raft 5.4.1].
     if not is_free or request.last < member.log.last:
         refuse_vote(member, candidate, request)

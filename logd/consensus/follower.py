@@ -80,7 +80,12 @@ def take_heartbeat(member: Member, leader_id: NodeId, body: HeartbeatRequest) ->
     index = body.commit_index
     if index <= member.agreed_index or member.log.term_at(index) == body.term:
         member.commit_to(index)
-    member.send(leader_id, HeartbeatResponse(member.term, body.round))
+    # A leader names no index beyond what this node has acknowledged.
+    has_lost = index > member.log.end_index
+    # An empty log is that of a new directory, which has promised nothing, or has its mark already.
+    if has_lost and member.log.end_index and not member.has_lost_beyond(LogPoint(body.term, index)):
+        member.set_lost_end(LogPoint(body.term, index))
+    member.send(leader_id, HeartbeatResponse(member.term, body.round, has_lost))
 
 
 def take_snapshot(member: Member, leader_id: NodeId, body: InstallSnapshot) -> None:

@@ -8,6 +8,7 @@
 | heartbeat due, or reads that do not wait for it | a round of heartbeats |
 | round answered by a majority | the reads that waited for it are confirmed |
 | no majority answers what was asked within an election timeout | it steps down |
+| a peer has lost entries | its acknowledgements are forgotten, and it is probed |
 | a voter set appended | in force at once: peers come and go |
 | committed, and this node is no voter any more | the freshest voter is told to campaign |
 
@@ -205,7 +206,10 @@ class Leader:
                 self._take_acknowledgement(message.sender, peer, match_index)
             case AppendRejected() as rejected:
                 self._take_rejection(message.sender, peer, rejected)
-            case HeartbeatResponse(round=round_):
+            case HeartbeatResponse(round=round_, lost_entries=lost_entries):
+                if lost_entries and round_ > peer.round_answered:
+                    peer.match_index = LogIndex(0)
+                    peer.probe(self._member.log.end_index)
                 self._take_heartbeat_answer(message.sender, peer, round_)
             case _:
                 return

@@ -104,3 +104,6 @@ class HardState:
     identity: Identity
     #: Whether this node began the cluster: it is the only voter until its log says otherwise.
     founder: bool
+    #: The node has lost entries that it may have acknowledged, up to here. It helps to elect no
+    #: node whose log ends earlier, including itself.
+    lost_end: LogPoint | None = None

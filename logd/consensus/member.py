@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from logd.consensus.log import RaftLog
 from logd.consensus.log_types import HardState, Identity, LogPoint, SnapshotMeta, Voters
@@ -92,6 +93,8 @@ class Member:
         is fresh enough to win [Raft thesis 4.2.2]. Its own vote does not count then.
         """
         log = self.log
+        if self.has_lost_beyond(log.last):
+            return False
         is_open = log.voters_index > self.commit_index
         return self.is_voter or (is_open and self._is_among(log.voters_before))
 
@@ -104,7 +107,7 @@ class Member:
 
     @property
     def is_sole_voter(self) -> bool:
-        return len(self.log.voters) == 1 and self.is_voter
+        return len(self.log.voters) == 1 and self.is_voter and self.may_campaign
 
     @property
     def commit_point(self) -> LogPoint:
@@ -131,14 +134,23 @@ class Member:
 
     def enter_term(self, term: Term, vote: NodeId = NO_NODE) -> None:
         """Begin a new term; in the same one a vote is never taken back."""
-        self.hard_state = HardState(term, vote, self.identity, self.hard_state.founder)
+        self.hard_state = replace(self.hard_state, term=term, vote=vote)
         self.leader_id = None
         self.contact_ms = None
         self.agreed_index = self.commit_index
         self.outgoing.forget_acknowledgements()
 
     def vote_for(self, candidate: NodeId) -> None:
-        self.hard_state = HardState(self.term, candidate, self.identity, self.hard_state.founder)
+        self.hard_state = replace(self.hard_state, vote=candidate)
+
+    def set_lost_end(self, point: LogPoint | None) -> None:
+        if point != self.hard_state.lost_end:
+            self.hard_state = replace(self.hard_state, lost_end=point)
+
+    def has_lost_beyond(self, point: LogPoint) -> bool:
+        """Whether a log that ends at `point` may lack entries that this node has lost."""
+        lost_end = self.hard_state.lost_end
+        return lost_end is not None and point < lost_end
 
     def hear_leader(self, leader_id: NodeId) -> None:
         """The leader of this term has spoken."""

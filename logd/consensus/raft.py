@@ -128,6 +128,15 @@ class RaftCore:
         return self._member.log.end_index
 
     @property
+    def last_point(self) -> LogPoint:
+        return self._member.log.last
+
+    @property
+    def lost_end(self) -> LogPoint | None:
+        """See `HardState.lost_end`."""
+        return self._member.hard_state.lost_end
+
+    @property
     def snapshot_point(self) -> LogPoint:
         """Where the log begins."""
         return self._member.log.start.point
@@ -268,6 +277,10 @@ class RaftCore:
         self._roles.observers = tuple(sorted(nodes))
         if self._roles.leader is not None:
             self._roles.leader.observe(self._roles.observers)
+
+    def set_lost_end(self, point: LogPoint | None) -> None:
+        """None is safe once the node has applied an entry that was proposed after its loss."""
+        self._member.set_lost_end(point)
 
     def compact(self, snapshot: SnapshotMeta) -> None:
         """The driver has this snapshot durable: forget the entries below it.

@@ -287,14 +287,17 @@ class Node:
         self._coordinate(member)
         self._repair(member)
         self._replicate(member)
-        await member.begin(self.peers, self._introduce(member.incarnation_id))
+        await member.begin(self.peers, self._introduce(member.incarnation_id), self.meters.repair)
         await member.register()
         self._founding.check(member.metadata.image)
         await self._partitions.open_all(member.metadata.image)
         # Before the controller counts on this node, and may let it lead.
         await self._damage.all_of(self._partitions.all())
         await self._damage.ends_in_doubt(
-            member.metadata.image, self._partitions, was_clean=self._directory.was_clean
+            member.metadata.image,
+            self._partitions,
+            was_clean=self._directory.was_clean,
+            went_back=member.went_back,
         )
         await member.serve()
         self.broker = Broker(
@@ -414,6 +417,7 @@ class Node:
                     node_epoch=member.node_epoch,
                     restart=self._partitions.restart,
                     report_damage=self._damage,
+                    report_leader=self._damage.leader_lacks_records,
                 ),
                 spawn=self._spawn,
             )

@@ -94,6 +94,8 @@ class Alarm:
     """Something that must not be: the partition is not copied any more in this leadership."""
 
     text: str
+    #: It is the leader that lacks the records.
+    of_leader: bool = False
 
 
 FollowerEffect = (

@@ -204,7 +204,8 @@ class PartitionFollower:
         return [
             Alarm(
                 f"the log {what} for the leader of epoch {self._leader_epoch}, and is committed up "
-                f"to offset {self.high_watermark}: committed records are lost on a replica"
+                f"to offset {self.high_watermark}: committed records are lost on a replica",
+                of_leader=self._end_offset >= self.high_watermark,
             )
         ]
 

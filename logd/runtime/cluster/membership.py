@@ -31,13 +31,16 @@ from logd.model.addresses import PeerAddress
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.node_config import NodeConfig
 from logd.model.vitals import WITNESSES
+from logd.observe.meters import RepairMeters
 from logd.runtime.addresses import AddressBook
 from logd.runtime.cluster.formation import RETRY_MS, Formation, may_pass
 from logd.runtime.cluster.incarnations import Incarnations
 from logd.runtime.cluster.lineage import LineageWatch
+from logd.runtime.cluster.metadata_repair import StartRepair, scrub_metadata
 from logd.runtime.cluster.peer_service import Member, PeerService
 from logd.runtime.cluster.probes import Probes, Writer
 from logd.runtime.cluster.relocation import relocation_of, stored_addresses
+from logd.runtime.cluster.rollback import RollbackCheck
 from logd.runtime.cluster.session_keeper import SessionKeeper
 from logd.runtime.peers import Identified, PeerIdentity
 from logd.runtime.ports import Ports, Spawn
@@ -64,6 +67,10 @@ _logger = logging.getLogger("logd.node")
 REGISTER_TIMEOUT_MS: Final = 5_000
 #: How often a node asks that waits to be counted on.
 FENCED_HEARTBEAT_MS: Final = 50
+
+
+class EmptiedStoreError(StorageFailedError):
+    """All of `raft/` is gone, so nothing bounds what the node has promised."""
 
 
 class Membership:
@@ -101,11 +108,12 @@ class Membership:
         self._ports = ports
         self._spawn = spawn
         self.incarnation_id = ports.rng.randbytes(16)
+        self._rollback = RollbackCheck(self._log_member().identity, self.incarnation_id)
         self._seen = ClusterImage()
         self._voters: Voters = ()
         self._leader_hint: Identified | None = None
         self._news = Signal()
-        self._leaves = False
+        self._leaves = self._was_repaired = False
         #: The log as it was found, until `begin` has read the addresses in it.
         self._found: tuple[Entry, ...] = ()
         self.addresses = AddressBook(
@@ -242,15 +250,21 @@ class Membership:
         """Promise nothing yet, durably. What is missing later was lost, with a vote perhaps."""
         meta = self._directory.meta
         if meta.has_raft_state:
-            raise StorageFailedError(
+            raise EmptiedStoreError(
                 "raft/ of the data directory is empty: what this node has promised is lost",
-                hint="restore the directory from a copy; one node of several: replace the node",
+                hint=f"run `logd node replace {self._node_id}`, and start the node with an empty "
+                "data directory; a single node needs a copy of its directory, or a backup",
                 retriable=False,
             )
         member = self._log_member()
         state = HardState(Term(0), NO_NODE, member.identity, member.founder)
         store.save(state, (), self._ports.clock.wall_ms())
         return Found(state, None, ())
+
+    @property
+    def went_back(self) -> bool:
+        """Whether the data directory is an older copy; valid between `register` and `serve`."""
+        return self.consensus.has_lost_entries and not self._was_repaired
 
     def node_epoch(self) -> int:
         """Of the registration of this process; 0: it is not registered."""
@@ -265,6 +279,7 @@ class Membership:
         before, self._seen = self._seen, image
         self._partitions.follow_leaders(before, image)
         self._follow(image)
+        self._rollback.follow(image)
         self.controller.on_access(image, index)
         voters_before, self._voters = self._voters, self.consensus.voters
         voters = self._voters
@@ -295,9 +310,9 @@ class Membership:
 
     # --- the way into the cluster ------------------------------------------------------------
 
-    async def begin(self, peers: PeerService, identity: PeerIdentity) -> None:
+    async def begin(self, peers: PeerService, identity: PeerIdentity, meters: RepairMeters) -> None:
         """Open the log, and answer other nodes. Raises StorageFailedError, ConfigError."""
-        await self.consensus.start(self._spawn)
+        await self._open_log(meters)
         # Before anything is committed again, the log says where its voters are.
         self.addresses.follow(self.metadata.image, self.consensus.voters)
         self.metadata.start(self.consensus, self._leader_calls, self.controller.roll_call)
@@ -318,9 +333,27 @@ class Membership:
                 incarnations,
             )
         )
-        if self.consensus.is_sole_voter:
+        if self.consensus.is_sole_voter and not self.consensus.has_lost_entries:
             # It elects itself: nobody else is asked.
             await self.consensus.wait_caught_up()
+
+    async def _open_log(self, meters: RepairMeters) -> None:
+        consensus, ports = self.consensus, self._ports
+        try:
+            await consensus.start(self._spawn)
+        except EmptiedStoreError:
+            raise
+        except StorageFailedError as error:
+            identity, lineage = self._log_member().identity, self._directory.meta.lineage
+            peers = self.addresses.known
+            await StartRepair(identity, lineage, peers, self._formation, self._waiting, ports).run(
+                error
+            )
+            meters.repaired_ranges += 1
+            self._was_repaired = True
+            await consensus.start(self._spawn)
+        self._rollback.begin(self._found, consensus.last_point.index)
+        self._spawn(scrub_metadata(consensus, self._config.scrub, meters, ports), "metadata scrub")
 
     async def _watch_lineage(self, peers: PeerService, identity: PeerIdentity) -> None:
         if self._formation is None:
@@ -382,6 +415,15 @@ class Membership:
             await self._ports.clock.sleep_ms(RETRY_MS)
         self._waiting.over()
         await self.consensus.wait_caught_up()
+        if self._formation is not None and await self._rollback.went_back(self.consensus):
+            self.consensus.mark_loss(True)
+        if self.went_back:
+            _logger.warning(
+                "the data directory of node %d went back in time, as after a restored snapshot of "
+                "its volume: it copies what it lacks before it leads, and needs no "
+                "`logd node replace`",
+                self._node_id,
+            )
 
     async def _find_leader(self, formation: Formation) -> Identified | None:
         lineage = self._directory.meta.lineage
@@ -461,6 +503,14 @@ class Membership:
                     f"the cluster does not take node {self._node_id}: {error.message}",
                     hint=error.hint,
                 ) from error
+            if self.consensus.has_lost_entries:
+                self._waiting(
+                    "waiting for metadata that this node had before: its data directory went back "
+                    "in time, or was damaged",
+                    remedy="restart the controller if it runs an older release; or stop this node, "
+                    f"run `logd node replace {self._node_id}`, and start it empty",
+                )
+                return False
             self._waiting(
                 "waiting to be taken into the cluster: its controller does not answer",
                 remedy="see whether this node reaches the peer listeners of the others",
@@ -474,6 +524,7 @@ class Membership:
 
         What the controller has to know of the logs here was told before.
         """
+        self.consensus.mark_loss(False)
         self.controller.may_serve()
         self.session.start()
         self._spawn(self._stay_registered(), "registration")

@@ -27,6 +27,7 @@ from logd_wire.errors import (
     ShuttingDownError,
 )
 
+from logd.consensus.log_types import LOG_START
 from logd.consensus.messages import (
     AppendRequest,
     HeartbeatRequest,
@@ -220,10 +221,12 @@ class PeerService:
             return Identified(identity, Term(0), NO_NODE, "")
         consensus = self._member.consensus
         leader_id = consensus.leader_id
+        votes = any(voter.directory_id == identity.directory_id for voter in consensus.voters)
+        log_end = consensus.last_point if votes else LOG_START
         if leader_id is None:
-            return Identified(identity, consensus.term, NO_NODE, "")
+            return Identified(identity, consensus.term, NO_NODE, "", log_end)
         address = self._member.addresses.of(leader_id)
-        return Identified(identity, consensus.term, leader_id, address)
+        return Identified(identity, consensus.term, leader_id, address, log_end)
 
     # --- who may speak -----------------------------------------------------------------------
 

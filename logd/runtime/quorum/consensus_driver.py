@@ -35,7 +35,7 @@ from logd.consensus import (
     Ready,
     Role,
 )
-from logd.consensus.log_types import LogPoint, SnapshotMeta, Voters
+from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta, Voters
 from logd.consensus.messages import InstallSnapshot, Message
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
 from logd.runtime.peers import ChunkTaken, PeerTransport, SnapshotChunk
@@ -197,6 +197,21 @@ class ConsensusDriver:
     def is_sole_voter(self) -> bool:
         """Whether nobody else's vote is needed for anything."""
         return [voter.node_id for voter in self._core.voters] == [self._member.identity.node_id]
+
+    @property
+    def last_point(self) -> LogPoint:
+        return self._core.last_point
+
+    @property
+    def has_lost_entries(self) -> bool:
+        """Whether the data directory is marked as lacking what this node has acknowledged."""
+        return self._core.lost_end is not None
+
+    def mark_loss(self, has_lost: bool) -> None:
+        """Set or clear that mark; only after this process has applied its own registration."""
+        if has_lost != self.has_lost_entries:
+            self._core.set_lost_end(LOG_START if has_lost else None)
+            self._wake.set()
 
     def saving_ms(self) -> int:
         """How long the save under way has been waiting for the disk, or for space."""
@@ -513,6 +528,27 @@ class ConsensusDriver:
             self._taker.begin_anew()
             encode = self._machine.snapshot()
             self._taking = self._spawn(self._take_snapshot(meta, encode), "metadata snapshot")
+
+    async def rewrite_files(self) -> bool:
+        """Replace the stored files with the state in memory; False: try again later."""
+        core = self._core
+        is_taking = self._taking is not None and not self._taking.done()
+        if self._closing or is_taking or core.is_installing or not core.applied_snapshot.voters:
+            return False
+        meta, encode = core.applied_snapshot, self._machine.snapshot()
+        is_done = False
+
+        async def rewrite() -> None:
+            nonlocal is_done
+            snapshot = Snapshot(meta, await self._disk.read(encode))
+            now_ms = self._clock.wall_ms()
+            if is_done := await self._disk.write(partial(self._store.rewrite, snapshot, now_ms)):
+                self._taken = meta
+                self._wake.set()
+
+        self._taking = self._spawn(rewrite(), "metadata rewrite")
+        await self._taking
+        return is_done
 
     async def _take_snapshot(self, meta: SnapshotMeta, encode: Callable[[], bytes]) -> None:
         if self._closing:

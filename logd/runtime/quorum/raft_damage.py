@@ -18,6 +18,13 @@ def damage_in(files: Files) -> list[str]:
     return [*_of_whole_files(files), *_of_log(files)]
 
 
+def stored_bytes(files: Files) -> int:
+    """About how much `damage_in` reads."""
+    snapshots = sum(files.size(path) for _, path in stored_snapshots(files))
+    has_log = files.exists(LOG_FOLDER)
+    return snapshots + (sum(each.size for each in files.list_dir(LOG_FOLDER)) if has_log else 0)
+
+
 def _of_whole_files(files: Files) -> Iterator[str]:
     for path in (HARD_STATE, *(path for _, path in stored_snapshots(files))):
         decode = decode_hard_state if path == HARD_STATE else decode_snapshot
@@ -31,8 +38,7 @@ def _of_whole_files(files: Files) -> Iterator[str]:
 
 def _of_log(files: Files) -> Iterator[str]:
     try:
-        ledger = Ledger.read(files, LEDGER)
-        problems = verify_log(files, LOG_FOLDER, ledger.ends.get(LOG_KEY)).problems
+        problems = verify_log(files, LOG_FOLDER, Ledger.peek(files, LEDGER).get(LOG_KEY)).problems
     except OSError as error:
         problems = [str(error)]
     return (f"{LOG_FOLDER}: {problem}" for problem in problems)

@@ -257,6 +257,25 @@ class RaftStore:
         self._log.unlink_deleted(now_ms)
         self.snapshots.remove_old()
 
+    def rewrite(self, snapshot: Snapshot, now_ms: int) -> bool:
+        """Replace all files with the hard state and a snapshot. Any OSError is fatal.
+
+        False: there is no room, or the log has entries beyond the snapshot, and stays.
+        """
+        files, point = self._files, snapshot.meta.point
+        if files.free_bytes() < len(snapshot.contents) + _CONFIG.segment_bytes:
+            return False
+        if self._hard_state is not None:
+            write_atomic(files, HARD_STATE, encode_hard_state(self._hard_state))
+        if self._log.view.written_end_offset != point.index:
+            return False
+        self.snapshots.publish(point, self.snapshots.write(snapshot))
+        self._log.close(clean=False)
+        _set_aside(files, point, now_ms)
+        self.snapshots.points = [point]
+        self._log = _new_log(files, point, now_ms)
+        return True
+
     def close(self, *, clean: bool) -> None:
         self._log.close(clean=clean)
         self._ledger.close()

@@ -8,6 +8,7 @@ that log or copies into it. Of logs that lost their end it also learns where the
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Iterable
 from typing import Final
@@ -74,23 +75,49 @@ class DamageReports:
             await self._damaged(tuple(damaged[begin : begin + REPORTED_MAX]))
 
     async def ends_in_doubt(
-        self, image: ClusterImage, partitions: Partitions, *, was_clean: bool
+        self,
+        image: ClusterImage,
+        partitions: Partitions,
+        *,
+        was_clean: bool,
+        went_back: bool = False,
     ) -> None:
-        """Tell where the logs end that may have lost acknowledged records with an unclean stop;
-        returns once the controller knows."""
+        """Tell where the logs end that may have lost acknowledged records with an unclean stop,
+        or all of them if the directory `went_back` in time; returns once the controller knows."""
         ends: list[PartitionEnd] = []
         for key, state in image.partitions_of(self._own_id):
             flush = partitions.topic_config(image.topic(key.topic_id)).flush
-            if len(state.replicas) == 1 or flush.mode is FlushMode.BATCH:
+            if len(state.replicas) == 1 or (flush.mode is FlushMode.BATCH and not went_back):
                 continue
             partition = partitions.get(key)
-            if partition is None and not was_clean:
+            if partition is None and (went_back or not was_clean):
                 # It could not be opened yet: nobody is to count on what it holds.
                 ends.append(PartitionEnd(key, -1, 0))
-            elif partition is not None and not partition.log.recovery.clean:
+            elif partition is not None and (went_back or not partition.log.recovery.clean):
                 ends.append(_end_of(partition))
         for begin in range(0, len(ends), REPORTED_MAX):
             await self._told(tuple(ends[begin : begin + REPORTED_MAX]))
+
+    def leader_lacks_records(self, partition: Replica) -> None:
+        """Depose a leader that lacks committed records, if an eligible replica has them all."""
+        state = partition.state
+        leader = self._metadata.image.nodes.get(state.leader_id)
+        if leader is None or not state.eligible:
+            return
+        _logger.error(
+            "the data directory of node %d went back in time: another replica takes %s over",
+            leader.node_id,
+            partition.name,
+        )
+        command = ReportDamage(leader.node_id, leader.incarnation_id, (partition.id,), False)
+        self._spawn(self._depose(partition, state.leader_epoch, command), "stale leader")
+
+    async def _depose(self, partition: Replica, leader_epoch: int, command: ReportDamage) -> None:
+        while partition.state.leader_epoch == leader_epoch and partition.state.eligible:
+            with contextlib.suppress(LogdError):
+                await self._metadata.submit(command, follow=False, timeout_ms=REPORT_TIMEOUT_MS)
+                return
+            await self._clock.sleep_ms(RETRY_MS)
 
     def tell_end(self, partition: Replica) -> None:
         """The controller asks where a log ends, to choose who leads."""

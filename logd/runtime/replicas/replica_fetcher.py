@@ -85,6 +85,8 @@ class FollowerContext:
     node_epoch: Callable[[], int]
     restart: Restart
     report_damage: ReportsDamage
+    #: Called when the leader lacks records that are committed here.
+    report_leader: Callable[[Partition], None]
 
 
 class ReplicaFetcher:
@@ -414,6 +416,8 @@ class _Copying:
                 self._wake_at(effect.at_ms)
             case Alarm():
                 _logger.critical("%s is not copied any more: %s", partition.name, effect.text)
+                if effect.of_leader:
+                    self._context.report_leader(partition)
 
     def _append(self, chunk: ReplicaChunk, forgotten_end: int) -> None:
         if chunk.hole is not None:

@@ -11,6 +11,7 @@ from logd_wire.errors import ConfigError
 
 from logd.metadata import MetadataSettings
 from logd.runtime.cluster.recovery import open_recovery
+from logd.storage import read_all, write_synced
 from logd.testing import run
 from logd.testing.disk import CrashError
 from logd.testing.process import ProcessDiedError
@@ -188,6 +189,27 @@ def test_a_stale_survivor_gives_out_no_producer_id_or_leader_epoch_again():
         await write(cluster, range(9), topic="single")
         assert await read(cluster, topic="single") == list(range(9))
         assert await read(cluster) == list(range(10))
+
+    run(scenario, nodes=3, limit_s=300)
+
+
+@pytest.mark.parametrize(("name", "lost"), [(f"{0:020}.log", 1), ("leader-epochs", 0)])
+def test_a_damaged_survivor_serves_what_is_intact(name, lost):
+    async def scenario(cluster):
+        await until(lambda: len(image(cluster).voters) == 3)
+        await cluster.create_topic("t")
+        await write(cluster, range(10))
+        await crash(cluster, 2, 3)
+        await cluster.stop(1)
+        with Untouched(cluster, 1) as files:
+            path = f"partitions/{files.list_dir('partitions')[0].name}/{name}"
+            data = bytearray(read_all(files, path))
+            data[len(data) // 3] ^= 1
+            write_synced(files, path, bytes(data))
+        recover(cluster)
+        await cluster.restart(1)
+        await write(cluster, [10])
+        assert len(await read(cluster, on_corrupt="skip")) == 11 - lost
 
     run(scenario, nodes=3, limit_s=300)
 
