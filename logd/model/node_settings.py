@@ -9,6 +9,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB, MIB, PARTITIONS_PER_TOPI
 
 from logd.model.ids import NODE_ID_MAX
 from logd.model.listeners import LISTENER_SETTINGS
+from logd.model.maintenance_settings import MAINTENANCE_SETTINGS
 from logd.model.security_settings import SECURITY_SETTINGS
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
@@ -205,67 +206,7 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=1_000_000,
         ),
     ),
-    (
-        "cleaner.enable",
-        Setting(
-            "log.cleaner.enable",
-            Kind.BOOLEAN,
-            "true",
-            "Whether the node compacts automatically. `logd topic compact` works either way.",
-        ),
-    ),
-    (
-        "cleaner.backoff_ms",
-        Setting(
-            "log.cleaner.backoff.ms",
-            Kind.DURATION,
-            "15s",
-            "How long the cleaner waits when there is nothing to compact.",
-            minimum=10,
-        ),
-    ),
-    (
-        "cleaner.map_bytes",
-        Setting(
-            "log.cleaner.dedupe.buffer.size",
-            Kind.SIZE,
-            "128MiB",
-            "Memory for the keys of one compaction pass, about 26 bytes each with the compiled "
-            "codec. Remaining keys wait for the next pass.",
-            minimum=64 * KIB,
-            maximum=64 * 1024 * MIB,
-        ),
-    ),
-    (
-        "cleaner.io_bytes_per_second",
-        Setting(
-            "log.cleaner.io.max.bytes.per.second",
-            Kind.SIZE,
-            "32MiB",
-            "Bytes that compaction may read and write in a second; -1: no limit.",
-            minimum=-1,
-        ),
-    ),
-    (
-        "scrub.bytes_per_second",
-        Setting(
-            "scrub.bytes_per_second",
-            Kind.SIZE,
-            "4MiB",
-            "Bytes that the scrubber reads in a second to find damaged batches; 0 turns it off.",
-            minimum=0,
-        ),
-    ),
-    (
-        "scrub.interval_ms",
-        Setting(
-            "scrub.interval_ms",
-            Kind.DURATION,
-            "30s",
-            "How long the scrubber waits before each pass over the node's logs.",
-            minimum=10,
-        ),
-    ),
+    *MAINTENANCE_SETTINGS,
     (
         "topics.auto_create",
         Setting(

@@ -137,16 +137,7 @@ class Broker:
         self.topics = TopicCommands(
             metadata, ports.rng, self.check_running, auto_create=config.topics.auto_create
         )
-        self.logs = LogMaintenance(
-            own_id=identity.node_id,
-            metadata=metadata,
-            partitions=partitions,
-            cleaner=cleaner,
-            repairs=repairs,
-            clock=ports.clock,
-            check_running=self.check_running,
-            find=self.find,
-        )
+        self.logs = self._maintenance(cleaner, repairs)
         self.messages = Messages(
             self._local_queues(spawn),
             config=config,
@@ -160,6 +151,18 @@ class Broker:
             logs, transactions, self, config=config, clock=ports.clock, spawn=spawn
         )
         transactions.write_markers = self.transaction_gate.write_markers
+
+    def _maintenance(self, cleaner: Cleaner, repairs: Repairs) -> LogMaintenance:
+        return LogMaintenance(
+            own_id=self.identity.node_id,
+            metadata=self._metadata,
+            partitions=self._partitions,
+            cleaner=cleaner,
+            repairs=repairs,
+            clock=self._clock,
+            check_running=self.check_running,
+            find=self.find,
+        )
 
     def _local_queues(self, spawn: Spawn) -> LocalQueues:
         return LocalQueues(

@@ -475,11 +475,7 @@ class PartitionLog(RunLog):
         context, old, new = self._context, rebuild.old, rebuild.result()
         if rebuild.generation != self._sync.generation or old not in self._segments.all:
             return False
-        self._sync_now()
-        self.journaling.leave()
-        self._writer.drop()
-        # The new generation voids a pass of the cleaner that has read the old file.
-        self._sync.reset()
+        self._begin_generation()
         segments = list(self._segments.all)
         at = segments.index(old)
         with self._sync.irrevocably():
@@ -504,8 +500,7 @@ class PartitionLog(RunLog):
 
         They are damage here too. The ledger must have the new end before another batch counts.
         """
-        self._sync_now()
-        self.journaling.leave()
+        self._begin_generation()
         start = self.written_end
         hole = hole_batch(start, end_offset, leader_epoch)
         self.append_stored(hole, read_header(hole), append_ms=now_ms)
@@ -514,6 +509,13 @@ class PartitionLog(RunLog):
             Damage(start, self.written_end, active.base_offset, active.last_position, reason)
         )
         self._producers.clear()
+
+    def _begin_generation(self) -> None:
+        """Sync, and void what speaks of the old bytes: journal entries, points, cleaner passes."""
+        self._sync_now()
+        self.journaling.leave()
+        self._writer.drop()
+        self._sync.reset()
 
     def _replay_producers(self) -> None:
         snapshots, ids_max = self._snapshots.offsets, self._config.producer_ids_max
@@ -532,10 +534,7 @@ class PartitionLog(RunLog):
         offset = max(offset, self.start_offset)
         if self.view.damage:
             self._sync.guarded(self._restore_files)
-        self._sync_now()
-        self.journaling.leave()
-        self._writer.drop()
-        self._sync.reset()
+        self._begin_generation()
         self._sync.guarded(lambda: self.cleaning.lower(active_base(self._segments.all, offset)))
         with self._sync.irrevocably():
             segments = cut_segments(

@@ -15,6 +15,7 @@ from typing import Any, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from hypothesis import strategies as st
 from logd_wire.errors import LogdError, StorageFailedError
+from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd.consensus.log_types import Entry, LogPoint, SnapshotMeta, Voter
 from logd.consensus.messages import AppendRequest
@@ -73,6 +74,8 @@ from logd.runtime.peers import (
     AddressedMarker,
     Claim,
     PeerIdentity,
+    RangeRead,
+    ReadRange,
     SnapshotChunk,
     Submitted,
 )
@@ -176,6 +179,11 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
 def _dataclass(kind: type[T], how: Drawing) -> st.SearchStrategy[T]:
     hints = get_type_hints(kind)
     given = {each.name: _of(hints[each.name], each.name, how) for each in fields(kind)}  # type: ignore[arg-type]
+    if kind is ReadRange:
+        given["end_offset"] = st.integers(INT32_MAX + 1, INT64_MAX)
+        given["position"] = how.numbers(BATCH_BYTES_MAX)
+    elif kind is RangeRead:
+        given["size_bytes"] = how.numbers(BATCH_BYTES_MAX)
     return st.builds(kind, **given)
 
 

@@ -186,7 +186,9 @@ class Leadership(ABC, Generic[S]):
             now_ms = clock.monotonic_ms()
         except (LogdError, InconsistentLogError) as error:
             failure = error if isinstance(error, LogdError) else self._contradictory(error)
-            if isinstance(partition.read_failed(failure), NotLeaderError):
+            if failure.next_offset >= 0:
+                failure = partition.read_failed(failure)
+            if isinstance(failure, NotLeaderError):
                 # The log is being repaired, and callers try again.
                 self._failure = None
                 return

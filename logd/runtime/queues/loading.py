@@ -79,24 +79,19 @@ def restore(view: LogView, end_offset: int) -> State:
 
     If an operator has given that one up as lost, an earlier one serves, or the start of the log.
     """
-    offset = last_checkpoint(view, end_offset)
-    if not offset:
-        return State()
-    while True:
-        state = State()
-        state.checkpoint = offset
+    state = State()
+    state.checkpoint = last_checkpoint(view, end_offset)
+    while offset := state.checkpoint:
         try:
             checkpoint.restore(state, _pieces(view, offset, end_offset))
+            break
         except InconsistentLogError:
             if all(header.records_count for *_, header in _batches(view, offset, end_offset)):
                 raise
-        else:
-            return state
-        offset = last_checkpoint(view, offset)
-        if offset < max(view.start_offset, 1):
-            state = State()
-            state.seen_end = view.start_offset
-            return state
+        state, earlier = State(), last_checkpoint(view, offset)
+        state.checkpoint = earlier if earlier >= view.start_offset else 0
+        state.seen_end = view.start_offset
+    return state
 
 
 def restore_with_age(view: LogView, end_offset: int, wall_ms: int) -> tuple[State, int]:

@@ -101,6 +101,8 @@ class DiskDriver:
         self._queue = DiskQueue(self._apart)
         writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self.shortage = writing.shortage
+        #: What may be written before the disk counts as full; for a thread of the disk.
+        self.spare_bytes: Callable[[], int] = lambda: free_bytes() - free_bytes_min
         self._rounds = Rounds(
             disk,
             writing,

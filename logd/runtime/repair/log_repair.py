@@ -18,7 +18,7 @@ from functools import partial
 from typing import TypeVar
 
 from logd_wire import read_header
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, StorageFullError
 
 from logd.observe.meters import RepairMeters
 from logd.runtime.peers import RangeRead
@@ -117,6 +117,8 @@ class LogRepair:
 
     async def _rebuild(self, segment: Segment, *, prefer_fetched: bool) -> None:
         log = self._log
+        if await self._disk.read(self._context.driver.spare_bytes) <= segment.size:
+            raise StorageFullError(f"there is no room for a copy of {segment.path}")
         tag = self._context.rng.randbytes(4).hex()
         rebuild = await self._on_writer(partial(log.rebuild, segment, tag))
         try:

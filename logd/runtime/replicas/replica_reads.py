@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import KIB, MIB
 
 from logd.runtime.ports import Disk
@@ -107,6 +107,8 @@ def _chunk(read: _Read, result: _Found | LogdError) -> ReplicaChunk | None:
 
 def _failed(read: _Read, error: LogdError) -> ReplicaChunk:
     """Refuse the read. If no repair is in sight, tell the follower where it can go on."""
+    if not isinstance(error, DataLossError):
+        return refusal_of(read.asked, error)
     partition, offset = read.feed.partition, read.asked.end_offset
     view, refusal = partition.view, refusal_of(read.asked, partition.read_failed(error))
     ends = [one.end_offset for one in view.damage if one.overlaps(offset, offset + 1)]

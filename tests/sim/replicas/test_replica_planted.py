@@ -425,9 +425,7 @@ BUGS = (
         ELECTIONS,
         "        eligible=_others(state.eligible, node_id),\n",
         "        eligible=state.eligible,\n",
-        faults="damage,kill_leader",
-        found_as=f"damaged-counts|{LOST}",
-        seeds="1000000:1000010",
+        ("tests/integration/runtime/test_damage.py",),
     ),
     Bug(
         "range repair is turned off",

@@ -286,6 +286,7 @@ REQUESTS: list[type[Any]] = [
     pb.HeartbeatRequest,
     pb.SnapshotChunkRequest,
     pb.AskBoundsRequest,
+    pb.ReadRangeRequest,
     pb.WriteMarkersRequest,
     pb.AddToTransactionRequest,
     pb.AskTransactionsRequest,

@@ -1,0 +1,73 @@
+"""The settings of the background work on a node's logs: the cleaner and the scrubber."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from logd_wire.limits import KIB, MIB
+
+from logd.model.settings import Kind, Setting
+
+MAINTENANCE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
+    (
+        "cleaner.enable",
+        Setting(
+            "log.cleaner.enable",
+            Kind.BOOLEAN,
+            "true",
+            "Whether the node compacts automatically. `logd topic compact` works either way.",
+        ),
+    ),
+    (
+        "cleaner.backoff_ms",
+        Setting(
+            "log.cleaner.backoff.ms",
+            Kind.DURATION,
+            "15s",
+            "How long the cleaner waits when there is nothing to compact.",
+            minimum=10,
+        ),
+    ),
+    (
+        "cleaner.map_bytes",
+        Setting(
+            "log.cleaner.dedupe.buffer.size",
+            Kind.SIZE,
+            "128MiB",
+            "Memory for the keys of one compaction pass, about 26 bytes each with the compiled "
+            "codec. Remaining keys wait for the next pass.",
+            minimum=64 * KIB,
+            maximum=64 * 1024 * MIB,
+        ),
+    ),
+    (
+        "cleaner.io_bytes_per_second",
+        Setting(
+            "log.cleaner.io.max.bytes.per.second",
+            Kind.SIZE,
+            "32MiB",
+            "Bytes that compaction may read and write in a second; -1: no limit.",
+            minimum=-1,
+        ),
+    ),
+    (
+        "scrub.bytes_per_second",
+        Setting(
+            "scrub.bytes_per_second",
+            Kind.SIZE,
+            "4MiB",
+            "Bytes that the scrubber reads in a second to find damaged batches; 0 turns it off.",
+            minimum=0,
+        ),
+    ),
+    (
+        "scrub.interval_ms",
+        Setting(
+            "scrub.interval_ms",
+            Kind.DURATION,
+            "30s",
+            "How long the scrubber waits before each pass over the node's logs.",
+            minimum=10,
+        ),
+    ),
+)
