@@ -83,6 +83,7 @@ nav:
       - operating/faults.md
       - operating/mistakes.md
       - operating/backups.md
+      - operating/recovery.md
       - operating/restoring-together.md
       - operating/console.md
       - operating/console-streams.md

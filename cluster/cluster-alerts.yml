@@ -32,7 +32,7 @@ groups:
           severity: critical
         annotations:
           runbook: docs/operating/runbook.md#nothing-is-served
-          summary: "No node is the controller. Start a majority of the voters."
+          summary: "No node is the controller. Start a majority of the voters; if they are lost, see logd node recover --help."
       - alert: LogdPartitionsHaveNoLeader
         expr: max by (job) (logd_cluster_leaderless_partitions) > 0
         for: 1m
