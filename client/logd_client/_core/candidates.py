@@ -8,6 +8,11 @@ tell is asked after the others.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
+
+#: After so many answers in a row without news, a node counts as failed. It may be the one that
+#: lags, while the others were only silent because they waited for it.
+FRUITLESS_MAX: Final = 10
 
 
 class Candidates:
@@ -23,6 +28,8 @@ class Candidates:
         self._failed: dict[str, None] = {}
         #: Addresses that had nothing new, the longest ago first.
         self._passed: dict[str, None] = {}
+        #: How often in a row the last of them had nothing new, since any address failed.
+        self._fruitless = 0
 
     def order(self, addresses: Iterable[str], fallbacks: Iterable[str] = ()) -> list[str]:
         """Sort addresses by when to ask them; what is equal stays as it was. `fallbacks` come
@@ -52,10 +59,15 @@ class Candidates:
     def failed(self, address: str) -> None:
         """It did not answer, or cannot do what it was asked for."""
         _move_to_end(self._failed, address)
+        self._fruitless = 0
         if self.preferred == address:
             self.preferred = ""
 
     def had_nothing_new(self, address: str) -> None:
+        is_again = next(reversed(self._passed), "") == address
+        self._fruitless = self._fruitless + 1 if is_again else 1
+        if self._fruitless == FRUITLESS_MAX:
+            self.failed(address)
         _move_to_end(self._passed, address)
         if self.preferred == address:
             self.preferred = ""

@@ -51,3 +51,14 @@ def test_a_hint_makes_an_address_the_first() -> None:
     candidates.failed("c")
     candidates.prefer("c")
     assert candidates.order(["a", "b", "c"]) == ["c", "a", "b"]
+
+
+def test_a_lagging_node_does_not_keep_the_others_from_being_asked_again() -> None:
+    candidates, asked = Candidates(), []
+    for address in "abc":
+        candidates.failed(address)
+    for _ in range(11):
+        asked.append(candidates.order("abc")[0])
+        candidates.answered(asked[-1])
+        candidates.had_nothing_new(asked[-1])
+    assert "".join(asked) == "a" * 10 + "b"
