@@ -35,19 +35,21 @@ SETTINGS = {"off": {"LOGD__SCRUB__BYTES_PER_SECOND": "0"}, "on": {"LOGD__SCRUB__
 BOUNDED = {"retention.bytes": "64MiB", "segment.bytes": "32MiB", "file.delete.delay.ms": "0"}
 
 
-def in_bulk(producer: Producer, topic: str = "new", count: int = 4_000) -> int:
+def in_bulk(producer: Producer[bytes, bytes], topic: str = "new", count: int = 4_000) -> int:
     for _ in range(count):
         producer.send(topic, VALUE)
     producer.flush()
     return count
 
 
-def one_at_a_time(producer: Producer) -> int:
+def one_at_a_time(producer: Producer[bytes, bytes]) -> int:
     producer.send_and_wait("new", VALUE)
     return 1
 
 
-def rate_of(load: Callable[[Producer], int], producer: Producer, seconds: float) -> float:
+def rate_of(
+    load: Callable[[Producer[bytes, bytes]], int], producer: Producer[bytes, bytes], seconds: float
+) -> float:
     """Acknowledged records in a second."""
     began, count = time.monotonic(), 0
     while (taken := time.monotonic() - began) < seconds:

@@ -301,7 +301,7 @@ def test_a_follower_with_a_full_disk_leaves_the_set_and_comes_back() -> None:
 
 
 @pytest.mark.parametrize("where", [0, 1], ids=["at the start", "at the end"])
-def test_a_damaged_replica_is_copied_anew_and_the_damage_goes_nowhere(where: int) -> None:
+def test_a_damaged_replica_is_repaired_and_the_damage_goes_nowhere(where: int) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         leader = await created(cluster)
         damaged = others(leader)[0]
@@ -316,8 +316,9 @@ def test_a_damaged_replica_is_copied_anew_and_the_damage_goes_nowhere(where: int
         corrupt(files, f"{folder}/{logs[-where]}", 70)
         files.before = hook
         await cluster.restart(damaged)
+        assert copy_on(cluster, damaged).log.recovery.damage
+        await until(lambda: not copy_on(cluster, damaged).view.damage, limit_s=2)
         assert await all_alike(cluster) == before
-        assert not copy_on(cluster, damaged).view.damage
         await cluster.stop(leader)
         assert await everything(cluster, 30) == list(range(30))
 

@@ -425,7 +425,7 @@ BUGS = (
         ELECTIONS,
         "        eligible=_others(state.eligible, node_id),\n",
         "        eligible=state.eligible,\n",
-        ("tests/integration/runtime/test_damage.py",),
+        ("tests/unit/metadata/test_damage.py",),
     ),
     Bug(
         "range repair is turned off",
