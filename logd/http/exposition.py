@@ -214,7 +214,7 @@ def _samples(snapshot: Snapshot, admin_requests: AdminRequests) -> Iterator[_Sam
         yield "logd_admin_requests_total", count, path, str(status)
     if snapshot.gauges is not None:
         for node_id, cause in snapshot.gauges.evictions:
-            yield "logd_cluster_evicted_node", 1, str(node_id), cause
+            yield "logd_cluster_evicted_node", bool(cause), str(node_id), cause
         yield from _of_gauges(snapshot.gauges)
 
 

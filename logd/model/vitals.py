@@ -84,14 +84,15 @@ class Vitals(NamedTuple):
 class DelayWindow:
     """The durations of the last probes of one kind."""
 
-    def __init__(self) -> None:
+    def __init__(self, weight_max: int = 2) -> None:
+        self._weight_max = weight_max
         self._samples: deque[int] = deque([0] * SAMPLES, maxlen=SAMPLES)
         self.delay = Delay()
         self.longest_ms = 0
 
     def add(self, took_ms: int) -> None:
-        # A long probe has displaced the next one, and counts for it too. It counts for no more,
-        # because a single pause of any length is no sickness.
-        self._samples.extend([took_ms] * (2 if took_ms > PROBE_MS else 1))
+        # A long probe also counts for those that it has displaced. Its weight is bounded, because
+        # a single pause of any length is no sickness.
+        self._samples.extend([took_ms] * min(1 + took_ms // PROBE_MS, self._weight_max))
         longest = sorted(self._samples, reverse=True)
         self.longest_ms, self.delay = longest[0], Delay(longest[4], longest[2])

@@ -70,7 +70,7 @@ class Gauges:
     #: Nodes that the committed metadata lists, and those of them that are fenced.
     node_count: int
     fenced_nodes: int
-    #: The cause for each evicted node.
+    #: Each node, and why it is evicted; empty: it is admitted.
     evictions: tuple[tuple[int, str], ...]
     #: Bytes held and the most that may be, by what the budget is for.
     budgets: dict[str, tuple[int, int]]
@@ -112,7 +112,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
         in_session=broker.serving,
         node_count=len(image.nodes),
         fenced_nodes=sum(node.fenced for node in image.nodes.values()),
-        evictions=tuple((it, image.nodes[it].evicted_for) for it in sorted(image.evicted_nodes)),
+        evictions=tuple((it, image.nodes[it].evicted_for) for it in sorted(image.nodes)),
         budgets={
             name + suffix: (each.held, each.bytes_max)
             for name, budget in broker.budgets.items()

@@ -164,7 +164,7 @@ _PARTITIONS: Final = (
     _gauge("logd_cluster_fenced_nodes", "Registered nodes that are fenced."),
     _gauge(
         "logd_cluster_evicted_node",
-        "1 for each sick node that the cluster routes around. The cause is `disk_full`, "
+        "1 for a sick node that the cluster routes around, else 0. The cause is `disk_full`, "
         "`disk_hung`, `disk_slow`, `cpu_starved` or `link_slow`.",
         "node_id",
         "cause",

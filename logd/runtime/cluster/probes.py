@@ -69,7 +69,7 @@ class Probes:
         self._clock = ports.clock
         self.stall = Stall(node_id)
         self._is_started = False
-        self._disk, self._loop = DelayWindow(), DelayWindow()
+        self._disk, self._loop = DelayWindow(weight_max=3), DelayWindow()
         #: The probed peers, by their distance in the ring of node ids.
         self._links: dict[int, Link] = {}
         #: When the probe's call that the disk has not answered yet was made.
@@ -145,6 +145,9 @@ class Probes:
             has_room, write_ms = await self._timed(disk.sync(file.write))
             free_bytes, read_ms = await self._timed(disk.read(file.read))
             self._is_full = not has_room or self._writer.is_full(free_bytes)
+            if min(write_ms, read_ms) >= self._slow_ms:
+                # Two slow calls are two samples, or the slowest disks would be found last.
+                self._disk.add(min(write_ms, read_ms))
             return max(write_ms, read_ms)
 
         while True:

@@ -70,7 +70,7 @@ def test_a_sick_controller_is_evicted_and_named_and_returns(cause, words, fault)
         assert cluster.leader() != 1
         assert image(cluster).nodes[1].fenced == (cause == "disk_hung")
         assert decode_image(encode_image(image(cluster))).nodes == image(cluster).nodes
-        assert cluster.processes[2].node.gauges().evictions == ((1, cause),)
+        assert cluster.processes[2].node.gauges().evictions == ((1, cause), (2, ""), (3, ""))
 
         admin = cluster.admin(node=2)
         described, topics = await admin.describe_cluster(), await admin.list_topics()

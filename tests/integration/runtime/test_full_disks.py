@@ -196,7 +196,8 @@ def test_a_replica_without_room_to_begin_anew_does_so_later_for_another_leader()
         controller = cluster.processes[first].node.broker
         await until(lambda: len(controller.image.topic_named("t").partitions[0].isr) == 3)
 
-    run(scenario, nodes=3)
+    # The next leader lacks space too, and an evicted node could not be made to lead.
+    run(scenario, nodes=3, config={"node.eviction": "false"})
 
 
 def test_a_replica_without_room_says_so_once(caplog: pytest.LogCaptureFixture) -> None:
