@@ -15,14 +15,15 @@ logins                             who a caller is: passwords, certificates, SAS
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 writer                             the write path of one stream, with its byte budget
 write_pass, answer_pass            what the writes of all connections share in one loop iteration
+client_calls, connections          the limits that clients share, and the operators' reserve
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
 shares, socket_transport           the rates of client connections; their sockets
 scheduler                          gives each connection its share of the loop
 accepting                          takes the TCP connections of a listener
-caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
 admission, sockets                 for listeners: calls under way, ports
+caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
 
 No module imports one above it, and none knows a wire protocol.
 """

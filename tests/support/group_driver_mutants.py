@@ -102,9 +102,9 @@ MUTANTS = (
     Mutant(
         "made-with-fewer-replicas",
         "machines/internal_topic",
-        "        if in_service < replicas:\n",
+        "        if 2 * in_service <= replicas:\n",
         "        replicas = min(replicas, in_service)\n        if in_service < 1:\n",
-        f"{_NODES}::test_groups_wait_until_so_many_nodes_are_there_as_keep_them",
+        f"{_NODES}::test_groups_wait_for_a_majority_of_the_nodes_that_keep_them",
     ),
     Mutant(
         "commits-beyond-the-end",

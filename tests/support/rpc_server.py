@@ -66,7 +66,11 @@ def connect(port: int, options: Iterable[tuple[str, Any]] = ()) -> grpc.aio.Chan
 def method_table(broker: FakeBroker | None = None) -> Methods:
     """The handlers of the edge, without a server."""
     return build_methods(
-        Edge(Services(cast(Any, broker), SystemClock()), SystemClock(), ThreadOffload())
+        Edge(
+            Services(cast(Any, broker or FakeBroker()), SystemClock()),
+            SystemClock(),
+            ThreadOffload(),
+        )
     )
 
 

@@ -27,6 +27,8 @@ _logger = logging.getLogger("logd.rpc")
 
 #: Descriptors that a proxy takes beside the accepted one: both ends of its connection to grpcio.
 _PROXY_SOCKETS: Final = 2
+#: A connection has this long for its first call before it gives way to a newer one.
+_GRACE_S: Final = 1.0
 _ANY_HOST: Final = ("0.0.0.0", "::")
 _FILE: Final = "unix:"
 #: Of a caller on a socket file, whose name may be logged.
@@ -52,6 +54,7 @@ class Listener:
     ) -> None:
         """`gives_way`: whether a peer's connection may be closed to make room for a new one."""
         self._gives_way = gives_way
+        self._accepted_at: dict[socket.socket, float] = {}
         self._proxied: set[str] = set()
         self._new_share = new_share
         self.inner_address = ""
@@ -142,7 +145,10 @@ class Listener:
         """Close idle connections, the oldest first, until there is room."""
         if self._gives_way is None or self._has_room(sockets):
             return self._has_room(sockets)
+        latest = asyncio.get_running_loop().time() - _GRACE_S
         for key, each in list(self._connections.items()):
+            if self._accepted_at[key] > latest:
+                break
             is_idle = isinstance(each, _Opening) or self._gives_way(each.share.peer)
             if is_idle and key is not accepted:
                 each.close()
@@ -154,6 +160,7 @@ class Listener:
         if not self._make_room(1, accepted):
             accepted.close()
             return
+        self._accepted_at[accepted] = asyncio.get_running_loop().time()
         is_own = is_own_plaintext if self._tls is None else is_own_tls
         self._connections[accepted] = _Opening(
             accepted, is_own, self._timeouts.handshake_s, self._serve, self._forget
@@ -201,7 +208,7 @@ class Listener:
         return Proxy(accepted, inner, share, stall_s=stall_s, ended=self._forget)
 
     def _forget(self, accepted: socket.socket) -> None:
-        del self._connections[accepted]
+        del self._connections[accepted], self._accepted_at[accepted]
         if share := self._shares.pop(self._proxy_addresses.pop(accepted, ""), None):
             self._proxied.discard(share.peer)
         if not self._connections:

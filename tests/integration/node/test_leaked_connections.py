@@ -105,6 +105,7 @@ async def test_an_open_cluster_tells_clients_by_machine_and_listener(tmp_path, l
 
 async def test_busy_and_silent_sockets_leave_room_within_the_open_files(tmp_path, monkeypatch):
     monkeypatch.setattr("logd.app.listeners.file_shares", lambda _: FileShares(16, 20))
+    monkeypatch.setattr("logd.rpc.http2.listener._GRACE_S", 0)
     async with node_at(tmp_path, enforced=False) as node, AsyncExitStack() as stack:
         assert sum([await over_grpc(node, stack, "") for _ in range(9)]) == 4
         for _ in range(30):
