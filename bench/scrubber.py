@@ -1,7 +1,7 @@
 """What the scrubber costs a producer: `python -m bench.scrubber`. It takes about two minutes.
 
 Two clusters of three nodes hold the same old records. One never scrubs, and the other scrubs at the
-default rate without a pause between passes. A producer writes to each in turn, in bulk and then one
+default rate, with only 5 s between passes. A producer writes to each in turn, in bulk and then one
 record at a time, while the other cluster is frozen. Each pair of rounds has the opposite order of
 the one before it. The figure is the median of the losses within pairs; their range follows it.
 """
@@ -31,7 +31,7 @@ COMMON = {
     "LOGD__REPLICATION__LAG_MS_MAX": "60s",
     "LOGD__RETENTION__CHECK__INTERVAL__MS": "1s",
 }
-SETTINGS = {"off": {"LOGD__SCRUB__BYTES_PER_SECOND": "0"}, "on": {"LOGD__SCRUB__INTERVAL_MS": "10"}}
+SETTINGS = {"off": {"LOGD__SCRUB__BYTES_PER_SECOND": "0"}, "on": {"LOGD__SCRUB__INTERVAL_MS": "5s"}}
 BOUNDED = {"retention.bytes": "64MiB", "segment.bytes": "32MiB", "file.delete.delay.ms": "0"}
 
 
