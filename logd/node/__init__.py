@@ -13,6 +13,7 @@ security                           the same for users, access rules and the mode
 backups                            the same for backups and restores
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
+protection, queue_changes          the check of `deletion.protection`; changes of a queue's jobs
 writer                             the write path of one stream, with its byte budget
 write_pass, answer_pass            what the writes of all connections share in one loop iteration
 client_calls, connections          the limits that clients share, and the operators' reserve
