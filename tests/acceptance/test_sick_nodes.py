@@ -64,7 +64,7 @@ def test_trial(tmp_path, fault, trial, record_figure):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("fault", [name for name in FAULTS if name != "healthy"])
 def test_mixed_load(tmp_path, fault, record_figure):
-    with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster) as load:
+    with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster, sick) as load:
         load.lead_from(sick)
         with FAULTS[fault].on(cluster, sick):
             pauses = load.run(SETTLED_S)
@@ -110,7 +110,7 @@ def test_an_alternating_disk_does_not_flap(tmp_path, record_figure):
 @pytest.mark.timeout(300)
 def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path):
     fault = "controller-hung-io"
-    with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster) as load:
+    with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster, sick) as load:
         load.lead_from(sick)
         with FAULTS[fault].on(cluster, sick):
             wait_for("the node is evicted", lambda: sick in cluster.logged("evicted"))

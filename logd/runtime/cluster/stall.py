@@ -1,4 +1,4 @@
-"""Sends clients away from a node that is out of service with a hung disk.
+"""Sends clients away from a node that is out of service with a hung or completely full disk.
 
 Such a node cannot store metadata, so it never learns who has taken over. Its connections stay
 alive, and its clients would wait until the disk returns.
@@ -24,7 +24,7 @@ class Stall:
 
     def __init__(self, node_id: NodeId) -> None:
         self.is_on = False
-        self.reason = f"node {node_id} is out of service: its disk does not answer"
+        self.reason = f"node {node_id} is out of service: its disk hangs or is full"
         self._calls: dict[asyncio.Task[Any], None] = {}
 
     def update(self, *, is_on: bool) -> None:

@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 
 import pika
+from logd_client import Admin
 from pika.exceptions import ConnectionClosedByBroker
 
 from tests.acceptance import kafka_load
@@ -32,7 +33,7 @@ class MessagesAtEachNode(Messages):
             with self.cluster.connect_amqp(node) as connection:
                 work(connection.channel(), turns)
         except ConnectionClosedByBroker as closed:
-            if closed.reply_code != 320 or "its disk does not answer" not in closed.reply_text:
+            if closed.reply_code != 320 or "is out of service" not in closed.reply_text:
                 raise
             self.at(node % 3 + 1, work, turns)
 
@@ -49,9 +50,10 @@ class MessagesAtEachNode(Messages):
 class MixedLoad:
     """The soak's loads and Kafka's three libraries, each with its default time-outs."""
 
-    def __init__(self, cluster, stack):
+    def __init__(self, cluster, sick, stack):
         self._cluster, self._errors = cluster, queue.Queue()
-        self._admin = admin = stack.enter_context(cluster.admin())
+        # The check of ticks needs current leader epochs, which the sick node may lack.
+        self._admin = admin = stack.enter_context(Admin(cluster.nodes[sick % 3 + 1].address))
         self._loads = [kind(cluster, admin) for kind in (Orders, Jobs, MessagesAtEachNode, Prices)]
         stack.enter_context(self._loads[1].worker())
         admin.create_topic(kafka_load.TOPIC, partitions=len(kafka_load.PARTITIONS))
@@ -124,9 +126,9 @@ class MixedLoad:
 
 
 @contextmanager
-def mixed_load(cluster):
+def mixed_load(cluster, sick=1):
     """Yield a load of which every part has begun."""
     with ExitStack() as stack:
-        load = MixedLoad(cluster, stack)
+        load = MixedLoad(cluster, sick, stack)
         load.run()
         yield load

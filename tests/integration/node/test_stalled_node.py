@@ -12,7 +12,7 @@ from tests.sim.sick import faults
 from tests.support.amqp_edge import amqp_node
 from tests.support.kafka import kafka_node
 
-REASON = "node 1 is out of service: its disk does not answer"
+REASON = "node 1 is out of service: its disk hangs or is full"
 
 
 async def hang(cluster, node):
