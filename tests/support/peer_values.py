@@ -69,6 +69,7 @@ from logd.model.transactions import (
     Transactional,
     Verdict,
 )
+from logd.model.vitals import WITNESSES, Delay, Link, Vitals
 from logd.runtime.peers import (
     Addition,
     AddressedMarker,
@@ -206,6 +207,13 @@ def _snapshots(how: Drawing) -> st.SearchStrategy[SnapshotMeta]:
     return st.builds(SnapshotMeta, _points(how), _voters(how))
 
 
+def _vitals(how: Drawing) -> Any_:
+    number, flag = how.numbers(NODE_ID_MAX), _plain(bool, "", how)
+    delay = st.builds(Delay, number, number)
+    links = st.lists(st.builds(Link, number, delay), min_size=int(how.full), max_size=WITNESSES)
+    return st.builds(Vitals, delay, delay, links.map(tuple), number, flag, number, flag)
+
+
 def _overrides(how: Drawing) -> Any_:
     pairs = st.dictionaries(how.texts(), how.texts(), min_size=int(how.full), max_size=3)
     return pairs.map(lambda config: tuple(sorted(config.items())))
@@ -322,6 +330,7 @@ def _additions(how: Drawing) -> Any_:
 
 
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
+    Vitals: _vitals,
     RestoreStep: lambda _: st.sampled_from(RestoreStep),
     SchemaType: lambda _: st.sampled_from(SchemaType),
     Compatibility: lambda _: st.sampled_from(Compatibility),
