@@ -193,3 +193,26 @@ def test_an_entry_beyond_correction_costs_its_topic_whose_files_are_kept():
         assert await read(cluster) == list(range(10))
 
     run(scenario, limit_s=120)
+
+
+@pytest.mark.parametrize("how", ["stop", "crash"])
+def test_a_start_on_damage_in_any_file_destroys_nothing(how):
+    async def scenario(cluster):
+        await prepare(cluster, "snapshot")
+        await getattr(cluster, how)()
+        original = cluster.files.synced()
+        # The fields of a batch that its checksum does not cover, and the last entry.
+        places = [("log", position) for position in (7, 11, 15, 16, -1)]
+        places += [("ledger", position) for position in range(20, 300, 64)]
+        places += [(f"log/{e.name}", None) for e in original.list_dir("raft/log") if e.size]
+        for kind, position in places:
+            flip(files := original.synced(), kind, position)
+            try:
+                await cluster.add(1, peers=[], files=files)
+            except ProcessDiedError:
+                recover(cluster)
+                await cluster.restart()
+            assert sorted(image(cluster).topic_ids) == ["later", "t"], (kind, position)
+            await cluster.stop()
+
+    run(scenario, limit_s=120)
