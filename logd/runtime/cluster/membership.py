@@ -17,7 +17,7 @@ from typing import Final
 from logd_wire.errors import ConfigError, LogdError, NotLeaderError, StorageFailedError
 
 from logd.consensus import Entry, Identity, RaftTiming, Role
-from logd.consensus.log_types import HardState, Voters
+from logd.consensus.log_types import Voters
 from logd.metadata import (
     METADATA_VERSION,
     ClusterImage,
@@ -28,7 +28,7 @@ from logd.metadata import (
     SessionTiming,
 )
 from logd.model.addresses import PeerAddress
-from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
+from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, TopicPartitionId
 from logd.model.node_config import NodeConfig
 from logd.model.vitals import WITNESSES
 from logd.observe.meters import RepairMeters
@@ -42,6 +42,7 @@ from logd.runtime.cluster.probes import Probes, Writer
 from logd.runtime.cluster.relocation import relocation_of, stored_addresses
 from logd.runtime.cluster.rollback import RollbackCheck
 from logd.runtime.cluster.session_keeper import SessionKeeper
+from logd.runtime.cluster.store_opening import EmptiedStoreError, open_store
 from logd.runtime.peers import Identified, PeerIdentity
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -51,7 +52,6 @@ from logd.runtime.quorum.leader_calls import LeaderCalls
 from logd.runtime.quorum.log_member import LogMember
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_store import Found, RaftStore
-from logd.runtime.quorum.voters import voters_of
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.move_limit import MoveLimit
@@ -59,7 +59,7 @@ from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.replicas.replica_server import ReplicaService
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.waiting import Waiting
-from logd.storage import DataDirectory, is_no_space
+from logd.storage import DataDirectory
 
 _logger = logging.getLogger("logd.node")
 
@@ -67,10 +67,6 @@ _logger = logging.getLogger("logd.node")
 REGISTER_TIMEOUT_MS: Final = 5_000
 #: How often a node asks that waits to be counted on.
 FENCED_HEARTBEAT_MS: Final = 50
-
-
-class EmptiedStoreError(StorageFailedError):
-    """All of `raft/` is gone, so nothing bounds what the node has promised."""
 
 
 class Membership:
@@ -230,36 +226,9 @@ class Membership:
         )
 
     def _open_store(self) -> tuple[RaftStore, Found]:
-        store, found = RaftStore.open(
-            self._ports.files,
-            clean=self._directory.was_clean,
-            now_ms=self._ports.clock.wall_ms(),
-            voters_of=voters_of,
-        )
-        if found == Found(None, None, ()):
-            found = self._begin_raft_state(store)
-        try:
-            self._directory.note_raft_state()
-        except OSError as error:
-            if not is_no_space(error):
-                raise
+        store, found = open_store(self._directory, self._log_member(), self._ports.clock.wall_ms())
         self._found = found.entries
         return store, found
-
-    def _begin_raft_state(self, store: RaftStore) -> Found:
-        """Promise nothing yet, durably. What is missing later was lost, with a vote perhaps."""
-        meta = self._directory.meta
-        if meta.has_raft_state:
-            raise EmptiedStoreError(
-                "raft/ of the data directory is empty: what this node has promised is lost",
-                hint=f"run `logd node replace {self._node_id}`, and start the node with an empty "
-                "data directory; a single node needs a copy of its directory, or a backup",
-                retriable=False,
-            )
-        member = self._log_member()
-        state = HardState(Term(0), NO_NODE, member.identity, member.founder)
-        store.save(state, (), self._ports.clock.wall_ms())
-        return Found(state, None, ())
 
     @property
     def went_back(self) -> bool:

@@ -96,6 +96,7 @@ class Heard:
         self.voters = VOTERS
         self.leader_id: NodeId | None = NodeId(2)
         self.term = Term(7)
+        self.last_point = LogPoint(Term(7), LogIndex(40))
         self.image = IMAGE
 
     def on_message(self, message: Message) -> None:
@@ -264,13 +265,15 @@ async def test_everybody_is_told_who_this_is_and_who_leads(
     me = PeerIdentity(CLUSTER, NodeId(1), directory("one"))
     stranger = peer(7, "seven", None)
     answer = await service.on_call(stranger, Identify())
-    assert answer == Identified(me, Term(7), NodeId(2), "node-2:1")
+    assert answer == Identified(me, Term(7), NodeId(2), "node-2:1", heard.last_point)
     heard.leader_id = NodeId(1)
     answer = await service.on_call(stranger, Identify())
-    assert answer == Identified(me, Term(7), NodeId(1), "node-1:1")
+    assert answer == Identified(me, Term(7), NodeId(1), "node-1:1", heard.last_point)
     heard.leader_id = None
     answer = await service.on_call(stranger, Identify())
-    assert answer == Identified(me, Term(7), NO_NODE, "")
+    assert answer == Identified(me, Term(7), NO_NODE, "", heard.last_point)
+    heard.voters = ()
+    assert (await service.on_call(stranger, Identify())).log_end == (0, 0)
 
 
 async def test_a_node_without_a_cluster_only_says_who_it_is() -> None:
