@@ -142,6 +142,10 @@ class Connection:
         """The node is silent: others are asked before it, until it is heard of again."""
         self._candidates.failed(self.address)
 
+    def trust(self) -> None:
+        """A node that was silent has answered."""
+        self._candidates.heard_of(self.address)
+
     async def call(self, method: str, request: Message, *, timeout_ms: float) -> Any:
         """One unary call; errors as `Channel.unary`."""
         await self.ready()

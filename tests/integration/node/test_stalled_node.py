@@ -8,6 +8,7 @@ from logd_wire.errors import ErrorCode, LogdError
 
 from logd.runtime.cluster.stall import Stall
 from logd.testing import run
+from logd.testing.cluster import address_of
 from tests.sim.sick import faults
 from tests.support.amqp_edge import amqp_node
 from tests.support.kafka import kafka_node
@@ -80,3 +81,21 @@ async def test_amqp_connections_are_closed_with_the_reason_until_the_stall_ends(
         assert await (await amqp.connect()).reader.read() == b""
         stall.update(is_on=False)
         await amqp.check_serves()
+
+
+def test_a_producer_asks_a_silent_leader_for_metadata_again_once_that_answers():
+    async def scenario(cluster):
+        topic = await cluster.admin().create_topic("orders", partitions=1)
+        leader, follower, _ = topic.partitions[0].replicas
+        producer = cluster.producer()
+        await producer.send_and_wait("orders", b"one")
+        faults.stall(cluster, follower, math.inf)
+        sending = asyncio.create_task(producer.send_and_wait("orders", b"two"))
+        await asyncio.sleep(1.2)
+        doubted = producer._life.use().cluster._candidates._failed
+        assert address_of(leader) in doubted
+        faults.cure(cluster, follower)
+        await sending
+        assert address_of(leader) not in doubted
+
+    run(scenario, nodes=3)

@@ -260,6 +260,8 @@ class ProduceLink:
         if self._acks == 0:
             self._all_read.set()
             return
+        if self.silent:
+            self.connection.trust()
         for result in response.results:
             batch = self._in_flight.pop(result.id, None)
             if batch is None:
