@@ -14,7 +14,7 @@ from logd_wire.errors import (
     ShuttingDownError,
 )
 
-from logd.consensus.log_types import LOG_START, Voter
+from logd.consensus.log_types import LOG_START, LogPoint, Voter
 from logd.consensus.messages import (
     AppendRequest,
     Body,
