@@ -105,7 +105,7 @@ def test_every_operation_refuses_a_caller_without_rights():
         operations = [
             method
             for kind, service in vars(node.services).items()
-            if kind != "logins"
+            if kind not in ("logins", "connections")  # both come before a caller has rights
             for name, method in inspect.getmembers(service, inspect.ismethod)
             if not name.startswith("_") and name not in DETAILS | STREAMS
             if (kind, name) != ("topology", "counts")  # a detail, unlike that of the queues

@@ -43,6 +43,7 @@ def test_an_answer_that_raises_is_an_incident_and_stops_nothing(caplog):
 
 
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.GZIP])
+@pytest.mark.founded_at(6)
 def test_jobs_join_the_pass_and_a_schedule_waits_for_its_level_behind_them(compression):
     async def scenario(cluster):
         await Queues(cluster).create("q")
