@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Any
 
 from logd_client import Producer
 
@@ -35,20 +36,20 @@ SETTINGS = {"off": {"LOGD__SCRUB__BYTES_PER_SECOND": "0"}, "on": {"LOGD__SCRUB__
 BOUNDED = {"retention.bytes": "64MiB", "segment.bytes": "32MiB", "file.delete.delay.ms": "0"}
 
 
-def in_bulk(producer: Producer[bytes, bytes], topic: str = "new", count: int = 4_000) -> int:
+def in_bulk(producer: Producer[Any, Any], topic: str = "new", count: int = 4_000) -> int:
     for _ in range(count):
         producer.send(topic, VALUE)
     producer.flush()
     return count
 
 
-def one_at_a_time(producer: Producer[bytes, bytes]) -> int:
+def one_at_a_time(producer: Producer[Any, Any]) -> int:
     producer.send_and_wait("new", VALUE)
     return 1
 
 
 def rate_of(
-    load: Callable[[Producer[bytes, bytes]], int], producer: Producer[bytes, bytes], seconds: float
+    load: Callable[[Producer[Any, Any]], int], producer: Producer[Any, Any], seconds: float
 ) -> float:
     """Acknowledged records in a second."""
     began, count = time.monotonic(), 0
