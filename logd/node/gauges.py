@@ -157,7 +157,9 @@ def _short_of_replicas(image: ClusterImage) -> Pausing[Counter[str]]:
         for topic, state in some:
             is_led = state.leader_id != NO_NODE
             counts["leaderless"] += not is_led
-            if len(state.isr) < state.factor:
+            # After a recovery, a partition has one replica until all of its target are in sync.
+            is_recovered = state.loss_epoch and state.factor == 1 < len(state.target)
+            if len(state.isr) < state.factor or is_recovered:
                 counts["under_replicated"] += 1
                 counts["under_min_isr"] += is_led and len(state.isr) < min_isr(topic)
         yield

@@ -39,6 +39,7 @@ _OF_PARTITIONS: Final = {
     "leaderless": (CRITICAL, "Partitions have no leader", _UNDER_REPLICATED),
     "leaderless_damaged": (CRITICAL, "Partitions wait for a repair", _UNDER_REPLICATED),
     "under_min_isr": (CRITICAL, "Partitions refuse writes", _UNDER_REPLICATED),
+    "single_copy": (WARNING, "Partitions have one copy", ("cluster", "partitions", "--moving")),
     "under_replicated": (WARNING, "Replicas are behind", _UNDER_REPLICATED),
     "damaged": (CRITICAL, "Logs are damaged", ("cluster", "partitions")),
 }
@@ -212,6 +213,8 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
     for kind, words in partition_problems(users_first, states_of(cluster.members), named_max=3):
         severity, title, shows = _OF_PARTITIONS[kind]
         remedy = _remedy_for_replicas(seen)
+        if kind == "single_copy":
+            remedy = "Start the nodes that are to copy them, and see how far they are"
         if kind == "damaged":
             topic = next(it for it in users_first if any(part.damage for part in it.partitions))
             remedy = "Check the disk, and see what no replica has"

@@ -36,6 +36,11 @@ def is_under_replicated(part: PartitionInfo) -> bool:
     return len(part.isr) < part.factor
 
 
+def grows_from_one(part: PartitionInfo) -> bool:
+    """Whether one replica may acknowledge until the added ones are in sync, as after a recovery."""
+    return part.factor == 1 < len(part.replicas) - len(part.removing)
+
+
 def is_under_min_isr(info: TopicInfo, part: PartitionInfo) -> bool:
     """Whether acks=all is refused although somebody leads."""
     return part.leader is not None and len(part.isr) < min_isr(info)

@@ -15,6 +15,7 @@ from logd.model.names import RESTORE_TOPIC
 from logd.reports.advice import advice
 from logd.reports.clients import CONNECTIONS_FULL
 from logd.reports.diagnosis import (
+    grows_from_one,
     is_under_min_isr,
     is_under_replicated,
     waits_for_repair,
@@ -222,6 +223,7 @@ def partition_problems(
                 why |= why_behind(partition, states)
             if partition.damage:
                 damaged.append(name)
+    single = [f"{t.name}-{p.partition}" for t in topics for p in t.partitions if grows_from_one(p)]
     reasons = ", ".join(why[node_id] for node_id in sorted(why))
     for kind, words, names in (
         ("leaderless", "without a leader", leaderless),
@@ -237,6 +239,12 @@ def partition_problems(
             refusing,
         ),
         ("under_replicated", f"with a replica that is not in sync ({reasons})", behind),
+        (
+            "single_copy",
+            "with one replica until all added ones are in sync (start the nodes that "
+            "logd cluster partitions --moving names)",
+            single,
+        ),
         ("damaged", "with damaged ranges (logd topic repair TOPIC says what is lost)", damaged),
     ):
         if names:

@@ -79,6 +79,8 @@ def test_a_survivor_is_recovered_only_on_purpose(shell, serve, tmp_path):
     assert b"was given up" in old.stderr.read()
     shell.out("produce", "orders", stdin=b"milk\n")
     assert shell.out("consume", "orders", "-e") == b"tea\nmilk\n"
+    health = shell.run("cluster", "health")
+    assert (health.returncode, b"with one replica until" in health.stdout) == (10, True)
 
 
 def test_a_wrong_path_is_refused_and_not_created(shell, tmp_path):

@@ -81,6 +81,7 @@ def test_the_survivor_serves_alone_and_empty_nodes_restore_durability(survivor, 
         await cluster.restart(survivor)
         await write(cluster, range(10, 20), survivor)
         assert await read(cluster, survivor) == list(range(20))
+        assert cluster.processes[survivor].node.gauges().under_replicated == 3
         others = [node for node in NODES if node != survivor]
         await asyncio.gather(*(cluster.add(node, peers=NODES) for node in others))
         await until(lambda: is_durable(cluster, survivor))

@@ -36,7 +36,7 @@ def test_it_catches_up_under_the_same_controller(taken, caplog):
 
 @pytest.mark.parametrize("node", NODES)
 @pytest.mark.parametrize("has_restarted", [True, False])
-def test_it_leads_nothing_with_its_old_logs_after_all_nodes_were_down(node, has_restarted):
+def test_it_leads_nothing_with_its_old_logs_after_all_nodes_were_down(node, has_restarted, caplog):
     async def scenario(cluster):
         await filled(cluster)
         await until(lambda: is_durable(cluster))
@@ -51,5 +51,6 @@ def test_it_leads_nothing_with_its_old_logs_after_all_nodes_were_down(node, has_
         await asyncio.gather(cluster.add(node, peers=NODES, files=copy), *others)
         await until(lambda: is_durable(cluster))
         assert await read(cluster) == list(range(40))
+        assert ("it copies what it lacks before it leads" in caplog.text) == has_restarted
 
     run(scenario, nodes=3, limit_s=120)

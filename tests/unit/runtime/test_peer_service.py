@@ -210,6 +210,13 @@ async def test_of_a_node_that_registered_anew_a_vote_is_asked_before_that_is_com
     assert (len(heard.messages), heard.commands, heard.followers) == (1, [], [])
 
 
+async def test_no_leader_of_another_lineage_is_heard(service: PeerService, heard: Heard) -> None:
+    sender = PeerIdentity(CLUSTER, NodeId(2), directory("two"), lineage=b"recovery")
+    with pytest.raises(LogdError, match="has separated node 2"):
+        say(service, sender, APPEND)
+    assert not heard.messages
+
+
 async def test_the_leader_of_a_term_is_heard_under_any_directory(
     service: PeerService, heard: Heard
 ) -> None:
