@@ -101,6 +101,8 @@ class DiskDriver:
         self._queue = DiskQueue(self._apart)
         writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self.shortage = writing.shortage
+        #: Set by each round that ends below `free_bytes_min`; whoever waits for it clears it.
+        self.ran_short = asyncio.Event()
         #: What may be written before the disk counts as full; for a thread of the disk.
         self.spare_bytes: Callable[[], int] = lambda: free_bytes() - free_bytes_min
         self._rounds = Rounds(
@@ -338,6 +340,8 @@ class DiskDriver:
         """No round is under way: begin one, rest, or end."""
         follows_round = self._round_from_ms is not None
         self._round_from_ms = None
+        if follows_round and self.shortage.is_below_floor:
+            self.ran_short.set()
         if self._ended.done():
             return
         try:

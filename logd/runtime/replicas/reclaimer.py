@@ -7,7 +7,6 @@ mistaken setting can be taken back. On a full disk nothing waits.
 from __future__ import annotations
 
 import asyncio
-import itertools
 import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -23,15 +22,15 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import report_removed, retain
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.queue_needs import QueueNeeds
-from logd.runtime.signal import until_either_ends
+from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import DataDirectory, Moment
 
 _logger = logging.getLogger("logd.partitions")
 
+#: The pause between two looks at the partitions: on a full disk, and with room to spare.
 TICK_MS: Final = 1_000
-#: With room to spare, the partitions are looked at once in so many ticks.
-_RELAXED_TICKS: Final = 5
+_RELAXED_MS: Final = 5_000
 #: On a full disk a queue's active segment is closed at this size, so that a purge can free it.
 _QUEUE_SEGMENT_BYTES: Final = MIB
 
@@ -85,12 +84,16 @@ class Reclaimer:
             await self.enforce_retention()
 
     async def _watch(self) -> None:
-        for tick in itertools.count(1):
-            await self._clock.sleep_ms(TICK_MS)
+        while True:
+            if self._full.is_set():
+                await self._clock.sleep_ms(TICK_MS)
+            else:
+                deadline_ms = self._clock.monotonic_ms() + _RELAXED_MS
+                await take_wake(self._driver.ran_short, deadline_ms, self._clock)
             with suppress(StorageFullError):
                 if await self._is_full():
                     await self._make_room()
-                elif not tick % _RELAXED_TICKS:
+                else:
                     await self._tidy()
 
     async def _is_full(self) -> bool:
