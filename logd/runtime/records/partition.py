@@ -121,9 +121,11 @@ class Partition(Replica):
         self._context.led(self)
 
     def check_led_here(self) -> None:
-        """Raise NotLeaderError where another node leads, or nobody."""
+        """Raise NotLeaderError where another node leads, or nobody does yet."""
         if not self.is_led_here:
             raise self._moved()
+        if self._leads_after_repair:
+            raise under_repair(self.name)
 
     def check_epoch(self, leader_epoch: int) -> None:
         """Refuse a client that addresses another leadership than this one; -1: unchecked."""
@@ -173,7 +175,7 @@ class Partition(Replica):
 
         `QueuedAppend` explains `control`, and `Entry` the `options`.
         """
-        if not self.is_led_here or leader_epoch not in (-1, self.leader_epoch):
+        if self.led_epoch is None or leader_epoch not in (-1, self.leader_epoch):
             self.check_led_here()
             self.check_epoch(leader_epoch)
         if acks == -1 and len(self.state.isr) < self.min_isr:
@@ -247,7 +249,7 @@ class Partition(Replica):
         """
         if not committed:
             return self.high_watermark
-        end = self.log.stable_end(self.high_watermark)
+        end = None if self._leads_after_repair else self.log.stable_end(self.high_watermark)
         return -1 if end is None else end
 
     def known_end(self, committed: bool) -> int:

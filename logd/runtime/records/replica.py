@@ -111,6 +111,8 @@ class Replica(ABC):
         self._told_replicated_end = 0
         self._leader: PartitionLeader | None = None
         self._must_begin = False
+        #: Whether it is elected, and must be repaired before it takes batches or ends transactions.
+        self._leads_after_repair = False
         #: Damage that every replica shares which may lead. Followers copy it as a hole.
         self.unavailable: frozenset[Damage] = frozenset()
         #: Damage that no replica at all can repair. Readers are told so.
@@ -215,7 +217,7 @@ class Replica(ABC):
             return
         self.leader_epoch = state.leader_epoch
         self._leader = self.led_epoch = None
-        self._must_begin = False
+        self._must_begin = self._leads_after_repair = False
         self._waiting.fail(appended_then(str(self._moved())))
         if self.is_led_here:
             self._begin_to_lead()
@@ -258,7 +260,7 @@ class Replica(ABC):
 
     def _begin_to_lead(self) -> None:
         # Until its repair, the log may not know the sequences and transactions of its producers.
-        self._must_begin = self.awaits_repair
+        self._must_begin = self._leads_after_repair = self.awaits_repair
         if self.must_report:
             # Nobody may copy from it. The controller lets another one lead, or nobody.
             self._context.report_damage(self)

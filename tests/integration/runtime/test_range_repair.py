@@ -8,6 +8,8 @@ import errno
 import random
 
 import pytest
+from logd_wire import WireRecord, encode_batch
+from logd_wire.errors import NotLeaderError
 
 from logd.testing import run
 from logd.testing.process import ProcessDiedError
@@ -97,6 +99,25 @@ def test_two_damaged_replicas_fill_a_third_that_is_replaced():
         assert [int(one.value) for one in stored(cluster, "t", 0, third)[2]] == list(range(60))
 
     run(scenario, nodes=3, config=UNSCRUBBED)
+
+
+def test_an_elected_replica_takes_no_batch_and_names_no_stable_end_before_its_repair():
+    async def scenario(cluster):
+        leader, _ = await filled(cluster)
+        node = others(leader)[0]
+        cluster.network.interceptor = lambda _, method, *__: method.endswith("/ReadRange")
+        damage(cluster, node, 20)
+        copy = copy_on(cluster, node)
+        await until(lambda: copy.is_damaged)
+        await cluster.admin(node=node).transfer_leader("t", 0, node)
+        assert copy.is_led_here and copy.readable_end(committed=True) == -1
+        with pytest.raises(NotLeaderError, match="damaged on its leader"):
+            copy.append(encode_batch([WireRecord(0, 0, None, b"x", ())]), leader_epoch=-1, acks=-1)
+        cluster.network.interceptor = None
+        await send(cluster.producer(node=node), 60, 10)
+        assert await everything(cluster, 70) == list(range(70))
+
+    run(scenario, nodes=3, config=SCRUBBED)
 
 
 def test_nothing_is_called_lost_or_given_up_while_a_replica_is_away():
