@@ -30,6 +30,7 @@ PACKAGES = [
     "logd/runtime/cluster",
     "logd/runtime/groups",
     "logd/runtime/machines",
+    "logd/runtime/repair",
     "logd/runtime/replicas",
     "logd/runtime/records",
     "logd/runtime/quorum",

@@ -449,14 +449,14 @@ def test_the_metrics_tell_the_lag_of_every_group_from_its_coordinator() -> None:
             "done": 0,
         }
         lags = {(lag.group_id, lag.partition): lag for each in told for lag in each.lags}
-        assert {key[0]: lag.records for key, lag in lags.items() if key[1] == 0} == {
+        assert {key[0]: lag.records for key, lag in lags.items() if key[1] == "0"} == {
             "behind": 4,
             "near": 1,
             "done": 0,
         }
-        assert lags["near", 1].records == -1, "assigned, and nothing committed"
-        assert lags["done", 0].lag_ms == 0
-        assert 30_000 <= lags["behind", 0].lag_ms - lags["near", 0].lag_ms < 31_000
+        assert lags["near", "1"].records == -1, "assigned, and nothing committed"
+        assert lags["done", "0"].lag_ms == 0
+        assert 30_000 <= lags["behind", "0"].lag_ms - lags["near", "0"].lag_ms < 31_000
 
     run(scenario, nodes=3)
 
