@@ -47,13 +47,18 @@ async def scrub_metadata(
     disk, size = ports.metadata_disk, 0
     while config.bytes_per_second:
         await ports.clock.sleep_ms(config.interval_ms + 1000 * size // config.bytes_per_second)
-        if damage := await disk.write(partial(damage_in, ports.files)):
+        try:
+            size = await disk.write(partial(stored_bytes, ports.files))
+            damage = await disk.write(partial(damage_in, ports.files))
+        except OSError as error:
+            _logger.warning("the metadata is not scrubbed in this pass: %s", error)
+            continue
+        if damage:
             _logger.error("the metadata is damaged: %s", "; ".join(damage))
             while not await consensus.rewrite_files():
                 await ports.clock.sleep_ms(_REWRITE_RETRY_MS)
             meters.repaired_ranges += len(damage)
             _logger.warning("the metadata is repaired; the old files are in %s", SET_ASIDE)
-        size = await disk.write(partial(stored_bytes, ports.files))
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Iterator
+from typing import Final
 
 from logd_wire.errors import StorageFailedError
 
@@ -12,9 +14,15 @@ from logd.runtime.quorum.snapshots import decode_snapshot, stored_snapshots
 from logd.storage import Files, Ledger, read_all
 from logd.storage.inspect import verify_log
 
+#: These errors say nothing about a file.
+_SHORTAGES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
 
 def damage_in(files: Files) -> list[str]:
-    """Describe each damaged file or range. Nothing may write to `raft/` meanwhile."""
+    """Describe each damaged file or range. Nothing may write to `raft/` meanwhile.
+
+    Raises OSError if the files cannot be checked.
+    """
     return [*_of_whole_files(files), *_of_log(files)]
 
 
@@ -33,6 +41,8 @@ def _of_whole_files(files: Files) -> Iterator[str]:
         except StorageFailedError:
             yield f"{path}: its checksum is wrong"
         except OSError as error:
+            if error.errno in _SHORTAGES:
+                raise
             yield f"{path}: {error.strerror}"
 
 
@@ -40,5 +50,7 @@ def _of_log(files: Files) -> Iterator[str]:
     try:
         problems = verify_log(files, LOG_FOLDER, Ledger.peek(files, LEDGER).get(LOG_KEY)).problems
     except OSError as error:
+        if error.errno in _SHORTAGES:
+            raise
         problems = [str(error)]
     return (f"{LOG_FOLDER}: {problem}" for problem in problems)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import random
 
 import pytest
@@ -216,3 +217,19 @@ def test_a_start_on_damage_in_any_file_destroys_nothing(how):
             await cluster.stop()
 
     run(scenario, limit_s=120)
+
+
+@pytest.mark.parametrize("call", ["read_all", "verify_log", "stored_snapshots"])
+def test_a_lack_of_file_descriptors_is_no_damage_and_stops_no_node(call, monkeypatch):
+    refused = []
+
+    def refuse(*_):
+        refused.append(call)
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    async def scenario(cluster):
+        monkeypatch.setattr(f"logd.runtime.quorum.raft_damage.{call}", refuse)
+        await until(lambda: len(refused) >= 3)
+        assert repairs(cluster, 1) == 0
+
+    run(scenario, config={"scrub.interval_ms": "100"})
