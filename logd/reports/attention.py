@@ -17,7 +17,7 @@ from logd.reports.groups import partition_name
 from logd.reports.health import is_hanging, partition_problems
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT, states_of
-from logd.reports.sickness import cure_of
+from logd.reports.sickness import cure_of, disk_fault_in_words
 from logd.reports.times import format_duration, format_figure, format_time
 from logd.reports.transactions import age_ms
 
@@ -107,6 +107,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
     who, name = f"Node {node.id}", str(node.id)
     members = seen.cluster.members if seen.cluster else ()
     sick = next((each for each in members if each.id == node.id and each.evicted_for), None)
+    said = seen.answers.get(node.id)
     if node.state in (DOWN, NOT_REGISTERED):
         cause = f"It does not answer at {node.address}."
         if node.state == NOT_REGISTERED:
@@ -122,7 +123,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
         title, cause = f"{who} is evicted", _sentence(sickness_in_words(sick.evicted_for))
         remedy, watch = f"{_sentence(cure_of(sick))} Watch it", command("cluster", "health", "-w")
         yield Finding("node_evicted", WARNING, title, cause, remedy, watch, name=name)
-    elif node.state in (FENCED, SILENT):
+    elif node.state in (FENCED, SILENT) and not (said and disk_fault_in_words(said.problems)):
         cause = "It answers, but has not caught up, or the controller does not hear of it."
         remedy = "Check the network between the nodes, and see how far it is"
         title, nodes = f"{who} is {node.state}", command("cluster", "nodes")

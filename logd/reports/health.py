@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -23,7 +23,7 @@ from logd.reports.diagnosis import (
 )
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, NOT_REGISTERED, Problems, state_of, states_of
-from logd.reports.sickness import eviction_in_words
+from logd.reports.sickness import disk_fault_in_words, eviction_in_words
 from logd.reports.transactions import age_ms, holding_back
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def cluster_health(
     other node that answers does.
     """
     problems = [
-        *_of_nodes(cluster, answering),
+        *_of_nodes(cluster, {**answering, cluster.node_id: own}),
         *(
             Problem(printable(name), f"node {node_id}: {printable(message)}")
             for node_id, said in sorted({**answering, cluster.node_id: own}.items())
@@ -167,7 +167,7 @@ def health_document(health: Health) -> dict[str, Any]:
     }
 
 
-def _of_nodes(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Problem]:
+def _of_nodes(cluster: ClusterInfo, answering: Mapping[int, Problems]) -> Iterator[Problem]:
     for member in cluster.members:
         if member.evicted_for:
             yield Problem("evicted", eviction_in_words(member))
@@ -175,13 +175,15 @@ def _of_nodes(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Prob
     fenced = {member.id for member in cluster.members if state_of(member) == FENCED}
     for node_id in sorted(fenced):
         words = f"node {node_id} is fenced: it has not caught up, or is not heard of"
+        if fault := disk_fault_in_words(answering.get(node_id, ())):
+            words = f"node {node_id} is fenced, and {fault}"
         yield Problem("fenced", words)
     for node in cluster.nodes:
         if node.id not in (cluster.node_id, *fenced, *answering):
             yield Problem("node_down", f"node {node.id} does not answer at {node.address}")
 
 
-def _of_quorum(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Problem]:
+def _of_quorum(cluster: ClusterInfo, answering: Mapping[int, Problems]) -> Iterator[Problem]:
     """The quorum as the answering node knows it; who was heard of, only the controller says."""
     if cluster.controller_id is None:
         yield Problem("no_controller", "no leader of the metadata quorum is known")
@@ -194,7 +196,8 @@ def _of_quorum(cluster: ClusterInfo, answering: Collection[int]) -> Iterator[Pro
             why = "votes, and is not registered" if member.voter else "has not joined the cluster"
             yield Problem("not_registered", f"node {member.id} {why}")
     silent = [voter.id for voter in voters if voter.heard is False]
-    if silent:
+    # A voter that waits for space is silent, and its own report names the cause.
+    if not all(disk_fault_in_words(answering.get(node_id, ())) for node_id in silent):
         names = ", ".join(map(str, silent))
         words = "the quorum decides" if len(silent) * 2 < len(voters) else "nothing can be decided"
         yield Problem(

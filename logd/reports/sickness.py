@@ -1,4 +1,4 @@
-"""What an operator does about an evicted node."""
+"""What an operator does about a sick node."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from logd.model.vitals import Sickness, sickness_in_words
 if TYPE_CHECKING:
     from logd_client import MemberInfo
 
+    from logd.reports.nodes import Problems
+
 _CURES: Final[dict[str, str]] = {
     Sickness.DISK_FULL: "free or add space on that disk",
     Sickness.DISK_HUNG: "check the device or its mount, or replace the node",
@@ -16,6 +18,17 @@ _CURES: Final[dict[str, str]] = {
     Sickness.CPU_STARVED: "check its CPU limit, swapping and what else runs on its machine",
     Sickness.LINK_SLOW: "check its network, or raise node.slow_ms if it is far away on purpose",
 }
+_REPORTED: Final = {
+    "disk_full": Sickness.DISK_FULL,
+    "disk_silent": Sickness.DISK_HUNG,
+    "disk_stalled": Sickness.DISK_HUNG,
+}
+
+
+def disk_fault_in_words(said: Problems) -> str:
+    """The cause and the cure, if a node reports a disk that may keep it from storing metadata."""
+    fault = next((_REPORTED[name] for name, _ in said if name in _REPORTED), None)
+    return f"{sickness_in_words(fault)}; {_CURES[fault]}" if fault else ""
 
 
 def cure_of(member: MemberInfo) -> str:

@@ -27,9 +27,10 @@ from logd.reports.health import (
     with_transactions,
 )
 from logd.reports.nodes import Problems
+from logd.reports.sickness import disk_fault_in_words
 
 if TYPE_CHECKING:
-    from logd_client import Admin
+    from logd_client import Admin, ClusterInfo
 
 #: How often a cluster is asked again by --watch and --exit-when-healthy.
 INTERVAL_S = 1.0
@@ -51,6 +52,8 @@ def ask_cluster(invocation: Invocation) -> Health:
         **security_options(invocation),
     )
     health = cluster_health(cluster, topics, own, answering)
+    if cluster.controller_id is None and disk_fault_in_words(own):
+        health = _ask_another(invocation, cluster, {**answering, cluster.node_id: own}) or health
     if any(problem.name == TRANSACTION_OPEN for problem in health.problems):
         # Without the list, the nodes' reports stand.
         with (
@@ -60,6 +63,24 @@ def ask_cluster(invocation: Invocation) -> Health:
             listed = admin.list_transactions(only_open=True)
             health = with_transactions(health, listed, time.time_ns() // 1_000_000)
     return health
+
+
+def _ask_another(
+    invocation: Invocation, stale: ClusterInfo, reports: dict[int, Problems]
+) -> Health | None:
+    """A node that cannot store metadata knows no controller, even if the others have one."""
+    from logd_client import Admin
+
+    security = security_options(invocation)
+    for node in stale.nodes:
+        if node.id in reports and not disk_fault_in_words(reports[node.id]):
+            with (
+                contextlib.suppress(LogdError),
+                Admin(node.address, request_timeout_ms=_ASK_MS, **security) as admin,
+            ):
+                cluster, topics = admin.describe_cluster(), admin.list_topics(include_internal=True)
+                return cluster_health(cluster, topics, reports.get(cluster.node_id, ()), reports)
+    return None
 
 
 def _own_problems(admin: Admin, node_id: int) -> Problems:

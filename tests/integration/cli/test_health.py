@@ -354,3 +354,20 @@ def test_the_health_of_one_node_needs_no_grpc(shell: Shell) -> None:
         [sys.executable, "-c", code], env=shell.environ, capture_output=True, check=False
     )
     assert done.returncode == 0, done.stderr
+
+
+def test_a_full_node_does_not_speak_for_its_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    class WithFullFirst(FakeAdmin):
+        def describe_quorum(self) -> SimpleNamespace:
+            said = FakeAdmin().describe_quorum()
+            said.problems = (("disk_full", "no room"),) if self._address == "a:1" else ()
+            return said
+
+        def describe_cluster(self) -> ClusterInfo:
+            controller_id, node_id = (None, 1) if self._address == "a:1" else (2, 2)
+            return ClusterInfo("c", controller_id, node_id, "1", NODES, ())
+
+    monkeypatch.setattr(health_check, "open_admin", lambda _invocation, **_chosen: WithFullFirst())
+    monkeypatch.setattr("logd_client.Admin", WithFullFirst)
+    found = health_check.ask_cluster(Invocation())
+    assert found.problems == [Problem("disk_full", "node 1: no room")]

@@ -3,6 +3,7 @@
 import asyncio
 import math
 import random
+from dataclasses import replace
 
 import pytest
 from logd_wire import WireRecord, encode_batch
@@ -184,3 +185,19 @@ def test_a_controller_keeps_sessions_while_it_waits_for_its_disk():
         await creating
 
     run(scenario, nodes=3, config={"node.eviction": "false"})
+
+
+def test_a_controller_without_room_for_metadata_sends_clients_away_and_is_named_as_full():
+    async def scenario(cluster):
+        cluster.processes[1].files.unlink("raft/reserve")
+        fill(cluster, 1, 0)
+        await until(lambda: cluster.processes[1].node.broker.stall.is_on, 8)
+        admin, full = cluster.admin(node=2), (("disk_full", "no room"),)
+        described, well = await admin.describe_cluster(), await admin.describe_quorum()
+        fenced, disk = cluster_health(described, [], (), {1: full, 2: (), 3: ()}).problems
+        assert "its disk is full; free" in fenced.message and disk.name == "disk_full"
+        answers = {1: replace(well, problems=full), 2: well, 3: well}
+        found = findings(Activity(cluster=described, answers=answers), 0)
+        assert [each.kind for each in found] == ["disk_full"]
+
+    run(scenario, nodes=3)
