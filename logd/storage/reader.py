@@ -198,6 +198,7 @@ class LogView:
                     continue
                 handle = self._context.handles.acquire(segment)
             except FileNotFoundError:
+                self._missing_file(segment, index, segment.base_offset)
                 continue
             try:
                 end = min(limit, self._segment_end(index))
@@ -219,6 +220,7 @@ class LogView:
                     continue
                 handle = self._context.handles.acquire(segment)
             except FileNotFoundError:
+                self._missing_file(segment, index, segment.base_offset)
                 continue
             try:
                 end = min(limit, self._segment_end(index))
@@ -313,6 +315,7 @@ class LogView:
         )
 
     def _missing_file(self, segment: Segment, index: int, offset: int) -> Exception:
+        """Note the damage, unless the segment was deleted on purpose; return a reader's error."""
         if segment.suffix != ".log":
             return OffsetOutOfRangeError(
                 f"offset {offset} of {self._context.directory} was deleted by retention or trim",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import Final
 
 from logd_wire import WireRecord, job_headers
@@ -27,11 +26,15 @@ _VALUE_BYTES_MAX: Final = 1024
 def read_staged(reader: JobReader, view: LogView, offsets: range) -> list[WireRecord]:
     """The records up to the first that is no staged child; on a reader thread."""
     found = []
-    # Retention removes the records of a flow once its root is gone and its children are sent.
-    with contextlib.suppress(DataLossError):
+    try:
         for record in reader.read(view, offsets):
             if (fields := Fields(record)).get(job_headers.KIND) != b"child":
                 break
             headers = [(it, fields.get(it)[:_VALUE_BYTES_MAX]) for it in _HEADERS if it in fields]
             found.append(WireRecord(record.offset, record.timestamp, None, None, tuple(headers)))
+    except DataLossError as error:
+        # Retention removes the records of a flow once its root is gone and its children are sent.
+        # Only damage names an offset to go on at.
+        if error.next_offset >= 0:
+            raise
     return found

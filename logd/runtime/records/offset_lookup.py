@@ -35,13 +35,16 @@ class OffsetLookup:
             return end, -1
         if place == "max_time":
             partition.check_latest()
-            return await self._disk.read(partial(view.offset_of_max_time, end)) or (-1, -1)
+            hit = await self._disk.read(partial(view.offset_of_max_time, end))
+            partition.check_searched(view, end)
+            return hit or (-1, -1)
         unsure = None
         try:
             partition.check_latest()
         except OffsetNotAvailableError as error:
             unsure = error
         hit = await self._disk.read(partial(view.offset_for_time, place, end))
+        partition.check_searched(view, hit[0] if hit else end)
         if hit is None and unsure is not None:
             # A matching record may be committed, and a client that hears of none seeks to the end.
             raise unsure

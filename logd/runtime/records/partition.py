@@ -45,7 +45,7 @@ from logd.runtime.records.refusals import (
     under_repair,
 )
 from logd.runtime.records.replica import Replica, ReplicaContext
-from logd.storage import AppendedWithTime, LogKey, PartitionLog
+from logd.storage import AppendedWithTime, LogKey, LogView, PartitionLog
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,6 +276,13 @@ class Partition(Replica):
             one.end_offset == error.next_offset for one in damage
         )
         return error if is_lost or len(self.state.replicas) == 1 else under_repair(self.name)
+
+    def check_searched(self, view: LogView, end: int) -> None:
+        """Refuse a search that has passed over damage below `end`, unless that is lost for good."""
+        passed = [one for one in view.damage if one.start_offset < end]
+        if len(self.state.replicas) > 1 and not self.lost.issuperset(passed):
+            self._context.repair(self)
+            raise under_repair(self.name)
 
     def check_latest(self) -> None:
         """Refuse to name the end of the log before this leadership knows what is committed."""

@@ -99,6 +99,8 @@ class LogRepair:
     async def _align(self, damaged: Segment, found: RangeRead) -> bool:
         """Fetch the other segments that a dropped tombstone concerns; False: there is none."""
         own, sealed = self._log.cleaning.state, self._log.view.segments[:-1]
+        if damaged not in sealed:
+            raise self._changed()
         at = sealed.index(damaged)
         if self._may_revive(found, damaged):
             others = sealed[:at]

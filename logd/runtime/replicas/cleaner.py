@@ -329,7 +329,10 @@ class Cleaner:
             self._running = None
 
     def _plan(self, partition: Partition, log: PartitionLog) -> CleaningPlan | None:
-        """On the writer."""
+        """On the writer, where any exception but a LogdError stops the node."""
+        if (damage := log.view.damage) and not log.transactions.is_unused:
+            # It may hide an abort marker, and aborted values would replace committed ones.
+            raise LogdError(f"it is damaged: {damage[0]}")
         try:
             return log.cleaning.plan(
                 self._steady.moment(),
@@ -340,7 +343,7 @@ class Cleaner:
                 replicated_end=partition.replicated_end,
             )
         except OSError as error:
-            raise _unreadable(error) from error
+            raise LogdError(f"a segment cannot be looked at: {error}") from error
 
     async def _install(
         self, partition: Partition, log: PartitionLog, result: CleaningResult
@@ -426,7 +429,3 @@ def _outcome(words: str, results: Sequence[CleaningResult]) -> CompactionOutcome
 def _urgency(candidate: _Candidate) -> tuple[float, bytes, int]:
     """The dirtiest first; ids decide between equals, so that a run can be repeated."""
     return candidate.status.dirty_ratio, candidate.partition.key[0], candidate.partition.key[1]
-
-
-def _unreadable(error: OSError) -> CleaningError:
-    return CleaningError(f"a segment cannot be looked at: {error}")
