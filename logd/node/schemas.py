@@ -271,11 +271,10 @@ class SchemaService:
         command = DeleteSchemas(subject, number, permanent, self._broker.random_bytes(ID_BYTES))
         # The reply to a command that had to be sent twice names no versions.
         expected = [each.number for each in doomed(image, command)]
-        numbers = list((await self._submit(command)).numbers) or expected
         what = "all versions" if number == ALL_VERSIONS else f"version {number}"
         how = "permanently deleted" if permanent else "soft-deleted"
-        self._audit.changed(caller, f"{how} {what} of subject {subject!a}")
-        return numbers
+        with self._audit.changing(caller, f"{how} {what} of subject {subject!a}"):
+            return list((await self._submit(command)).numbers) or expected
 
     # --- levels and modes --------------------------------------------------------------------
 
@@ -340,10 +339,12 @@ class SchemaService:
     ) -> None:
         request_id = self._broker.random_bytes(ID_BYTES)
         command = ConfigureSubject(subject or GLOBAL, is_mode, str(value or ""), force, request_id)
-        if (await self._submit(command)).changed:
-            what = "mode" if is_mode else "compatibility level"
-            whose = "the schema registry" if subject is None else f"subject {subject!a}"
-            self._audit.changed(caller, f"set the {what} of {whose} to {value or 'its default'}")
+        setting = "mode" if is_mode else "compatibility level"
+        whose = "the schema registry" if subject is None else f"subject {subject!a}"
+        what = f"set the {setting} of {whose} to {value or 'its default'}"
+        with self._audit.changing(caller, what) as change:
+            if not (await self._submit(command)).changed:
+                change.what = ""
 
     # --- steps -------------------------------------------------------------------------------
 

@@ -29,7 +29,7 @@ from logd.model.ids import ID_BYTES, NodeId
 from logd.model.security_settings import LISTENER_NAMES
 from logd.model.vhosts import is_full_name
 from logd.node.access import Access
-from logd.node.audit import RECENT_MS, Audit
+from logd.node.audit import RECENT_MS, Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
 from logd.node.checks import check_drawn_id, check_range
@@ -150,11 +150,13 @@ class SecurityService:
         check_user_name(command.name)
         by_super, request_id = self._access.is_super(caller), self._id(command.request_id)
         try:
-            await self._broker.submit(replace(command, by_super=by_super, request_id=request_id))
+            with self._audit.changing(caller, what):
+                await self._broker.submit(
+                    replace(command, by_super=by_super, request_id=request_id)
+                )
         except AuthError as error:
             self._audit.refused(caller, f"change super user {command.name}")
             raise ForbiddenError(error.message, hint=error.hint) from None
-        self._audit.changed(caller, what)
 
     def _is_own(self, caller: Caller, name: str) -> bool:
         return caller.principal == USER_PREFIX + name and self._access.is_logged_in(caller)
@@ -176,8 +178,13 @@ class SecurityService:
         """Returns how many rules changed."""
         self._access.check_cluster(caller, Operation.ALTER)
         command = ChangeAcls(tuple(added), tuple(removed), self._id(request_id))
-        reply = await self._broker.submit(command)
-        for verb, rules in (("added", added), ("removed", removed)):
+        changes = (("added", added), ("removed", removed))
+        what = listed(f"{verb} rule {rule}" for verb, rules in changes for rule in rules)
+        with self._audit.changing(caller, what) as change:
+            reply = await self._broker.submit(command)
+            # A change that is certain gets a line for each rule.
+            change.what = ""
+        for verb, rules in changes:
             for rule in rules:
                 self._audit.changed(caller, f"{verb} rule {rule}")
         return reply.count
@@ -244,8 +251,8 @@ class SecurityService:
                 )
             _check_nobody_is_denied(await self.denials(caller))
         secret = Secret(self._broker.random_bytes(_SECRET_BYTES))
-        await self._broker.submit(SetMode(mode, secret, force, request_id))
-        self._audit.changed(caller, f"set the mode to {mode}{' by force' * force}")
+        with self._audit.changing(caller, f"set the mode to {mode}{' by force' * force}"):
+            await self._broker.submit(SetMode(mode, secret, force, request_id))
         return self.mode
 
     def _id(self, request_id: bytes) -> bytes:

@@ -82,6 +82,19 @@ def test_a_caller_who_leaves_early_is_named_too(caplog):
     assert f"{ME.principal} at {ME.peer} may have deleted topic t" in caplog.messages
 
 
+def test_a_caller_who_removes_a_user_and_leaves_is_named(caplog):
+    async def scenario(cluster):
+        security = cluster.process.node.services.security
+        removing = asyncio.ensure_future(security.remove_user(ME, "bob"))
+        await asyncio.sleep(0)
+        removing.cancel()
+        await asyncio.sleep(1)
+
+    with caplog.at_level(logging.INFO, "logd.audit"):
+        run(scenario)
+    assert f"{ME.principal} at {ME.peer} may have removed user bob" in caplog.text
+
+
 def test_routine_commits_neither_flood_the_log_nor_hide_other_changes(audited):
     async def scenario(cluster):
         await cluster.create_topic("t")
