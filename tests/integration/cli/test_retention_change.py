@@ -2,9 +2,14 @@
 
 import json
 import time
+from unittest.mock import MagicMock
 
 import pytest
 from logd_client import Admin, Producer, TopicPartition
+from logd_wire.errors import NetworkError
+
+from logd.cli.actions import retention_change
+from logd.cli.options import Invocation
 
 
 def fill(node, name):
@@ -56,3 +61,14 @@ def test_lag_and_top_show_a_loss(node):
     assert "Group cut has lost 8 records" in [each["title"] for each in attention]
     node.out("group", "seek", "cut", "--to", "+0", "-y")
     assert b"lost" not in node.out("group", "lag", "cut", "--fail-over", "0")
+
+
+def test_a_count_that_gets_no_answer_leaves_time_for_the_change(monkeypatch, capsys):
+    opened = MagicMock()
+    opened.return_value.__enter__.return_value.describe_topic.side_effect = NetworkError("silence")
+    monkeypatch.setattr(retention_change, "open_admin", opened)
+    retention_change.announce_deletions(
+        Invocation(timeout_seconds=6), MagicMock(), "t", {"retention.ms": "7"}, (), dry_run=False
+    )
+    assert opened.call_args.kwargs == {"request_timeout_ms": 1_000}
+    assert "cannot be counted: silence" in capsys.readouterr().err
