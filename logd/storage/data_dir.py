@@ -332,10 +332,13 @@ class DataDirectory:
             if now_ms - max(since_ms, trusted_since_ms) > QUARANTINE_MS
         ]
 
-    def purge_oldest_in_quarantine(self) -> str | None:
-        """Delete one entry whatever its age, and return its name; None: there is none."""
-        entries = self._quarantined()
-        return self._purge(*entries[0][1:]) if entries else None
+    def purge_oldest_in_quarantine(self, is_spare: Callable[[LogKey], bool]) -> str | None:
+        """Delete one spare log whatever its age, and return its name; None: there is none."""
+        for _, name, is_dir in self._quarantined():
+            key = parse_partition_name(name.partition("-")[2])
+            if key is not None and is_spare(key):
+                return self._purge(name, is_dir)
+        return None
 
     def _quarantined(self) -> list[tuple[int, str, bool]]:
         """The time and name of each entry that a node has made, and whether it is a directory."""

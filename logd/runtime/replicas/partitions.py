@@ -103,6 +103,7 @@ class Partitions:
         self.reclaimer = Reclaimer(
             self._partitions,
             has_full_replica=self._has_full_replica,
+            is_spare=self._is_spare,
             directory=directory,
             driver=driver,
             needs=self.needs,
@@ -181,7 +182,7 @@ class Partitions:
         for name in unknown:
             _logger.warning(
                 "partition directory set aside: the metadata does not know %s; it stays in "
-                "quarantine/ for a day, or until the disk is full",
+                "quarantine/ for up to a day",
                 name,
             )
         await self.reclaimer.empty_quarantine_while_full()
@@ -455,6 +456,11 @@ class Partitions:
         await self.needs.update(partition)
         partition.check_led_here()
         return await trim(partition, offset, self._driver, self._clock)
+
+    def _is_spare(self, key: LogKey) -> bool:
+        """Whether other nodes have deleted or moved this log. Any other may be the only copy."""
+        image, partition = self._in_step_with, TopicPartitionId(TopicId(key[0]), key[1])
+        return len(image.nodes) > 1 and not image.has_replica(partition, self._config.node.id)
 
     def _has_full_replica(self, partition: Partition) -> bool:
         nodes = map(self._newest.nodes.get, partition.state.replicas)

@@ -24,7 +24,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.queue_needs import QueueNeeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
-from logd.storage import DataDirectory, Moment
+from logd.storage import DataDirectory, LogKey, Moment
 
 _logger = logging.getLogger("logd.partitions")
 
@@ -39,7 +39,8 @@ class Reclaimer:
     """The part of a node that removes the segments and directories that it need not keep.
 
     `has_full_replica` says whether one of a partition's nodes is evicted for a full disk. Only the
-    leader can move the start of the log for it.
+    leader can move the start of the log for it. `is_spare` says whether a log in quarantine may go
+    early, and runs on the writer.
     """
 
     def __init__(
@@ -47,6 +48,7 @@ class Reclaimer:
         partitions: Mapping[TopicPartitionId, Partition],
         *,
         has_full_replica: Callable[[Partition], bool],
+        is_spare: Callable[[LogKey], bool],
         directory: DataDirectory,
         driver: DiskDriver,
         needs: QueueNeeds,
@@ -55,6 +57,7 @@ class Reclaimer:
     ) -> None:
         self._partitions = partitions
         self._has_full_replica = has_full_replica
+        self._is_spare = is_spare
         self._directory = directory
         self._driver = driver
         self._needs = needs
@@ -154,8 +157,9 @@ class Reclaimer:
         await self.empty_quarantine_while_full()
 
     async def empty_quarantine_while_full(self) -> None:
+        purge = partial(self._directory.purge_oldest_in_quarantine, self._is_spare)
         while await self._is_full():
-            name = await self._driver.call(self._directory.purge_oldest_in_quarantine)
+            name = await self._driver.call(purge)
             if name is None:
                 return
             _logger.warning("quarantine/%s is deleted early, because the disk is full", name)

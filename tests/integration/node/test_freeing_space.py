@@ -106,6 +106,23 @@ def test_only_a_full_node_gives_up_its_quarantine(is_full):
     run(scenario, nodes=3, config=CONFIG)
 
 
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_full_node_keeps_what_may_be_the_only_copy(nodes):
+    async def scenario(cluster):
+        raw = await filled(cluster)
+        files = fill_disk(cluster, 1)
+        damaged, unknown = (f"1-{each.hex()}-0" for each in (raw.topic.topic_id, b"u" * 16))
+        kept = {damaged, "1-copied-by-hand"}
+        for name in (*kept, unknown):
+            files.open(f"quarantine/{name}", create=True).close()
+        await cluster.restart(1)
+        await asyncio.sleep(10)
+        left = {entry.name for entry in files.list_dir("quarantine")}
+        assert left == (kept if nodes > 1 else {*kept, unknown})
+
+    run(scenario, nodes=nodes, config=CONFIG)
+
+
 @pytest.mark.parametrize(("way", "wait_s"), [("trim", 60), ("delete", 60), ("retention", 360)])
 def test_with_room_the_delays_hold(way, wait_s):
     async def scenario(cluster):
