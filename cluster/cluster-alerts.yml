@@ -63,7 +63,7 @@ groups:
           severity: critical
         annotations:
           runbook: docs/operating/runbook.md#a-disk-is-full
-          summary: "Free space: {{ $value | humanize1024 }}B. Shorten retention, trim a topic or grow the disk."
+          summary: "Free space: {{ $value | humanize1024 }}B. Grow the disk or free space; `logd top` says whether topics fill it."
       - alert: LogdDiskFillsUp
         expr: predict_linear(logd_disk_free_bytes[1h], 6 * 3600) < logd_disk_free_min_bytes
         for: 30m

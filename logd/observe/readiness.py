@@ -115,7 +115,7 @@ def find_disk_reasons(facts: NodeFacts) -> list[Reason]:
             Reason(
                 "disk_full",
                 f"the disk is nearly full: {facts.free_bytes} bytes free, {facts.free_bytes_min}"
-                " are kept free; writing is refused",
+                " are kept free; writing is refused until you free or add space",
             )
         ]
     if facts.is_out_of_space:

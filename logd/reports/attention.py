@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from logd_wire.limits import MIB
 from logd_wire.words import counted
 
 from logd.model.units import rough_size
@@ -183,21 +184,37 @@ def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
     disk, name = f"The disk of node {node.id}", str(node.id)
     free, kept = node.free_bytes, node.free_bytes_min
     if (full := problems.pop("disk_full", "")) or is_disk_low(node):
-        stored = (each for each in seen.topics.values() if not each.internal and not each.queue)
-        largest = max(stored, key=lambda each: each.size_bytes or 0, default=None)
         cause = f"{rough_size(free or 0)} are free, and writing stops at {rough_size(kept or 0)}."
         yield Finding(
             "disk_full" if full else "disk_low",
             CRITICAL if full else WARNING,
             f"{disk} is {'full' if full else 'nearly full'}",
             _sentence(full) if full and (free or 0) >= (kept or 1) else cause,
-            "Add space, or delete old records of the largest topic",
-            _about("topic trim", largest.name if largest else "TOPIC", "--before", "@-1d"),
+            *_way_to_room(seen, node),
             name=name,
         )
     for kind, words in problems.items():
         remedy, health = "Check the device, and then the cluster", command("cluster", "health")
         yield Finding(kind, CRITICAL, f"{disk} fails", _sentence(words), remedy, health, name=name)
+
+
+def _way_to_room(seen: Activity, node: NodeFigures) -> tuple[str, str]:
+    """The remedy and its command. Deleting records is advised only if it frees enough."""
+    stored = [each for each in seen.topics.values() if not each.internal]
+    held = min(node.size_bytes, sum(each.size_bytes or 0 for each in stored))
+    kept = node.free_bytes_min or 0
+    if held <= max(kept - (node.free_bytes or 0), kept // 4, MIB):
+        remedy = (
+            f"The topics that you can see take only {rough_size(held)} of it. Add space, or find "
+            "what else fills it, such as another program or the node's quarantine/. Watch it"
+        )
+        return remedy, command("cluster", "health", "-w")
+    largest = max(stored, key=lambda each: each.size_bytes or 0)
+    if largest.queue:
+        remedy = "Add space, or work off the largest queue and keep fewer of its finished jobs"
+        return remedy, _about("topic alter", largest.name, "-c", "retention.ms=1h")
+    remedy = "Add space, or delete old records of the largest topic"
+    return remedy, _about("topic trim", largest.name, "--before", "@-1d")
 
 
 def _of_cluster(seen: Activity) -> Iterator[Finding]:
@@ -227,7 +244,9 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
 
 def _remedy_for_replicas(seen: Activity) -> str:
     states = {node.state for node in seen.nodes()}
-    if states & {DOWN, NOT_REGISTERED}:
+    # A node that is being replaced has replicas, and is no member.
+    absent = seen.placement.replicas.keys() - {node.id for node in seen.nodes()}
+    if absent or states & {DOWN, NOT_REGISTERED}:
         return "Start the nodes that are down, and see what is left"
     if states - {IN_SERVICE}:
         return "Fix the node that is not in service, and see what is left"

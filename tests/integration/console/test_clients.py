@@ -90,3 +90,11 @@ async def test_the_metric_and_the_quorum_tell_how_busy_the_loop_is(console):
     assert before_ns / 1e9 <= seconds <= shares.busy_ns / 1e9
     assert 0 < (await console.admin.describe_quorum()).busy_share <= 1
     assert (await console.admin.describe_quorum()).clock_ahead_ms <= 0
+
+
+async def test_the_socket_file_lists_clients_without_a_login_or_a_free_connection(tmp_path):
+    async with node_at(tmp_path, {"limits.connections": "1"}) as node:
+        with closing(await RawClient.connect(node.config.listeners.kafka)) as kafka:
+            await sasl(kafka)
+            words = ("cluster", "clients", "--local", str(tmp_path))
+            assert b"\tann\t" in await asyncio.to_thread(Shell(clean_environ(tmp_path)).out, *words)

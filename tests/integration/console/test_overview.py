@@ -89,7 +89,7 @@ async def test_a_full_disk_and_a_certificate_near_its_end(tmp_path):
         page = await showing(console, "/", lambda text: "The disk of node 1 is full" in text)
         assert kinds(page) == ["disk_full", "certificate_expiring"]
         for words in (
-            "logd topic trim",
+            "find what else fills it",
             "node 1 expires in 2 d 23 h",
             "logd tls issue NAME --renew",
         ):
