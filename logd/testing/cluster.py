@@ -84,7 +84,8 @@ class MemoryCluster:
         self.address = ADDRESS if nodes == 1 else address_of(FIRST)
         self._ids = range(FIRST, FIRST + nodes)
         self._rng = SimRng(f"cluster/{seed}")
-        self._settings = dict(config or {})
+        # At its usual pace the scrubber would be most of the work of an idle virtual day.
+        self._settings = {"scrub.interval_ms": "1h", **(config or {})}
         self._link = link
         self._latency = latency
         self._clients: list[MemoryProducer | StrictConsumer | MemoryAdmin | ConnectedApp] = []

@@ -72,7 +72,7 @@ def test_a_repair_is_counted_and_logged_with_file_and_offset(caplog):
         assert f"t-0 is damaged: {where}" in caplog.messages
         assert f"t-0: repaired from node {leader}: {where}" in caplog.messages
 
-    run(scenario, nodes=3)
+    run(scenario, nodes=3, config={"scrub.interval_ms": "30s"})
 
 
 def test_the_scrubber_keeps_to_its_rate():
@@ -85,7 +85,7 @@ def test_the_scrubber_keeps_to_its_rate():
         await asyncio.sleep(20)
         assert 2_000_000 <= meters(cluster, 1).scrubbed_bytes <= 2_600_000
 
-    run(scenario, config={"scrub.bytes_per_second": "100000"})
+    run(scenario, config={"scrub.bytes_per_second": "100000", "scrub.interval_ms": "30s"})
 
 
 def test_two_damaged_replicas_fill_a_third_that_is_replaced():
