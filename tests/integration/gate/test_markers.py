@@ -67,7 +67,8 @@ def test_a_late_marker_does_not_take_the_place_of_one_that_could_not_be_written(
         await scene.marked()
         assert scene.log() == [0, "commit", 1, "abort"]
 
-    play(scenario, adds=False, config={"disk.free_bytes_min": "64MiB"})
+    # The leader with the full disk has to be the one that gets the late marker.
+    play(scenario, adds=False, config={"disk.free_bytes_min": "64MiB", "node.eviction": "false"})
 
 
 def test_a_repeated_marker_leaves_a_newer_epoch_alone_and_a_deposed_coordinator_is_refused():

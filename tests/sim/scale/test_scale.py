@@ -25,10 +25,11 @@ def test_a_cluster_does_no_more_than_a_loss_and_a_return_need():
     # The same, with a registration and the end of the fence.
     assert phases["node returns"].records == replicas["node"] + 2
     assert phases["controller returns"].records == replicas["controller"] + 2
-    # Idle partitions cause no messages: only heartbeats and their answers pass.
+    # Idle partitions cause no messages: only heartbeats, probes and their answers pass.
     idle, calls = phases["idle"], 2 * (SIZE.nodes - 1) * IDLE_S
     assert idle.records == 0
-    assert idle.messages == pytest.approx({"Raft": 10 * calls, "Heartbeat": 4 * calls}, abs=10)
+    expected = {"Raft": 10 * calls, "Heartbeat": 4 * calls, "Identify": 8 * SIZE.nodes * IDLE_S}
+    assert idle.messages == pytest.approx(expected, abs=10)
 
 
 def test_a_long_step_delays_its_own_node_alone():
