@@ -121,6 +121,9 @@ class Probes:
         probe_ms = 0 if self._called_ms is None else now_ms - self._called_ms
         # A round or a save makes many calls, so it counts as hung later than a probe does.
         work_ms = max(self._writer.busy_ms, self._saving_ms()) - (WRITE_STALLED_MS - HUNG_MS)
+        if self._disk.delay.usual_ms >= self._slow_ms:
+            # Slow calls explain a round of any length, and a slow node must not be fenced.
+            work_ms = 0
         # The time of a frozen process is not the disk's, so each look adds one period at most.
         self._stalled_ms = min(max(probe_ms, work_ms), self._stalled_ms + PROBE_MS)
         self.stall.update(is_on=self._stalled_ms >= HUNG_MS and not self._serving())

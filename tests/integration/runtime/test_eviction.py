@@ -129,6 +129,16 @@ def test_a_slow_node_stays_in_a_set_that_needs_it_but_does_not_lead():
     run(scenario, nodes=3)
 
 
+def test_a_long_round_on_a_slow_disk_is_no_hang(monkeypatch):
+    async def scenario(cluster):
+        await with_slow_node_3(cluster)
+        slow = cluster.processes[3].node._driver
+        monkeypatch.setattr(type(slow), "busy_ms", property(lambda it: 60_000 * (it is slow)))
+        await throughout(6, lambda: image(cluster).nodes[3].evicted_for == "disk_slow")
+
+    run(scenario, nodes=3)
+
+
 def test_a_slow_node_serves_its_only_copies_and_gets_no_new_ones():
     async def scenario(cluster):
         await with_slow_node_3(cluster, replication_factor=1)
