@@ -74,7 +74,8 @@ class Probes:
         self._links: dict[int, Link] = {}
         #: When the probe's call that the disk has not answered yet was made.
         self._called_ms: int | None = None
-        self._stalled_ms = 0
+        #: How long the node has waited for its disk, and how much of that counts as a hang.
+        self._waited_ms = self._stalled_ms = 0
         self._is_full = False
         #: For each recent timer: how late it was, the time since the one before, and its CPU time.
         self._timers: deque[tuple[int, int, int]] = deque(maxlen=SAMPLES)
@@ -121,12 +122,12 @@ class Probes:
         probe_ms = 0 if self._called_ms is None else now_ms - self._called_ms
         # A round or a save makes many calls, so it counts as hung later than a probe does.
         work_ms = max(self._writer.busy_ms, self._saving_ms()) - (WRITE_STALLED_MS - HUNG_MS)
-        if self._disk.delay.usual_ms >= self._slow_ms:
-            # Slow calls explain a round of any length, and a slow node must not be fenced.
-            work_ms = 0
         # The time of a frozen process is not the disk's, so each look adds one period at most.
-        self._stalled_ms = min(max(probe_ms, work_ms), self._stalled_ms + PROBE_MS)
-        self.stall.update(is_on=self._stalled_ms >= HUNG_MS and not self._serving())
+        self._waited_ms = min(max(probe_ms, work_ms), self._waited_ms + PROBE_MS)
+        self.stall.update(is_on=self._waited_ms >= HUNG_MS and not self._serving())
+        # Slow calls explain a round of any length, and a slow node must not be fenced as hung.
+        is_slow = self._disk.delay.usual_ms >= self._slow_ms
+        self._stalled_ms = min(probe_ms, self._waited_ms) if is_slow else self._waited_ms
         if self._writer.busy_ms >= PROBE_MS and not self._serving():
             self._writer.abandon_appends()
 

@@ -135,6 +135,10 @@ def test_a_long_round_on_a_slow_disk_is_no_hang(monkeypatch):
         slow = cluster.processes[3].node._driver
         monkeypatch.setattr(type(slow), "busy_ms", property(lambda it: 60_000 * (it is slow)))
         await throughout(6, lambda: image(cluster).nodes[3].evicted_for == "disk_slow")
+        assert not cluster.processes[3].node.broker.stall.is_on
+        # Out of service, it sends its clients away all the same.
+        cluster.isolate(3)
+        await until(lambda: cluster.processes[3].node.broker.stall.is_on, 3)
 
     run(scenario, nodes=3)
 
