@@ -159,6 +159,7 @@ class TcpListener(Generic[C]):
             return
         if self.stall.is_on:
             self.warn("stall", f"refusing {self.noun} from {host}: {self.stall.reason}")
+            slot.release()
             accepted.close()
             return
         private = self.insecure or self.tls is not None

@@ -72,6 +72,13 @@ async def test_kafka_connections_are_closed_until_the_stall_ends(tmp_path):
         assert (await (await kafka.connect()).call("ApiVersions", 0))["error_code"] == 0
 
 
+async def test_connections_refused_during_a_stall_do_not_count_against_the_limit(tmp_path):
+    async with kafka_node(tmp_path) as kafka:
+        kafka.node.broker.stall.update(is_on=True)
+        assert await (await kafka.connect()).is_closed()
+        assert kafka.node.services.connections.used_share == 0
+
+
 async def test_amqp_connections_are_closed_with_the_reason_until_the_stall_ends(tmp_path):
     async with amqp_node(tmp_path) as amqp:
         client, stall = await amqp.open(), amqp.node.broker.stall
