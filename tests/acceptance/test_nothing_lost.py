@@ -208,7 +208,8 @@ def test_a_full_disk_refuses_reads_on_and_resumes(
         lacking(f"no disk can be filled here: {reason}")
     with small_tmpfs(tmp_path / "small", 128 * 1024 * 1024) as small:
         ballast = small / "ballast"
-        settings = {"LOGD__DISK__FREE_BYTES_MIN": "1MiB"}
+        # A full node gives up its journal, so the disk must lack more than that frees.
+        settings = {"LOGD__DISK__FREE_BYTES_MIN": "32MiB"}
         with RealNode(small / "data", log_folder=tmp_path, settings=settings) as node:
             _create_topic(node.address)
             with Load(node.address, TOPIC, 0) as load:
