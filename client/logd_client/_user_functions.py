@@ -1,0 +1,106 @@
+"""Checks that calling an application's function really runs its body.
+
+Calling an `async def`, or a function with a `yield`, only makes an object. If nothing awaits or
+iterates that object, the call looks like a success although nothing was done. `check_function`
+finds this when the function is given. `check_result` finds it after a call, for a function
+behind a lambda or a decorator. `__wrapped__` is not followed, since a decorator may well run
+what it wraps, as `async_to_sync` does.
+"""
+
+import contextlib
+import dis
+import functools
+import inspect
+from collections.abc import Callable
+from types import AsyncGeneratorType, CoroutineType, GeneratorType
+
+from logd_wire.errors import ConfigError
+
+LAZY_TYPES = frozenset({CoroutineType, GeneratorType, AsyncGeneratorType})
+"""For hot paths: `check_result` passes every result whose type is not one of these."""
+
+_RESUME = dis.opmap["RESUME"]
+_USE_DEF = "Use a plain `def` that has done its work when it returns."
+_REMOVE_YIELD = "Remove the `yield`, or iterate the generator inside a function that has none."
+
+
+class NotRunError(ConfigError):
+    """An application's function is of a kind whose body would never run where it was given."""
+
+
+def is_coroutine_function(function: object) -> bool:
+    """Whether it is an `async def`, also behind `functools.partial` or an object's `__call__`."""
+    return is_kind(function, inspect.iscoroutinefunction)
+
+
+def is_kind(function: object, test: Callable[[object], bool]) -> bool:
+    """Applies a test from `inspect`, also behind `functools.partial` or an object's `__call__`."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    return test(function) or (callable(function) and test(type(function).__call__))
+
+
+def check_function(name: str, function: object, *, can_await: bool) -> None:
+    """Refuses a function whose body a call would not run. None passes.
+
+    Raises:
+        NotRunError: It has a `yield`, or is an `async def` and the caller cannot await.
+        ConfigError: It cannot be called.
+    """
+    if function is None:
+        return
+    if not callable(function):
+        raise ConfigError(
+            f"{name} must be a function, not {type(function).__name__}. "
+            "Pass the function itself, without calling it."
+        )
+    if is_kind(function, inspect.isgeneratorfunction) or is_kind(
+        function, inspect.isasyncgenfunction
+    ):
+        raise NotRunError(
+            f"{name} is a generator function, so calling it would not run its body. {_REMOVE_YIELD}"
+        )
+    if not can_await and is_coroutine_function(function):
+        raise NotRunError(
+            f"{name} is an `async def`, and nothing here can await it, so its body would never "
+            f"run. {_USE_DEF}"
+        )
+
+
+def check_result(name: str, result: object) -> None:
+    """Refuses, and closes, a result that shows that a function's body did not run.
+
+    Futures and other awaitables pass: their work goes on without being awaited.
+
+    Raises:
+        NotRunError: It is a coroutine, or a generator of either kind that was never started.
+    """
+    if type(result) not in LAZY_TYPES:
+        return
+    if isinstance(result, CoroutineType):
+        result.close()
+        raise NotRunError(
+            f"{name} returned the coroutine {result.__qualname__}(), which nothing here awaits, "
+            f"so it never ran. In an `async def`, add the missing `await`. Elsewhere, use a plain "
+            "`def` that has done its work when it returns."
+        )
+    if isinstance(result, GeneratorType):
+        if inspect.getgeneratorstate(result) != inspect.GEN_CREATED:
+            return
+        result.close()
+    elif not (isinstance(result, AsyncGeneratorType) and _close_if_unstarted(result)):
+        return
+    raise NotRunError(
+        f"{name} returned the generator {result.__qualname__}(), which nothing here iterates, "
+        f"so it never ran. {_REMOVE_YIELD}"
+    )
+
+
+def _close_if_unstarted(generator: "AsyncGeneratorType[object, object]") -> bool:
+    # Python 3.11 has no `inspect.getasyncgenstate`. A body begins with the instruction RESUME.
+    frame = generator.ag_frame
+    if frame is None or frame.f_lasti >= 2 * frame.f_code.co_code[::2].index(_RESUME):
+        return False
+    with contextlib.suppress(StopIteration):
+        generator.aclose().send(None)
+    return True
