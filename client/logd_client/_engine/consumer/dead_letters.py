@@ -32,6 +32,7 @@ else:
 #: its beginning.
 REASON_CHARACTERS_MAX: Final = 2_000
 TRACEBACK_CHARACTERS_MAX: Final = 8_000
+_HEADER_PREFIX: Final = "logd-dlq-"
 
 
 class DeadLetters:
@@ -48,7 +49,12 @@ class DeadLetters:
         self._closed = False
 
     async def send(
-        self, topic: str, record: Record[Any, Any], error: BaseException, failures: int
+        self,
+        topic: str,
+        record: Record[Any, Any],
+        error: BaseException,
+        failures: int,
+        group_id: str | None = None,
     ) -> None:
         """Return once all in-sync replicas have it; raises why not. `record` as it came."""
         if self._closed:
@@ -57,7 +63,7 @@ class DeadLetters:
             batching = accumulator.BatchingConfig(linger_ms=0)
             config = producer.ProducerConfig(cluster=self._cluster, batching=batching)
             self._engine = producer.ProducerEngine(self._transport, self._clock, self._rng, config)
-        await send_dead_letter(self._engine, topic, record, error, failures)
+        await send_dead_letter(self._engine, topic, record, error, failures, group_id)
 
     async def close(self) -> None:
         self._closed = True
@@ -71,12 +77,18 @@ async def send_dead_letter(
     record: Record[Any, Any],
     error: BaseException,
     failures: int,
+    group_id: str | None = None,
 ) -> None:
     """`DeadLetters.send` with any producer."""
     queues = await engine.topic(topic)
     if len(record.value or b"") > queues.record_bytes_max:
         await engine.limit_has_risen(queues)
-    cause = _fitting(record, cause_headers(record, error, failures), queues.record_bytes_max)
+    # A dead letter that was sent back and has failed again carries only its latest cause.
+    own = tuple(each for each in record.headers if not each[0].startswith(_HEADER_PREFIX))
+    record = record._replace(headers=own)
+    cause = _fitting(
+        record, cause_headers(record, error, failures, group_id), queues.record_bytes_max
+    )
     batch, index = await engine.send(
         topic, record.value, key=record.key, headers=(*record.headers, *cause)
     )
@@ -84,7 +96,7 @@ async def send_dead_letter(
 
 
 def cause_headers(
-    record: Record[Any, Any], error: BaseException, failures: int
+    record: Record[Any, Any], error: BaseException, failures: int, group_id: str | None
 ) -> tuple[tuple[str, bytes], ...]:
     """What went wrong, and with which record; what matters most comes first."""
     trace = "".join(traceback.format_exception(error))[-TRACEBACK_CHARACTERS_MAX:]
@@ -93,6 +105,7 @@ def cause_headers(
         "topic": record.topic,
         "partition": record.partition,
         "offset": record.offset,
+        "group": group_id,
         "exception": f"{kind.__module__}.{kind.__qualname__}",
         "attempts": failures,
         "timestamp": record.timestamp_ms,
@@ -100,8 +113,9 @@ def cause_headers(
         "traceback": trace,
     }
     return tuple(
-        (f"logd-dlq-{name}", str(value).encode("utf-8", "replace"))
+        (_HEADER_PREFIX + name, str(value).encode("utf-8", "replace"))
         for name, value in fields.items()
+        if value is not None
     )
 
 
