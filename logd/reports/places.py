@@ -108,7 +108,12 @@ def _parse_bound(text: str, now_ms: int) -> Bound:
 
 
 def parse_group_place(text: str, now_ms: int) -> dict[str, Any]:
-    """Arguments of `alter_group_offsets` for start, end, @TIME, +N or -N. Raises ValueError."""
+    """Arguments of `alter_group_offsets` for start, end, @TIME, +N or -N. Raises ValueError.
+
+    For an offset, `to` is that number, and the caller chooses its partitions.
+    """
+    if re.fullmatch(r"[0-9]{1,18}", text):
+        return {"to": int(text)}
     if text in NAMED:
         return {"to": client.Offset.BEGINNING if NAMED[text] == START else client.Offset.END}
     if text.startswith("@"):
@@ -119,7 +124,8 @@ def parse_group_place(text: str, now_ms: int) -> dict[str, Any]:
     if re.fullmatch(r"[+-]\d{1,18}", text):
         return {"shift": int(text)}
     raise ValueError(
-        f"{text!r} is no place for a group: give start, end, @TIME (ms, -1h, 2026-11-01), +N or -N"
+        f"{text!r} is not a position: give start, end, an offset, @TIME (ms, -1h, 2026-11-01), "
+        "+N or -N"
     )
 
 

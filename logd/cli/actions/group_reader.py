@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from logd_wire.errors import LogdError
+
 from logd.cli.exits import UsageProblem
+from logd.reports.commands import command_on
 from logd.reports.places import NAMED, START
 
 if TYPE_CHECKING:
-    from logd_client import Consumer, TopicPartition
+    from logd_client import Admin, Consumer, TopicPartition
 
 _POLL_SECONDS = 0.5
 #: The end shows after an empty poll, so with an end polls start this short and then double.
@@ -25,6 +28,30 @@ def reset_of(offset: str) -> str:
             "says where it begins without that; move it with `logd group seek`"
         )
     return "earliest" if NAMED[offset] == START else "latest"
+
+
+def replay_hint(
+    admin: Admin,
+    consumer: Consumer[bytes, bytes],
+    group: str,
+    partitions: Collection[TopicPartition],
+) -> str | None:
+    """How to replay, if the group's commits keep `-o start` from reading from the start."""
+    try:
+        committed = admin.group_offsets(group)
+        starts = consumer.beginning_offsets([each for each in partitions if each in committed])
+    except LogdError:
+        # The read that follows waits for the cluster, or reports the error.
+        return None
+    topics = sorted({each.topic for each, start in starts.items() if committed[each] > start})
+    if not topics:
+        return None
+    options = [word for topic in topics for word in ("--topic", topic)]
+    seek = command_on(("group", "seek"), group, "--to", "start", *options, "-y")
+    return (
+        f"group {group!r} continues from its committed offsets, not from the start; "
+        f"to replay, leave out -g or first run `{seek}`"
+    )
 
 
 def read_as_member(

@@ -122,8 +122,11 @@ def consume(
         typer.Argument(metavar="TOPIC", help="What to read.", autocompletion=topic_names),
     ],
     offset: Annotated[
-        str, typer.Option("--offset", "-o", metavar="WHERE", help="Where to start and stop.")
-    ] = "start",
+        str | None,
+        typer.Option(
+            "--offset", "-o", metavar="WHERE", help="Where to start and stop. Default: start."
+        ),
+    ] = None,
     partitions: Annotated[
         str | None,
         typer.Option("--partitions", "-p", metavar="N[,N…]", help="Only these partitions."),
@@ -187,7 +190,7 @@ def _consume(
     reading: _Reading,
     numbers: list[int] | None,
     group: str | None,
-    offset: str,
+    offset: str | None,
 ) -> None:
     from logd.reports.places import parse_selection
 
@@ -197,7 +200,7 @@ def _consume(
         _consume_as_member(invocation, reading, group, offset)
         return
     try:
-        selection = parse_selection(offset, int(time.time() * 1000))
+        selection = parse_selection("start" if offset is None else offset, int(time.time() * 1000))
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
     if reading.number != 0:
@@ -255,13 +258,16 @@ def _last_records(
         }
 
 
-def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, offset: str) -> None:
-    from logd.cli.actions.group_reader import read_as_member, reset_of
+def _consume_as_member(
+    invocation: Invocation, reading: _Reading, group: str, offset: str | None
+) -> None:
+    from logd.cli.actions.group_reader import read_as_member, replay_hint, reset_of
     from logd.cli.connection.connect import open_admin, open_consumer
     from logd.cli.process.signals import deferred, ended_in_order
 
     topics, render, wanted, number, exit_at_end, level = reading
-    options = {"group_id": group, "auto_offset_reset": reset_of(offset), "isolation_level": level}
+    reset = reset_of("start" if offset is None else offset)
+    options = {"group_id": group, "auto_offset_reset": reset, "isolation_level": level}
     if number == 0:
         return
     # A member that does not leave keeps its partitions from the others until its session ends.
@@ -272,6 +278,8 @@ def _consume_as_member(invocation: Invocation, reading: _Reading, group: str, of
     ):
         chosen = _partitions_of(invocation, admin, topics, None)
         ends = consumer.end_offsets(list(chosen)) if exit_at_end else None
+        if offset and reset == "earliest" and (hint := replay_hint(admin, consumer, group, chosen)):
+            invocation.say(hint)
         consumer.subscribe(topics)
         with deferred(consumer.wakeup) as stopped:
             found = read_as_member(consumer, ends, wanted, number, stopped)

@@ -161,21 +161,26 @@ def _group_ids(admin: Admin) -> list[str]:
     return [each.group_id for each in admin.list_groups()]
 
 
-SEEK_HELP = """Move a group that has no members; shows what would change, and changes it with -y.
+SEEK_HELP = """Move a group to replay or skip records; shows a preview, and applies it with -y.
 
-+N and -N count from what is committed. Offsets outside of the log become its first or its end,
-those of --to-file are refused. Topics: those where the group has committed something, or --topic.
+Stop the group's members first. The group moves in the partitions where it has committed, or in
+those of --topic and -p. A group that does not exist is created.
 
-The end moves on while records arrive. To apply exactly what a preview shows, save it and give that
-file to --to-file.
++N and -N count from the committed offset, and stop at the ends of the log. An offset that a
+partition does not have is refused, and then no partition moves.
+
+`end` and times such as @-1h are looked up on each run. To apply exactly what a preview shows, save
+it and give that file to --to-file.
 
 \b
 Examples:
   logd group seek mailers --to start                  shows what would change
+  logd group seek mailers --to 42 --topic orders -p 0 -y
   logd group seek mailers --to @-1h --topic orders -y
   logd group seek mailers --to -100 -y
   logd group seek mailers --to-group mailers-2 -y
   logd group seek mailers --to-file offsets.txt -y     lines of TOPIC PARTITION OFFSET
+  echo orders 0 42 | logd group seek mailers --to-file - -y
 """
 
 
@@ -184,7 +189,8 @@ def seek(
     ctx: typer.Context,
     group_id: GroupId,
     to: Annotated[
-        str | None, typer.Option("--to", metavar="PLACE", help="start, end, @TIME, +N or -N.")
+        str | None,
+        typer.Option("--to", metavar="PLACE", help="start, end, an offset, @TIME, +N or -N."),
     ] = None,
     to_group: Annotated[
         str | None,
@@ -193,7 +199,7 @@ def seek(
         ),
     ] = None,
     to_file: Annotated[
-        str | None, typer.Option("--to-file", metavar="FILE", help="Offsets of a file.")
+        str | None, typer.Option("--to-file", metavar="FILE", help="Offsets of a file; - is stdin.")
     ] = None,
     topics: Annotated[
         list[str] | None,
@@ -205,15 +211,22 @@ def seek(
             autocompletion=topic_names,
         ),
     ] = None,
+    partitions: Annotated[
+        list[str] | None,
+        typer.Option("--partitions", "-p", metavar="N[,N…]", help="Only these partitions."),
+    ] = None,
 ) -> None:
+    from logd.cli.actions import group_seek
     from logd.cli.connection.connect import open_admin
+    from logd.cli.input.arguments import parse_partitions
     from logd.cli.input.seek_targets import parse_place, read_offsets
     from logd.cli.views import group_view
 
     invocation = invocation_of(ctx)
     dry_run = not invocation.yes
     if sum(each is not None for each in (to, to_group, to_file)) != 1:
-        raise UsageProblem("say where to go, with one of --to, --to-group and --to-file, not more")
+        raise UsageProblem("give exactly one of --to, --to-group and --to-file")
+    numbers = parse_partitions(",".join(partitions) if partitions else None)
     place: dict[str, Any] = {}
     if to is not None:
         place = parse_place(to)
@@ -224,15 +237,15 @@ def seek(
             place = {"to": admin.group_offsets(to_group)}
             if not place["to"]:
                 raise UsageProblem(f"--to-group: {to_group} has committed nothing")
-        changes = admin.alter_group_offsets(group_id, **place, topics=topics or (), dry_run=dry_run)
+        is_new = group_seek.is_new(admin, group_id)
+        changes = group_seek.move(admin, group_id, place, topics or (), numbers, dry_run=dry_run)
     group_view.emit_changes(invocation, changes, dry_run=dry_run)
-    if to_file is not None and not place["to"]:
-        invocation.say(f"nothing to move: {to_file} has no offsets")
-    elif not changes:
-        invocation.say(f"nothing to move: {printable(group_id)} has committed nothing there")
-    elif dry_run:
-        anew = "" if to_file else " from the offsets of that moment; --to-file takes this table"
-        invocation.say(f"nothing was changed: -y does it{anew}")
+    if changes:
+        invocation.say(group_view.seek_summary(group_id, is_new=is_new, dry_run=dry_run))
+    else:
+        source = "stdin" if to_file == "-" else to_file or f"group {to_group or group_id}"
+        where = " in the chosen partitions" if topics or numbers else ""
+        invocation.say(f"nothing to move: {printable(source)} has no offsets{where}")
 
 
 DELETE_HELP = """Forget groups that have no members, with their committed offsets.

@@ -1,6 +1,7 @@
 """Where `logd group seek --to` goes.
 
     start | end | @TIME       the first record, the end, the first record at or after a time
+    N                         that offset
     +N | -N                   so many records forward or back from what is committed
 
 or the committed offsets of another group, or a file of lines `TOPIC PARTITION OFFSET`.
@@ -25,7 +26,7 @@ _ROW = re.compile(r"\S+ \d{1,19} \d{1,19}")
 
 
 def parse_place(text: str) -> dict[str, Any]:
-    """Arguments of `alter_group_offsets`. Raises UsageProblem."""
+    """The `place` of `group_seek.move`. Raises UsageProblem."""
     try:
         return parse_group_place(text, int(time.time() * 1000))
     except ValueError as error:
@@ -33,15 +34,15 @@ def parse_place(text: str) -> dict[str, Any]:
 
 
 def read_offsets(path: str) -> dict[TopicPartition, int]:
-    """Offsets of a file, `TOPIC PARTITION OFFSET` a line. Raises UsageProblem that names the
-    line."""
+    """Offsets of a file, `TOPIC PARTITION OFFSET` a line; `-` is stdin. Raises UsageProblem that
+    names the line."""
     try:
-        lines = read_text(path).splitlines()
+        lines = read_text("/dev/stdin" if path == "-" else path).splitlines()
     except OSError as error:
         raise UsageProblem(f"--to-file {path}: {error.strerror or error}") from None
     except NotText as error:
         raise UsageProblem(f"--to-file {path}: {error}") from None
-    return parse_offsets(lines, path)
+    return parse_offsets(lines, "stdin" if path == "-" else path)
 
 
 def parse_offsets(lines: Iterable[str], path: str) -> dict[TopicPartition, int]:

@@ -41,7 +41,7 @@ def mistaken_for_text(head: bytes) -> str | None:
 
 def read_text(path: str | os.PathLike[str]) -> str:
     """The file's text with LF line ends and no byte-order marks. Raises OSError or NotText."""
-    # Windows has no such file, and the commands that the console shows name it.
+    # Windows has no such file.
     if path == "/dev/stdin":
         return text_of(sys.stdin.buffer)
     with open(path, "rb") as file:

@@ -122,6 +122,15 @@ def emit_changes(invocation: Invocation, changes: Sequence[OffsetChange], *, dry
     )
 
 
+def seek_summary(group_id: str, *, is_new: bool, dry_run: bool) -> str:
+    """What a seek has done. It points out a new group, whose name may be mistyped."""
+    preview = "nothing was changed: run it again with -y to"
+    if not is_new:
+        return f"{preview} move the group" if dry_run else f"moved group {group_id!r}"
+    new = f"group {group_id!r} is new (`logd group list` shows the existing groups)"
+    return f"{new}\n{preview} create it" if dry_run else f"{new}\ncreated it at these offsets"
+
+
 _MEMBER_HEADER = [
     "MEMBER",
     "INSTANCE",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import operator
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -102,8 +101,9 @@ async def _plan(request: PageRequest) -> Plan:
     lags = {each.partition: each for each in await admin.group_lag(group)}
     to, topic = spelled(request.required("to")), request.text("topic")
     chosen = await _chosen(request, topic, [each for each in lags if each.topic])
-    is_offset = bool(re.fullmatch(r"[0-9]{1,18}", to))
-    place = {"to": dict.fromkeys(chosen, int(to))} if is_offset else _place(to)
+    place = _place(to)
+    if type(offset := place.get("to")) is int:
+        place = {"to": dict.fromkeys(chosen, offset)}
     if isinstance(moment := place.get("to"), datetime):
         to = f"@{format_time(max(round(moment.timestamp() * 1000), 0))}"
         place = _place(to)
@@ -123,7 +123,7 @@ async def _plan(request: PageRequest) -> Plan:
     if not moves:
         hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
         raise Problem(400, "There is nothing to move", hint=hint)
-    if is_offset or changes != planned or request.text("partition").strip():
+    if changes != planned or request.text("partition").strip():
         return Plan(group, to, moves, _command_with_offsets(group, moves))
     options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")
     return Plan(group, to, moves, command_on(("group", "seek"), group, *options))
@@ -173,10 +173,10 @@ def _place(text: str) -> dict[str, Any]:
 
 
 def _command_with_offsets(group: str, moves: list[Move]) -> str:
-    """Only a file gives the command line the offsets of single partitions."""
+    """The command that applies exactly these moves."""
     if len(moves) > 20:
         return command_on(("group", "seek"), group, "--to-file", "offsets.txt", "-y")
     rows = [(*each.change.partition, each.change.after) for each in moves]
     lines = " ".join(quoted(" ".join(map(str, row))) for row in rows)
-    seek_to = command_on(("group", "seek"), group, "--to-file", "/dev/stdin", "-y")
+    seek_to = command_on(("group", "seek"), group, "--to-file", "-", "-y")
     return f"printf '%s\\n' {lines} | {seek_to}"

@@ -132,6 +132,7 @@ def test_a_group_that_is_nowhere_is_no_success(node: Shell, orders: str) -> None
     [
         ("start", {"to": Offset.BEGINNING}),
         ("end", {"to": Offset.END}),
+        ("5", {"to": 5}),
         ("+5", {"shift": 5}),
         ("-5", {"shift": -5}),
     ],
@@ -140,7 +141,7 @@ def test_places(text: str, place: object) -> None:
     assert parse_place(text) == place
 
 
-@pytest.mark.parametrize("text", ["", "5", "middle", "@yesterdayish", "+x", "1:2"])
+@pytest.mark.parametrize("text", ["", "5.0", "9" * 19, "middle", "@yesterdayish", "+x", "1:2"])
 def test_what_is_no_place_is_refused(text: str) -> None:
     with pytest.raises(UsageProblem, match="--to"):
         parse_place(text)

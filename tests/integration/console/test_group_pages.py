@@ -51,7 +51,8 @@ async def test_a_preview_counts_what_comes_again_and_changes_nothing(console):
         ({"to": "start"}, "14 records will come again."),
         ({"to": "end"}, "0 records will come again, and 6 will be skipped."),
         ({"to": "7"}, "1 record will come again, and 1 will be skipped."),
-        ({"to": "-2", "partition": "1"}, "'t 1 6' | logd group seek g --to-file /dev/stdin -y"),
+        ({"to": "-2", "partition": "1"}, "'t 1 6' | logd group seek g --to-file - -y"),
+        ({"to": "7"}, "logd group seek g --to 7 -y"),
         ({"to": "2023-11-14 22:13:24", "topic": "t"}, "10 records will come again."),
     ]:
         assert said in text_of(await console.get("/groups/g/seek", **query)), query

@@ -71,7 +71,7 @@ class DeadLetters:
             await self._engine.close()
 
 
-async def send_dead_letter(
+async def send_dead_letter(  # noqa: PLR0917 - takes the arguments of `DeadLetters.send`
     engine: producer.ProducerEngine,
     topic: str,
     record: Record[Any, Any],
