@@ -12,8 +12,10 @@ from logd_wire.errors import ClosedError
 
 from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.calls import ConsumerCalls
-from logd_client._consumer.membership import OnCommit, tell_committed
+from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
+from logd_client._consumer.to_end import ReadToEnd
+from logd_client._user_functions import check_function
 from logd_client.values import Committable, Deserializer, Record, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
@@ -66,7 +68,8 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     * `fetch_min_bytes`, `fetch_max_wait_ms`: a node holds records back until it has so many bytes,
       but not for longer than this.
     * `consumer_timeout_ms`: iteration and `run` end when so long no record came. In a group it
-      counts from when the member has its partitions.
+      counts from when the member has its partitions. If an outage is the cause, a warning is
+      logged; `read_to_end` is the way to read everything.
     """
 
     if TYPE_CHECKING:
@@ -132,6 +135,31 @@ class Consumer(ConsumerCalls[K_co, V_co]):
                 return
             yield record
 
+    def read_to_end(self) -> Iterator[Record[K_co, V_co]]:
+        """Every record from the current positions to the ends that the partitions have at this
+        call; in a group, of this member's partitions. Later records are left for the next read.
+
+        It raises rather than end early: TimeoutError after `request_timeout_ms` without progress,
+        OffsetOutOfRangeError if retention overtakes it, ConfigError if only paused partitions are
+        left, ReadError after `wakeup`, ClosedError after `close`. `consumer_timeout_ms` does not
+        apply.
+        """
+        read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
+        self._life.run(read.find_ends(), "read_to_end")
+        return self._records_to_end(read)
+
+    def _records_to_end(self, read: ReadToEnd) -> Iterator[Record[K_co, V_co]]:
+        fetcher = self._reader()
+        while True:
+            self._tell()
+            if (record := read.take()) is not None:
+                yield record
+                yield from read.outlet
+            elif (deadline := read.wait_until_s()) is None:
+                return
+            elif not self._wait(fetcher, None, deadline):
+                read.check_wakeup()
+
     def getone(
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
@@ -145,7 +173,11 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
         """The same without waiting. `callback` is called on the client's I/O thread: it must not
-        block. Commits are made in the order of the calls."""
+        block. Commits are made in the order of the calls.
+
+        Raises ConfigError if `callback` is a coroutine or generator function.
+        """
+        check_function(ON_COMMIT, callback, can_await=False)
         engine = self._life.use()
         wanted = self._membership.offsets_of(engine, offsets)
         future = self._life.submit(engine.commit(wanted))

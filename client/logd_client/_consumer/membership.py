@@ -14,11 +14,13 @@ from logd_client._consumer.state import ReadState, checked
 from logd_client._core.consumer.group_member import Subscription
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.consumer.group import GroupSession
+from logd_client._user_functions import check_result
 from logd_client.rebalance import Callbacks
 from logd_client.values import Committable, Record, TopicPartition
 
 #: Called once with (error, offsets), the error None where they were stored.
 OnCommit = Callable[[LogdError | None, Mapping[TopicPartition, int]], object]
+ON_COMMIT = "the callback of commit_async"
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -147,6 +149,6 @@ def tell_committed(
     if error is not None and not isinstance(error, LogdError):
         raise error
     if callback is not None:
-        callback(error, offsets)
+        check_result(ON_COMMIT, callback(error, offsets))
     elif error is not None:
         logger.warning("offsets were not committed: %s", error)

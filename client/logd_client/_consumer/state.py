@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any
 
 from logd_wire.errors import ConfigError
@@ -174,16 +175,17 @@ class ReadState:
 def idle_waits(engine: ConsumerEngine, idle_s: float | None) -> Iterator[float | None]:
     """The waits for a record, in seconds, after which `consumer_timeout_ms` ends a read.
 
-    The time that a member waits for its partitions does not count. `wakeup` ends them.
+    The time that a member waits for its partitions does not count. `wakeup` ends them. If they
+    run out during an outage, a warning says so.
     """
     state = engine.fetcher.state
     wakeups = state.wakeups
     yield idle_s
+    waits = engine.outage_check.waits(may_ask=bool(idle_s))
     if idle_s and engine.assignment_watch is not None:
-        for seconds in engine.assignment_watch.overtime(idle_s):
-            if state.wakeups != wakeups:
-                return
-            yield seconds
+        waits = chain(engine.assignment_watch.overtime(idle_s), waits)
+    while state.wakeups == wakeups and (seconds := next(waits, None)) is not None:
+        yield seconds
 
 
 def checked(tp: TopicPartition) -> TopicPartition:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from concurrent.futures import Future
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack, overload
 
@@ -11,8 +12,10 @@ from logd_wire import shortcut
 from logd_wire.errors import ClosedError
 
 from logd_client._config import ConsumerOptions, options_from
-from logd_client._consumer.membership import OnCommit, tell_committed
+from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
+from logd_client._consumer.to_end import ReadToEnd
+from logd_client._user_functions import check_function
 from logd_client.aio._consumer.calls import ConsumerCalls
 from logd_client.values import Committable, Deserializer, Record, TopicPartition
 
@@ -108,6 +111,37 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             yield record
             await self._give_way()
 
+    def read_to_end(self) -> AsyncIterator[Record[K_co, V_co]]:
+        """Every record from the current positions to the ends of the partitions, for `async for`.
+
+        This call asks for the ends, and the first step of the loop waits for the answer. Otherwise
+        it is like `logd_client.Consumer.read_to_end`: it raises rather than end early.
+        """
+        read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
+        found = self._life.submit(read.find_ends())
+        return shortcut(self._records_to_end(read, found), read.outlet, self._slice)
+
+    async def _records_to_end(
+        self, read: ReadToEnd, found: Future[None]
+    ) -> AsyncGenerator[Record[K_co, V_co], None]:
+        # Through `arun`, which tells a close from the cancellation of this task.
+        await self._life.arun(_outcome(found))
+        fetcher = await self._reader()
+        while True:
+            await self._tell()
+            if fetcher.heavy():
+                await self._prepare(fetcher, None)
+            if (record := read.take()) is not None:
+                yield record
+                for decoded in read.outlet:
+                    yield decoded
+                    if self._slice.over():
+                        await self._give_way()
+            elif (deadline := read.wait_until_s()) is None:
+                return
+            elif not await self._wait(fetcher, None, deadline):
+                read.check_wakeup()
+
     async def getone(
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
@@ -120,7 +154,11 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
         """The same without waiting. `callback` is called on this loop. Commits are made in the
-        order of the calls."""
+        order of the calls.
+
+        Raises ConfigError if `callback` is a coroutine or generator function.
+        """
+        check_function(ON_COMMIT, callback, can_await=False)
         engine = self._life.use()
         wanted = self._membership.offsets_of(engine, offsets)
         future = asyncio.wrap_future(self._life.submit(engine.commit(wanted)))
@@ -150,3 +188,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         traceback: TracebackType | None,
     ) -> None:
         await self.close()
+
+
+async def _outcome(future: Future[None]) -> None:
+    await asyncio.wrap_future(future)

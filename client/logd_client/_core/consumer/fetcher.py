@@ -10,20 +10,16 @@ from __future__ import annotations
 import logging
 import operator
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
 from logd_wire import Outlet
 from logd_wire.batch import INT64_MAX
-from logd_wire.errors import (
-    ClosedError,
-    ConfigError,
-    ErrorCode,
-    LogdError,
-    RebalanceError,
-)
+from logd_wire.errors import ClosedError, ConfigError, ErrorCode, LogdError, RebalanceError
 
 from logd_client._core.consumer.deserializing import Deserialize, deserialized
+from logd_client._core.consumer.end_bound import EndBound
 from logd_client._core.consumer.fetch_state import CREDIT_PORTION, FetchState
 from logd_client._core.consumer.partition_reader import (
     PartitionReader,
@@ -42,6 +38,7 @@ HEAVY_BATCH_BYTES: Final = 256 * 1024
 SPAN_RECORDS: Final = 500
 
 Records = dict[TopicPartition, list[Record[Any, Any]]]
+Only = frozenset[TopicPartition] | None
 
 
 class Fetcher:
@@ -58,8 +55,11 @@ class Fetcher:
         self._reading = reading
         #: What makes of a record what the application wants.
         self.deserialize = deserialize
+        self.new_outlet = partial(Outlet, self.lock, reading, deserialize)
         #: The decoded records behind the one that `take_one` returned; it never decodes.
-        self.outlet = Outlet(self.lock, reading, deserialize)
+        self.outlet = self.new_outlet()
+        #: The ends of the latest read, if it had any.
+        self._bound: EndBound | None = None
         self._span_bytes = min(HEAVY_BATCH_BYTES, state.config.partition_max_bytes)
 
     # ---- assignment and positions ----------------------------------------------------------
@@ -179,7 +179,7 @@ class Fetcher:
 
     # ---- reading ---------------------------------------------------------------------------
 
-    def take(self, max_records: int, only: frozenset[TopicPartition] | None = None) -> Records:
+    def take(self, max_records: int, only: Only = None) -> Records:
         """What can be handed out now, at most `max_records`; may be empty.
 
         Whoever calls this is done with all it was handed before (of `only`). Raises what stopped a
@@ -189,12 +189,12 @@ class Fetcher:
         return self._take(max_records, only, 0)
 
     def _take(
-        self, max_records: int, only: frozenset[TopicPartition] | None, ahead: int
+        self, max_records: int, only: Only, ahead: int, bound: EndBound | None = None
     ) -> Records:
         found: Records = {}
         left = max_records
         with self._reading:
-            self._check()
+            self._check(bound)
             with self.lock:
                 self._came_back(only)
                 if self.state.has_announcements or self.state.woken or not self.state.ready:
@@ -213,7 +213,7 @@ class Fetcher:
                 self._open_outlet(reader)
         return found
 
-    def take_one(self, only: frozenset[TopicPartition] | None = None) -> Record[Any, Any] | None:
+    def take_one(self, only: Only = None) -> Record[Any, Any] | None:
         """The next record, if there is one now; errors as `take`."""
         record: Record[Any, Any] | None = next(self.outlet, None) if only is None else None
         if record is None:
@@ -221,7 +221,11 @@ class Fetcher:
                 return records[0]
         return record
 
-    def _in_turn(self, only: frozenset[TopicPartition] | None) -> Iterator[PartitionReader]:
+    def take_below(self, bound: EndBound) -> Record[Any, Any] | None:
+        """As `take_one`, below the ends of `bound`, whose outlet has the records that follow."""
+        return next((each[0] for each in self._take(1, None, SPAN_RECORDS, bound).values()), None)
+
+    def _in_turn(self, only: Only) -> Iterator[PartitionReader]:
         """Ready readers, each once. A read pays for those that it gets to, not for all."""
         ready = self.state.ready
         seen: set[PartitionReader] = set()
@@ -247,7 +251,8 @@ class Fetcher:
         state = self.state
         with self.lock:
             if reader.decoded and not reader.hold and not state.announcements:
-                self.outlet.place = reader
+                outlet = self.outlet if self._bound is None else self._bound.outlet
+                outlet.lease, outlet.place = self.outlet.lease, reader
             if state.woken or state.closed:
                 # `wakeup` and `close` take no lock, and say this before they shut the outlet.
                 self.shut_outlet()
@@ -255,8 +260,10 @@ class Fetcher:
     def shut_outlet(self) -> None:
         """The next read goes the long way. Needs no lock."""
         self.outlet.place = None
+        if (bound := self._bound) is not None:
+            bound.outlet.place = None
 
-    def heavy(self, only: frozenset[TopicPartition] | None = None) -> bool:
+    def heavy(self, only: Only = None) -> bool:
         """Whether the next `take` has to decode a batch so large that it would be felt."""
         for reader in self._in_turn(only):
             with self.lock:
@@ -264,16 +271,16 @@ class Fetcher:
                     return not reader.decoded and reader.next_batch_bytes() >= HEAVY_BATCH_BYTES
         return False
 
-    def prepare(self, only: frozenset[TopicPartition] | None = None) -> None:
+    def prepare(self, only: Only = None) -> None:
         """Do that decoding, hand out nothing. From any thread."""
         with self._reading:
             reader = next((each for each in self._in_turn(only) if each.has_data), None)
             if reader is not None and not reader.decoded:
-                if self.outlet.place is reader:
+                if self.outlet.place is reader or self._bound is not None:
                     self.shut_outlet()
                 self._decode(reader, 1)
 
-    def _check(self) -> None:
+    def _check(self, bound: EndBound | None = None) -> None:
         state = self.state
         if state.closed:
             raise ClosedError("the consumer is closed")
@@ -285,8 +292,12 @@ class Fetcher:
                 state.failure = None
                 state.attend_all()
             raise failure
+        if self._bound is not None and self._bound is not bound:
+            with self.lock:
+                self._bound.release()
+        self._bound = bound
 
-    def _came_back(self, only: frozenset[TopicPartition] | None) -> None:
+    def _came_back(self, only: Only) -> None:
         self.shut_outlet()
         self.state.reads += 1
         if self.state.in_hand:
@@ -313,15 +324,14 @@ class Fetcher:
                 if generation == reader.generation:
                     state.in_hand[reader] = handled or state.in_hand.get(reader, False)
                     reader.hand_out(made)
-                    if taken:
-                        taken += made
-                    else:
-                        taken = made
+                    taken = operator.iadd(taken, made) if taken else made
                     if error is not None:
                         return taken, error
                     if len(taken) >= count:
                         self._served(reader)
                         return taken, None
+                if self._bound is not None and self._bound.stops(reader):
+                    return taken, None
                 raw, begin = reader.decoded, reader.cursor
                 if not raw and not reader.frames:
                     if reader.error is None:
@@ -424,9 +434,7 @@ class Fetcher:
 
     # ---- waiting -----------------------------------------------------------------------------
 
-    def wait_nowait(
-        self, waiter: Callable[[], None], only: frozenset[TopicPartition] | None = None
-    ) -> bool:
+    def wait_nowait(self, waiter: Callable[[], None], only: Only = None) -> bool:
         """Have `waiter` called once when a read may find something; False: it may already."""
         state = self.state
         with self.lock:
@@ -477,5 +485,5 @@ class Fetcher:
             waiter()
 
 
-def _wanted(reader: PartitionReader, only: frozenset[TopicPartition] | None) -> bool:
+def _wanted(reader: PartitionReader, only: Only) -> bool:
     return not (reader.paused or reader.hold) and (only is None or reader.tp in only)

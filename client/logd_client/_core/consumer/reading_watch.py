@@ -78,7 +78,9 @@ class ReadingWatch:
         for stand, reader in self._still(self._unserved, waiting, now_ms, found.served_again):
             if now_ms - stand.since_ms >= self._unserved_ms and not stand.told:
                 stand.told = True
-                found.unserved.append(Standstill(reader.tp, now_ms - stand.since_ms, _why(reader)))
+                found.unserved.append(
+                    Standstill(reader.tp, now_ms - stand.since_ms, why_unserved(reader))
+                )
         at_hand = [reader for reader in readers if self._is_unread(reader)]
         for stand, reader in self._still(self._unread, at_hand, now_ms, []):
             # Whoever is busy with something else may come back, and a group warns of that itself.
@@ -123,7 +125,8 @@ def _is_unserved(reader: PartitionReader) -> bool:
     return not reader.is_served or reader.fetch_offset < reader.high_watermark
 
 
-def _why(reader: PartitionReader) -> str:
+def why_unserved(reader: PartitionReader) -> str:
+    """Why nothing comes of `reader`, for a message."""
     if reader.subscription_id and reader.is_served:
         return (
             f"{reader.address} says that there is more, up to offset {reader.high_watermark}, and "

@@ -28,6 +28,7 @@ from logd_client.read_errors import (
     ReadUnknownTopicError,
     located,
 )
+from logd_client.values import TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -76,6 +77,8 @@ class Subscriptions:
         self._backoff = backoff or Backoff()
         self._next_id = 1
         self._stale_topics: dict[str, None] = {}
+        #: The last error of each partition that `auto_offset_reset` has kept from the reader.
+        self.resets: dict[TopicPartition, ReadError] = {}
 
     # ---- what to do ------------------------------------------------------------------------
 
@@ -246,6 +249,8 @@ class Subscriptions:
             f"{reader.tp.topic}[{reader.tp.partition}] at {reader.fetch_offset}",
             self._state.config.reset.value,
         )
+        hint = "unread records were deleted; the next read goes on at auto_offset_reset"
+        self.resets[reader.tp] = _at(ReadOffsetOutOfRangeError, reader, error, hint=hint)
         self._state.abandon(reader)
         reader.move_to(None)
         reader.reset = self._state.config.reset

@@ -15,6 +15,7 @@ from logd_proto.v1 import group_pb2
 from logd_wire.errors import LogdError
 
 from logd_client._engine.consumer.group import GroupSession
+from logd_client._engine.coordinator import passes
 from logd_client._engine.ports import Clock
 from logd_client._transport.methods import DESCRIBE_GROUP
 
@@ -28,7 +29,7 @@ _PAUSE_MS_MAX: Final = 500.0
 class AssignmentWatch:
     """A watch on whether a member's assignment is complete.
 
-    `overtime` is for the reader's thread; everything else runs on the engine's loop.
+    `overtime`, `is_confirmed` and `ask` are for the reader's thread; the rest runs on the loop.
     """
 
     def __init__(
@@ -43,12 +44,24 @@ class AssignmentWatch:
         self._subscribed_ms = 0.0
         #: The member's epoch in which nothing more was to come.
         self._complete_in: int | None = None
+        #: Whether that was only assumed, because the coordinator did not answer.
+        self._is_assumed = False
         self._asking: asyncio.Task[None] | None = None
 
     def subscribed(self) -> None:
-        """The member has a new subscription."""
+        """The member has a new subscription, or must not rely on an earlier answer."""
         self._subscribed_ms = self._clock.monotonic_ms()
         self._complete_in = None
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the coordinator has said that the member has all its partitions."""
+        member = self._group.member
+        return self._complete_in == member.epoch and member.settled and not self._is_assumed
+
+    def ask(self) -> None:
+        """Have the coordinator asked, unless that is under way."""
+        self._call_on_loop(self._ask_soon)
 
     def overtime(self, idle_s: float) -> Iterator[float]:
         """Further waits, in seconds, for a reader that has had no record for `idle_s`.
@@ -74,7 +87,7 @@ class AssignmentWatch:
                 )
                 return
             else:
-                self._call_on_loop(self._ask_soon)
+                self.ask()
                 yield min(max(now_ms - began_ms, _PAUSE_MS_MIN), _PAUSE_MS_MAX) / 1000
 
     async def close(self) -> None:
@@ -97,8 +110,9 @@ class AssignmentWatch:
             )
         except LogdError as error:
             logger.info("group %s could not be described: %s", group.config.group_id, error)
-            is_complete = bool(member.held)
+            is_complete, is_assumed = bool(member.held), passes(error)
         else:
+            is_assumed = False
             is_complete = answer.assignment_epoch == answer.group_epoch and all(
                 sum(len(topic.partitions) for topic in each.target) <= len(member.held)
                 if each.member_id == member.member_id
@@ -106,4 +120,4 @@ class AssignmentWatch:
                 for each in answer.members
             )
         if is_complete:
-            self._complete_in = epoch
+            self._is_assumed, self._complete_in = is_assumed, epoch

@@ -28,6 +28,7 @@ from logd_client._engine.consumer.dead_letters import DeadLetters
 from logd_client._engine.consumer.fetch_link import FetchLink
 from logd_client._engine.consumer.group import GroupSession
 from logd_client._engine.consumer.group_config import GroupConfig
+from logd_client._engine.consumer.outage_check import OutageCheck
 from logd_client._engine.consumer.position_lookup import RESET_SPECS, PositionLookup
 from logd_client._engine.consumer.reading_watch import ReadingWatcher
 from logd_client._engine.consumer.topic_watch import TopicWatch
@@ -101,6 +102,7 @@ class ConsumerEngine:
         self.assignment_watch = (
             None if self.group is None else AssignmentWatch(self.group, clock, self._call_on_loop)
         )
+        self.outage_check = OutageCheck(state, self.offsets, self._call_on_loop)
         #: When a node sent something last; None: never.
         self.heard_ms: float | None = None
         self._links: dict[str, FetchLink] = {}
@@ -229,9 +231,10 @@ class ConsumerEngine:
         names = self.config.topics
         if not names:
             return
-        self._topics.follow(await self._partitions_of(names), self.config.fetch.reset)
+        self._topics.follow(await self.partitions_of(names), self.config.fetch.reset)
 
-    async def _partitions_of(self, names: Sequence[str]) -> list[TopicPartition]:
+    async def partitions_of(self, names: Sequence[str]) -> list[TopicPartition]:
+        """The partitions of these topics, as of now; errors as `start`."""
         self._check_open()
         timeout_ms = self.config.cluster.request_timeout_ms
         await self.cluster.refresh_until_heard(names, timeout_ms=timeout_ms)
@@ -241,7 +244,7 @@ class ConsumerEngine:
     async def join(self, subscription: Subscription, told: frozenset[News]) -> None:
         """Have the group assign partitions of what is subscribed to; errors as `start`."""
         assert self.group is not None and self.assignment_watch is not None
-        await self._partitions_of(subscription.topics)
+        await self.partitions_of(subscription.topics)
         if subscription.pattern:
             # Whatever is not among these comes later, and is read from its beginning.
             timeout_ms = self.config.cluster.request_timeout_ms
@@ -326,7 +329,8 @@ class ConsumerEngine:
         if self._timer is not None:
             self._timer.cancel()
         self._topics.stop_following()
-        tasks = [task for task in (self._topics.task, self._lookup.task) if task is not None]
+        running = (self._topics.task, self._lookup.task, *self.outage_check.tasks)
+        tasks = [task for task in running if task is not None]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
