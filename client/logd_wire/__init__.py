@@ -14,6 +14,7 @@ isolation       what a `read_committed` reader leaves out
 partitioner     which partition a key belongs to
 job_headers     the names of the headers of jobs
 errors          the catalogue of errors; `words` and `acl_commands` help to word them
+installing      the command that installs a missing library
 limits          every limit of the protocol and the format
 names           the rule for the names of topics
 http2           the HTTP/2 of both ends

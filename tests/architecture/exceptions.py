@@ -27,6 +27,7 @@ OPTIONAL_DISTRIBUTIONS = frozenset({"uvloop", "lz4", "psutil"})
 
 #: Modules that may open files by path; everything else goes through `logd.storage`.
 OPENS_FILES: dict[str, str] = {
+    "client/logd_wire/installing.py": "installers leave their marks in the environment's files",
     "client/logd_wire/platform/keeper.py": "the kernel shows a process's parent in a file",
     "client/logd_wire/platform/memory.py": "the kernel shows a process's memory as a file",
     "client/logd_client/_transport/tls_files.py": "the certificates that the application names",
