@@ -1,6 +1,6 @@
 # The manual as a site: `make docs`. tools/site_hooks.py says what it adds to the pages.
 site_name: logd
-site_description: A message broker for event streams and background jobs
+site_description: A replicated, partitioned log for event streams and background jobs
 site_dir: build/site
 strict: true
 # Links name files, so that the site works from any folder of any web server.
@@ -50,6 +50,7 @@ nav:
   - Streams:
       - streams/producing.md
       - streams/consuming.md
+      - streams/replay.md
       - streams/transactions.md
       - streams/schemas.md
       - streams/command-line.md

@@ -1,4 +1,4 @@
-"""The README's start and the Kafka examples run as printed; the list of requests is true."""
+"""The Kafka examples run as printed; the list of requests is true."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from logd.kafka.schema import SCHEMAS
 from logd.testing import serve
 from tests.support.nodes import ROOT, environment
 from tests.support.quorum import PATIENCE_S
-from tests.support.reader import Reader
 
 GUIDE = (ROOT / "docs/migrating/kafka.md").read_text()
 
@@ -42,20 +41,12 @@ def test_the_examples(tmp_path):
     ]
     (kafka_example,) = (block for block in readme if "confluent_kafka" in block[1])
     with serve() as node:
-        assert run(*readme[1]) == "hello\n"
         assert run(*kafka_example) == "hello from a Kafka client\n"
         programs = [block for block in blocks(GUIDE) if block[0] != "properties"]
         with_kafka, rewound, with_logd = (run(*block) for block in programs)
     assert with_kafka == "b'tea'\n"
     assert "mailers\torders\t0\t0\t0\t1\t1\t" in rewound
     assert "b'tea'" in with_logd
-
-
-def test_the_readmes_job_prints_its_result(tmp_path):
-    job = (ROOT / "README.md").read_text().split("**A job.**")[1].split("\n**")[0]
-    with serve() as node, Reader(tmp_path, environment()) as reader:
-        reader.follow(job.replace("localhost:7171", node.grpc))
-        assert reader.printed.startswith("sent to ann@example.com")
 
 
 def test_the_list_of_served_requests():

@@ -31,7 +31,7 @@ def values_of(node, topic):
 
 def test_the_streams_of_both_readmes(node, windows):
     create(node, "greetings")
-    *_, streams = examples_of("README.md", node.address)
+    streams, *_ = examples_of("README.md", node.address)
     place, record = windows.program(streams)
     assert place == "partition 0, offset 0"
     assert "hello" in record
@@ -40,7 +40,7 @@ def test_the_streams_of_both_readmes(node, windows):
 
 
 def test_the_job_of_the_readme(node, windows):
-    tasks, sender, _ = examples_of("README.md", node.address)
+    _, tasks, sender = examples_of("README.md", node.address)
     (windows.folder / "jobs.py").write_text(tasks)
     with subprocess.Popen(
         [*windows.python, "-m", "logd", "worker", "run", "jobs:app", "-c", "32"],

@@ -172,11 +172,11 @@ def test_the_sdist_carries_the_codec(project: str, client: str, tmp_path: Path) 
 
 
 def test_the_readme_has_the_ten_lines_of_the_demo() -> None:
-    assert blocks("README.md", "python")[-1] == demo.TEN_LINES
+    assert blocks("README.md", "python")[0] == demo.TEN_LINES
 
 
 def test_the_readmes_ten_lines_produce_and_consume(installed: Environment, address: str) -> None:
-    lines = blocks("README.md", "python")[-1]
+    lines = blocks("README.md", "python")[0]
     assert "localhost:7171" in lines
     # `-W error`: what is left open, or never awaited, fails.
     code = lines.replace("localhost:7171", address)

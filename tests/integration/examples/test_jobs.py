@@ -22,7 +22,7 @@ from tests.integration.jobs.scenes import in_memory, now
 __all__ = ["node"]
 
 MANUAL = (ROOT / "docs/jobs/queues.md").read_text()
-README = (ROOT / "README.md").read_text().split("**A job.**")[1].split("\n**")[0]
+README = (ROOT / "README.md").read_text().split("## Background jobs")[1].split("\n## ")[0]
 PAGES = {
     "manual": (MANUAL, "emails"),
     "readme": (README, "emails"),

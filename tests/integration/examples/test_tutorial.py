@@ -1,8 +1,11 @@
-"""The tutorial and the guide to `Admin` run as written, and print what they show."""
+"""The README, the tutorial and two guides run as written, and print what they show."""
 
 from __future__ import annotations
 
+import re
+
 import pytest
+from logd_client import Consumer
 
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
@@ -18,6 +21,7 @@ def test_the_tutorial(tmp_path):
     page = page.partition('pip install "$LOGD" pytest\n```')[2]
     page = page.replace("logd serve --dev\n", f"logd serve --dev --port {port} --console-port 0\n")
     page = page.replace("logd dev up\n", f"logd dev up --base-port {port} --console-port 0\n")
+    page = page.replace("-b localhost:7171", f"-b 127.0.0.1:{port}")
     one_node, three_nodes = page.split("Stop the worker and the node with Ctrl-C.")
     environ = clean_environ(tmp_path) | {
         "XDG_STATE_HOME": str(tmp_path),
@@ -34,6 +38,56 @@ def test_the_tutorial(tmp_path):
             reader.follow(three_nodes)
         finally:
             Shell(environ).process("dev", "down", "--delete", "-y")
+
+
+@pytest.mark.timeout(300)
+def test_the_readme(tmp_path):
+    port = free_ports(2)
+    kafka = port + 1
+    page = (ROOT / "README.md").read_text()
+    assert "\ndocker compose -f cluster/docker-compose.yml up --build --wait\n" in page
+    for target in re.findall(r"(?m)^make (\S+)", page):
+        assert f"\n{target}:" in (ROOT / "Makefile").read_text()
+    # The tests of the wheels cover the install, and `make cluster-test` the containers.
+    page = re.sub(r"(?m)^(make|python3 -m venv|\.|pip install|docker compose) .*\n", "", page)
+    page = re.sub(r"(?m)^logd serve --dev", rf"\g<0> --port {port} --console-port 0", page)
+    page = re.sub(r"(?m)^logd bench \w+", r"\g<0> --records 1000 --no-bare", page)
+    page = re.sub(r"localhost:1?7171", f"127.0.0.1:{port}", page).replace(":9092", f":{kafka}")
+    environ = clean_environ(tmp_path) | {
+        "LOGD_BOOTSTRAP": f"127.0.0.1:{port}",
+        "LOGD__LISTENERS__KAFKA": f"127.0.0.1:{kafka}",
+        **{f"LOGD__LISTENERS__{name}": "" for name in ("ADMIN", "AMQP", "SCHEMA_REGISTRY")},
+    }
+    outputs = {
+        "# logd": "",
+        "Three nodes with Docker Compose": "… in service …",
+        "The Python client": "partition …, offset 0 … b'hello' …",
+        "Replay from the command line": "assam oolong sencha assam oolong TOPIC … 2 oolong",
+        "Throughput benchmarks": "… produce … records_per_second … consume … records_per_second …",
+        "Background jobs": "sent to ann@example.com …",
+        "Kafka's and RabbitMQ's clients": "hello from a Kafka client",
+    }
+    with Reader(tmp_path, environ) as reader:
+        for section in page.split("\n## "):
+            if "```" in section:
+                reader.follow(section)
+                assert shows(outputs.pop(section.partition("\n")[0]), reader.printed), section
+    assert not outputs
+
+
+@pytest.mark.timeout(300)
+def test_the_guide_to_replay(tmp_path):
+    page = (ROOT / "docs/streams/replay.md").read_text()
+    with serve() as node:
+        with Reader(tmp_path, clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc}) as reader:
+            reader.follow(page)
+            # The letter that the page has sent back fails again.
+            reader.follow("```sh\npython kitchen.py\n```")
+        options = {"bootstrap_servers": node.grpc, "auto_offset_reset": "earliest"}
+        with Consumer("orders.dead", **options) as consumer:
+            first, second = (letter.headers for letter in consumer.read_to_end())
+    assert [name for name, _ in second] == [name for name, _ in first]
+    assert [dict(each)["logd-dlq-offset"] for each in (first, second)] == [b"3", b"4"]
 
 
 def test_the_guide_to_admin(tmp_path):
