@@ -28,6 +28,24 @@ test("a worker holds no more jobs than it runs, and runs each once", async (t) =
   );
 });
 
+test("a job whose processor only makes a generator fails", async (t) => {
+  const { queue, worker } = scene(t);
+  function* plain() {
+    yield 1;
+  }
+  async function* awaiting() {
+    yield 1;
+  }
+  await queue.addBulk(bulk(2));
+  worker(async (job) => (job.data.n ? plain() : awaiting()))
+    .removeAllListeners("error")
+    .on("error", (error) => assert.match(error.message, /returned a generator/));
+  await until(async () => (await queue.getJobCountByTypes("completed", "failed")) === 2);
+  const failed = await queue.getFailed();
+  assert.equal(failed.length, 2);
+  for (const job of failed) assert.match(job.failedReason, /returned a generator/);
+});
+
 test("a job fails after its attempts, keeps its errors, and is retried", async (t) => {
   const { queue, worker } = scene(t);
   const starts: number[][] = [];

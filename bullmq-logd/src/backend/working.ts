@@ -1,4 +1,5 @@
 import { hostname } from "node:os";
+import { types } from "node:util";
 import type {
   JobJson,
   JobProgress,
@@ -291,12 +292,15 @@ export class WorkingBackend extends ChangingBackend {
     token: string,
     fetchNext: boolean,
   ): Promise<{ result: Next | undefined; finishedOn: number }> {
+    if (typeof returnValue === "object" && types.isGeneratorObject(returnValue)) {
+      const what = `the processor of job ${job.id} returned a generator, which nothing runs`;
+      throw unrecoverable(new LogdError(Code.Config, what, "use a function without * and yield"));
+    }
     const result = Buffer.from(JSON.stringify(returnValue) ?? "");
     if (result.length > RESULT_BYTES_MAX) {
       const what = `the result of job ${job.id} has ${result.length} bytes, over 64 KiB`;
       const error = new LogdError(Code.RecordTooLarge, what, "store it, and return where it is");
-      // By this name, BullMQ fails the job without running it again.
-      throw Object.assign(error, { name: "UnrecoverableError" });
+      throw unrecoverable(error);
     }
     const finishedOn = Date.now();
     const {
@@ -460,4 +464,9 @@ export class WorkingBackend extends ChangingBackend {
     if (job) job.logs = count;
     return count;
   }
+}
+
+/** By this name, BullMQ fails the job without running it again. */
+function unrecoverable(error: LogdError): LogdError {
+  return Object.assign(error, { name: "UnrecoverableError" });
 }
