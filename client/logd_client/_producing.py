@@ -5,10 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Final, TypeVar, Unpack, cast
 
 from logd_wire import Receipt, Runs, deferred
 from logd_wire.errors import ConfigError, ForkError, RecordTooLargeError
+from logd_wire.lazy import is_lazy
 
 from logd_client import _fork, _threads
 from logd_client._compressing import compress_ahead
@@ -23,7 +24,8 @@ from logd_client._io_thread import check_uninterrupted
 from logd_client._loan import new_loan
 from logd_client._runtime import CallSoon, Environment, Lifecycle
 from logd_client._securing import SecurityOptions
-from logd_client.serializers import plain_bytes, serializer_failed, wire_headers
+from logd_client._user_functions import check_function, check_result
+from logd_client.serializers import plain_bytes, returned_bytes, serializer_failed, wire_headers
 from logd_client.values import (
     HeadersLike,
     Partitioner,
@@ -136,6 +138,9 @@ class Appender:
         partitioner: Any,
         **batching: Any,
     ) -> None:
+        check_function("key_serializer", key_serializer, can_await=False)
+        check_function("value_serializer", value_serializer, can_await=False)
+        check_function("partitioner", partitioner, can_await=False)
         cluster = cluster_config(
             bootstrap_servers, client_id, request_timeout_ms, metadata_max_age_ms
         )
@@ -244,17 +249,19 @@ class Appender:
                 except Exception as problem:
                     raise serializer_failed("value", value, problem) from problem
             if type(value) is not bytes:
-                value = plain_bytes("value", value)
+                value = (plain_bytes if serializer is None else returned_bytes)("value", value)
         if key is not None and (serializer := self._key_serializer) is not None:
             try:
                 key = serializer(key)
             except Exception as problem:
                 raise serializer_failed("key", key, problem) from problem
             if type(key) is not bytes:
-                key = plain_bytes("key", key)
+                key = returned_bytes("key", key)
         if partition is None and (partitioner := self.partitioner) is not None:
             key = None if key is None else plain_bytes("key", key)
             partition = partitioner(topic.name, key, topic.partitions)
+            if type(partition) is not int:
+                check_result("partitioner", partition)
         return value, key, partition
 
     # ---- appending -------------------------------------------------------------------------
@@ -297,6 +304,8 @@ class Appender:
         callback: object = None,
     ) -> R:
         """Append a record that the intake has declined, or raise what is wrong with it."""
+        if callback is not None and is_lazy(callback):
+            check_function("on_delivery", callback, can_await=False)
         if value is not None and type(value) is not bytes:
             value = plain_bytes("value", value)
         if key is not None and type(key) is not bytes:
@@ -321,8 +330,7 @@ class Appender:
         Yields before each chunk and when the buffer is full: the caller waits for room then. Yields
         True before it refuses a record for its size: the caller looks the topic's limit up.
         """
-        if isinstance(values, str | bytes | Mapping):
-            _refuse_values(values)
+        check_values(values)
         for chunk in chunks_of(self._all_converted(topic, values) if self.converts else values):
             yield False
             check_uninterrupted(self.lock)
@@ -384,8 +392,19 @@ def chunks_of(values: Iterable[object]) -> Iterable[Sequence[object]]:
         yield chunk
 
 
-def _refuse_values(values: object) -> NoReturn:
-    raise ConfigError(
-        f"send_many takes several values, not one {type(values).__name__}",
-        hint="pass a list, or use send()",
-    )
+def check_values(values: object) -> None:
+    """Raise ConfigError for an argument of `send_many` whose iteration yields no records."""
+    kind = type(values)
+    if kind is list:
+        return
+    if isinstance(values, str | bytes | Mapping):
+        raise ConfigError(
+            f"send_many takes several values, not one {kind.__name__}",
+            hint="pass a list, or use send()",
+        )
+    if hasattr(kind, "columns") and hasattr(kind, "shape"):
+        raise ConfigError(
+            f"send_many would send the columns of this {kind.__name__}, not its rows",
+            hint='pass its to_dict("records") in pandas, to_dicts() in Polars or to_pylist() in '
+            "Arrow, to a producer with value_serializer=json_serializer",
+        )

@@ -7,17 +7,26 @@ behind a lambda or a decorator. `__wrapped__` is not followed, since a decorator
 what it wraps, as `async_to_sync` does.
 """
 
+from __future__ import annotations
+
 import contextlib
 import dis
 import functools
 import inspect
 from collections.abc import Callable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
+from typing import Any, TypeVar
 
 from logd_wire.errors import ConfigError
+from logd_wire.lazy import LAZY_RESULTS
 
-LAZY_TYPES = frozenset({CoroutineType, GeneratorType, AsyncGeneratorType})
-"""For hot paths: `check_result` passes every result whose type is not one of these."""
+#: What a function under `@contextmanager` or `@asynccontextmanager` returns.
+_MANAGERS = (contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+#: For hot paths: `check_result` passes every result whose type is not one of these.
+LAZY_TYPES = LAZY_RESULTS | frozenset(_MANAGERS)
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 _RESUME = dis.opmap["RESUME"]
 _USE_DEF = "Use a plain `def` that has done its work when it returns."
@@ -31,6 +40,12 @@ class NotRunError(ConfigError):
 def is_coroutine_function(function: object) -> bool:
     """Whether it is an `async def`, also behind `functools.partial` or an object's `__call__`."""
     return is_kind(function, inspect.iscoroutinefunction)
+
+
+def is_generator_function(function: object) -> bool:
+    """Whether it has a `yield`, in a `def` or in an `async def`."""
+    is_async = is_kind(function, inspect.isasyncgenfunction)
+    return is_async or is_kind(function, inspect.isgeneratorfunction)
 
 
 def is_kind(function: object, test: Callable[[object], bool]) -> bool:
@@ -54,9 +69,7 @@ def check_function(name: str, function: object, *, can_await: bool) -> None:
             f"{name} must be a function, not {type(function).__name__}. "
             "Pass the function itself, without calling it."
         )
-    if is_kind(function, inspect.isgeneratorfunction) or is_kind(
-        function, inspect.isasyncgenfunction
-    ):
+    if is_generator_function(function):
         raise NotRunError(
             f"{name} is a generator function, so calling it would not run its body. {_REMOVE_YIELD}"
         )
@@ -77,6 +90,8 @@ def check_result(name: str, result: object) -> None:
     """
     if type(result) not in LAZY_TYPES:
         return
+    if isinstance(result, _MANAGERS):
+        result = result.gen
     if isinstance(result, CoroutineType):
         result.close()
         raise NotRunError(
@@ -96,7 +111,26 @@ def check_result(name: str, result: object) -> None:
     )
 
 
-def _close_if_unstarted(generator: "AsyncGeneratorType[object, object]") -> bool:
+async def awaited(result: Any) -> Any:
+    """Awaits `result` for as long as it is a coroutine, since one may return another."""
+    while isinstance(result, CoroutineType):
+        result = await result
+    return result
+
+
+def checking(name: str, function: Callable[[T], R]) -> Callable[[T], R]:
+    """`function` with both checks, for a caller that cannot await."""
+    check_function(name, function, can_await=False)
+
+    def checked(argument: T) -> R:
+        result = function(argument)
+        check_result(name, result)
+        return result
+
+    return checked
+
+
+def _close_if_unstarted(generator: AsyncGeneratorType[object, object]) -> bool:
     # Python 3.11 has no `inspect.getasyncgenstate`. A body begins with the instruction RESUME.
     frame = generator.ag_frame
     if frame is None or frame.f_lasti >= 2 * frame.f_code.co_code[::2].index(_RESUME):

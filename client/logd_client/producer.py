@@ -16,6 +16,7 @@ from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._transaction import TransactionCalls
+from logd_client._user_functions import check_function, check_result
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
 
 K_contra = TypeVar("K_contra", contravariant=True)
@@ -116,7 +117,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         """Send one record without waiting for the answer; `result()` of the handle does.
 
         Waits only for the topic's metadata and for room in the buffer, `max_block_ms` at most.
-        `on_delivery(error, metadata)` is called on the I/O thread: be short, and wait for
+        `on_delivery(error, metadata)`, a plain `def`, runs on the I/O thread: be short, wait for
         nothing, not even another record's `result()`. Raises UnknownTopicError, BufferFullError,
         SerializationError, RecordTooLargeError, BootstrapError.
         """
@@ -182,6 +183,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         A ProducerRecord carries key, headers, partition or timestamp. When one of them cannot be
         sent, those before it are: `on_partial` gets their handle before the error is raised.
         """
+        check_function("on_partial", on_partial, can_await=False)
         queues = self._topic(topic)
         runs: Runs = []
         try:
@@ -192,7 +194,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
                     self._wait_room()
         except BaseException:
             if on_partial is not None:
-                on_partial(BulkDelivery(runs))
+                check_result("on_partial", on_partial(BulkDelivery(runs)))
             raise
         return BulkDelivery(runs)
 

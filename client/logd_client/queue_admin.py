@@ -21,6 +21,7 @@ from logd_client._jobs.failures import Discarding, Grouping, discard_all
 from logd_client._jobs.listing import Listing, Retrying, failure_mark, one_page
 from logd_client._jobs.options import rescheduling, text_of
 from logd_client._runtime import Lifecycle
+from logd_client._user_functions import check_function, check_result, is_coroutine_function
 from logd_client.event_stream import EventStream
 from logd_client.queue_values import (
     FailureMark,
@@ -117,12 +118,12 @@ class QueueAdmin:
         number of jobs that are counted so far. `until` is the text of a `failure_mark`.
         `task_of` names the task of a job, in place of its `name`.
         """
+        self._check_progress(on_progress)
         calls = self._calls()
         grouping = Grouping(calls, by, where, limit, max_bytes, until=until, task_of=task_of)
         while not grouping.finished:
             self._life.run(grouping.step(), "failures")
-            if on_progress is not None:
-                on_progress(grouping.counted)
+            self._report(on_progress, grouping.counted)
         return grouping.result()
 
     def get(
@@ -173,11 +174,11 @@ class QueueAdmin:
         retried and selected jobs. After an interruption, call it again for the rest.
         `until`, the text of a `failure_mark`, leaves out the jobs that have failed since.
         """
+        self._check_progress(on_progress)
         retrying = Retrying(self._calls(), where, limit, rate, until)
         while not retrying.finished:
             self._life.run(retrying.step(), "retry_failed")
-            if on_progress is not None:
-                on_progress(retrying.retried, retrying.selected)
+            self._report(on_progress, retrying.retried, retrying.selected)
         return retrying.retried
 
     def discard_failed(
@@ -192,12 +193,20 @@ class QueueAdmin:
         A job that is retried meanwhile stays. `on_progress` gets the numbers of discarded and
         read jobs. `until` is as in `retry_failed`.
         """
+        self._check_progress(on_progress)
         discarding = Discarding(self._calls(), where, until)
         while not discarding.finished:
             self._life.run(discarding.step(), "discard_failed")
-            if on_progress is not None:
-                on_progress(discarding.discarded, discarding.read)
+            self._report(on_progress, discarding.discarded, discarding.read)
         return discarding.discarded
+
+    def _check_progress(self, on_progress: object) -> None:
+        check_function("on_progress", on_progress, can_await=is_coroutine_function(self._report))
+
+    def _report(self, on_progress: Callable[..., object] | None, *counts: int) -> None:
+        if on_progress is not None:
+            answer = on_progress(*counts)
+            check_result("on_progress", answer)
 
     def discard_many(self, jobs: Iterable[JobInfo]) -> int:
         """Discard those of these jobs that no worker holds; returns how many."""

@@ -9,6 +9,7 @@ from typing import Any
 from logd_wire import Headers
 from logd_wire.errors import InvalidRecordError, SerializationError
 
+from logd_client._user_functions import NotRunError, check_result
 from logd_client.values import HeadersLike
 
 _parse_json = json.JSONDecoder().raw_decode
@@ -62,6 +63,17 @@ def serialized(what: str, serializer: Any, value: object) -> bytes:
     if type(data) is not bytes:
         return plain_bytes(what, data)
     return data
+
+
+def returned_bytes(what: str, result: object) -> bytes:
+    """What a serializer has returned, as bytes. Raises SerializationError."""
+    if isinstance(result, str):
+        return result.encode()
+    try:
+        check_result(f"{what}_serializer", result)
+    except NotRunError as problem:
+        raise SerializationError(str(problem), hint="the record was not sent") from problem
+    return plain_bytes(what, result)
 
 
 def serializer_failed(what: str, value: object, problem: Exception) -> SerializationError:

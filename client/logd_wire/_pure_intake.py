@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from logd_wire._pure_receipts import Calls, Receipt, Runs, note_call
 from logd_wire.errors import LogdError
+from logd_wire.lazy import is_lazy
 from logd_wire.limits import RECORD_OVERHEAD_BYTES
 from logd_wire.partitioner import partition_for_key
 from logd_wire.records import Headers
@@ -99,6 +100,7 @@ class Intake:
         """Add the records of `partition` to `builder` (None: decline them), which makes `batch`.
 
         Their callbacks are noted in `calls`; without it, a record with a callback is declined.
+        One whose callback is a coroutine or generator function is always declined.
         """
         if partition < 0:
             raise ValueError("partition is out of range")
@@ -186,7 +188,7 @@ class Intake:
             if found is None or partition >= count:
                 return None
             builder, _, calls = found
-            if callback is not None and calls is None:
+            if callback is not None and (calls is None or is_lazy(callback)):
                 return None
             before = builder.size_estimate
             index = builder.append(

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
+from types import CoroutineType
 from typing import Any, Final, Self
 
 from logd_wire._pure_decode import Row
@@ -20,13 +21,14 @@ _VALUE: Final = 4
 def convert_row(
     of_key: Callable[[Any], object] | None,
     of_value: Callable[[Any], object] | None,
-    refusal: Callable[[Row, str, Exception], Exception],
+    refusal: Callable[[Row, str, Any], Exception],
     row: Row,
     /,
 ) -> Row:
     """Return `row` with its key and value passed through these functions; a null stays None.
 
-    When one of them fails, raises `refusal(row, "key" or "value", its exception)`.
+    When one of them fails, raises `refusal(row, "key" or "value", its exception)`. When it
+    returns a coroutine, that takes the place of the exception.
     """
     key, value = row[_KEY], row[_VALUE]
     what = "key"
@@ -34,10 +36,14 @@ def convert_row(
         if of_key is not None and key is not None:
             key = of_key(key)
         what = "value"
-        if of_value is not None and value is not None:
+        if of_value is not None and value is not None and type(key) is not CoroutineType:
             value = of_value(value)
     except Exception as problem:
         raise refusal(row, what, problem) from problem
+    if type(key) is CoroutineType:
+        raise refusal(row, "key", key)
+    if type(value) is CoroutineType:
+        raise refusal(row, "value", value)
     return tuple.__new__(type(row), (*row[:_KEY], key, value, *row[_VALUE + 1 :]))
 
 

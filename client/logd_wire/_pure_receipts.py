@@ -14,6 +14,8 @@ from collections.abc import Callable
 from types import MethodType
 from typing import Any, TypeVar
 
+from logd_wire.lazy import LAZY_RESULTS
+
 #: The callbacks of one batch. Three items a run: first index, timestamp, callback (None: there is
 #: none). A run ends where the next one begins.
 Calls = list[Any]
@@ -49,12 +51,13 @@ def note_call(calls: Calls, index: int, timestamp: int, callback: object) -> Non
 
 
 def call_back(
-    calls: Calls, count: int, outcome: Any, on_raised: Callable[[BaseException], object], /
+    calls: Calls, count: int, outcome: Any, on_raised: Callable[[Any], object], /
 ) -> None:
     """Call the callbacks of a batch of `count` records, in their order.
 
     `outcome` is the batch's first row, and each gets `(None, row)`; or an exception, and each gets
     `(outcome, None)`. What a callback raises goes to `on_raised`, and the others are still called.
+    So does a coroutine or generator that it returns.
     """
     failed = isinstance(outcome, BaseException)
     for at in range(0, len(calls), 3):
@@ -64,9 +67,12 @@ def call_back(
         for index in range(first, calls[at + 3] if at + 3 < len(calls) else count):
             told = (outcome, None) if failed else (None, _row(outcome, index, timestamp))
             try:
-                callback(*told)
+                answer = callback(*told)
             except BaseException as raised:
                 on_raised(raised)
+            else:
+                if answer is not None and type(answer) in LAZY_RESULTS:
+                    on_raised(answer)
 
 
 def locate(runs: Runs, first_rows: dict[Any, Row], /) -> list[Row]:

@@ -284,6 +284,24 @@ static int64_t admitted_at(intake *self, PyObject *timestamp, PyObject *time_ns)
     return stamp < 0 && PyErr_Occurred() ? INT64_MIN : stamp;
 }
 
+/* As `is_lazy` of logd_wire/lazy.py; -1: an error is set. May run Python code. */
+static int is_lazy(const speed_state *state, PyObject *given)
+{
+    PyObject *function = (PyObject *)Py_TYPE(given) == state->partial_type
+                             ? PyObject_GetAttr(given, state->func_name)
+                             : Py_NewRef(given);
+    if (function != NULL && PyMethod_Check(function))
+        Py_SETREF(function, Py_NewRef(PyMethod_GET_FUNCTION(function)));
+    if (function != NULL && !PyFunction_Check(function))
+        Py_SETREF(function, PyObject_GetAttr((PyObject *)Py_TYPE(function), state->call_name));
+    if (function == NULL)
+        return -1;
+    int flags =
+        PyFunction_Check(function) ? ((PyCodeObject *)PyFunction_GET_CODE(function))->co_flags : 0;
+    Py_DECREF(function);
+    return (flags & (CO_GENERATOR | CO_COROUTINE | CO_ASYNC_GENERATOR)) != 0;
+}
+
 static PyObject *intake_add(intake *self, PyObject *const *args, Py_ssize_t nargs)
 {
     if (!has_arguments("add", nargs, 3, 8))
@@ -297,6 +315,8 @@ static PyObject *intake_add(intake *self, PyObject *const *args, Py_ssize_t narg
     PyObject *given[FIELDS + 1] = {args[0]}, *batch = NULL;
     for (int i = 1; i <= FIELDS; i++)
         given[i] = i + 2 < nargs ? args[i + 2] : Py_None;
+    if (given[FIELDS] != Py_None && is_lazy(self->state, given[FIELDS]) != 0)
+        return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
     /* Making the receipt may run the collector, and the clock may be anybody's: code that puts
      * another builder here or adds to this one. Both come first, what they are for behind them. */
     receipt *made = (receipt *)type->tp_alloc(type, 0);

@@ -147,6 +147,7 @@ static int find_objects(PyObject *module, speed_state *state)
         {&state->finish, "logd_wire._pure_encode", "finish"},
         {&state->pure_murmur2, "logd_wire.partitioner", "murmur2"},
         {&state->pure_partition_for_key, "logd_wire.partitioner", "partition_for_key"},
+        {&state->partial_type, "functools", "partial"},
         {&state->urandom, "os", "urandom"},
         {&state->time_ns, "time", "time_ns"},
     };
@@ -169,7 +170,9 @@ static int find_objects(PyObject *module, speed_state *state)
         return -1;
     state->epoch_name = PyUnicode_InternFromString("epoch");
     state->window_name = PyUnicode_InternFromString("window");
-    if (!state->epoch_name || !state->window_name)
+    state->func_name = PyUnicode_InternFromString("func");
+    state->call_name = PyUnicode_InternFromString("__call__");
+    if (!state->epoch_name || !state->window_name || !state->func_name || !state->call_name)
         return -1;
     /* decode_batch fills a WireRecord as the tuple that it is. */
     if (!speed_is_plain_tuple(state->wire_record)) {

@@ -36,8 +36,17 @@ static PyObject *converted_item(PyObject *function, PyObject *refusal, PyObject 
     if (function == Py_None || item == Py_None)
         return Py_NewRef(item);
     PyObject *made = PyObject_CallOneArg(function, item);
-    if (made == NULL && PyErr_ExceptionMatches(PyExc_Exception))
-        refuse(refusal, row, index == ROW_KEY ? "key" : "value");
+    const char *what = index == ROW_KEY ? "key" : "value";
+    if (made == NULL) {
+        if (PyErr_ExceptionMatches(PyExc_Exception))
+            refuse(refusal, row, what);
+    } else if (PyCoro_CheckExact(made)) {
+        PyObject *error = PyObject_CallFunction(refusal, "OsO", row, what, made);
+        Py_CLEAR(made);
+        if (error != NULL)
+            PyErr_SetObject((PyObject *)Py_TYPE(error), error);
+        Py_XDECREF(error);
+    }
     return made;
 }
 

@@ -194,6 +194,13 @@ static int call_run(PyObject *const *run, PyObject *end, PyObject *outcome, PyOb
         PyObject *answer =
             PyObject_Vectorcall(run[2], stack + 1, 2 | PY_VECTORCALL_ARGUMENTS_OFFSET, NULL);
         Py_DECREF(row);
+        if (answer != NULL
+            && (PyCoro_CheckExact(answer) || PyGen_CheckExact(answer)
+                || PyAsyncGen_CheckExact(answer))) {
+            Py_SETREF(answer, PyObject_CallOneArg(on_raised, answer));
+            if (answer == NULL)
+                return -1;
+        }
         Py_XDECREF(answer);
         if (answer == NULL && hand_over(on_raised) < 0)
             return -1;

@@ -65,6 +65,9 @@ typedef struct {
     PyObject *empty_tuple;
     PyObject *epoch_name;
     PyObject *window_name;
+    PyObject *func_name;
+    PyObject *call_name;
+    PyObject *partial_type;
     PyObject *ignore; /* a callable that takes anything and returns None */
     PyTypeObject *builder_type;
     PyTypeObject *receipt_type;

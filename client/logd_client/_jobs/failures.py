@@ -12,6 +12,7 @@ from logd_client._config import choice, integer
 from logd_client._core.jobs.job_conditions import Where, digest_of, pattern_of, type_of
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._jobs.listing import PAGE_JOBS, Listing
+from logd_client._user_functions import checking
 from logd_client.queue_values import FailureGroup, Failures, JobInfo
 
 #: Jobs with yet another error are counted together.
@@ -40,7 +41,7 @@ class Grouping:
         choice("by", by, ("error", "pattern", "type"))
         self._max_bytes = math.inf if max_bytes is None else integer("max_bytes", max_bytes, 1)
         self._by = by
-        self._task_of = task_of or attrgetter("name")
+        self._task_of = checking("task_of", task_of) if task_of else attrgetter("name")
         self._listing = Listing(calls, "failed", where, limit, until)
         self._listing.spread(limit if not where else None)
         self._groups: dict[tuple[str, str], _Tally] = {}

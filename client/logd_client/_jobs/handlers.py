@@ -20,6 +20,7 @@ from logd_client._core.jobs.job_types import UnknownError
 from logd_client._core.jobs.job_values import restore_set_fields
 from logd_client._core.ports import Rng
 from logd_client._jobs.origins import Origin
+from logd_client._user_functions import is_generator_function
 from logd_client.jobs import Job
 from logd_client.serializers import json_deserializer
 
@@ -36,7 +37,7 @@ class Handler:
     """The function of a task."""
 
     def __init__(self, name: str, function: Callable[..., Any], policy: Policy) -> None:
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        if is_generator_function(function):
             raise ConfigError(f"task {name!r} is a generator", hint="return a list instead")
         self.name = name
         self.function = function

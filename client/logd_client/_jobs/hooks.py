@@ -16,6 +16,14 @@ from logd_wire.words import printable
 
 from logd_client._jobs import django_connections
 from logd_client._jobs.handler_thread import HandlerThread
+from logd_client._user_functions import (
+    LAZY_TYPES,
+    awaited,
+    check_result,
+    is_coroutine_function,
+    is_generator_function,
+    is_kind,
+)
 from logd_client.jobs import Job
 
 logger = logging.getLogger("logd.client.worker")
@@ -65,9 +73,13 @@ class HookCaller:
             self._in_task = copy_context()
 
     async def result_of(self, function: Hook, *arguments: object) -> Any:
-        """The result of a function or of a coroutine."""
+        """The result of a function or of a coroutine. Raises ConfigError for a generator."""
         value = await self.call(function, *arguments)
-        return await value if inspect.isawaitable(value) else value
+        if inspect.isawaitable(value):
+            value = await awaited(await value)
+        if type(value) in LAZY_TYPES:
+            check_result(f"hook {_name(function)}", value)
+        return value
 
     async def notify(self, callbacks: Iterable[Hook], *arguments: object) -> None:
         """Call each, and only log what it raises."""
@@ -149,10 +161,12 @@ async def _enter(
     manager = await caller.call(hook, job)
     if hasattr(manager, "__enter__") and not (caller.thread is None and _is_async(manager)):
         await caller.call(manager.__enter__)
-        stack.push_async_exit(partial(caller.call, manager.__exit__))
+        stack.push_async_exit(partial(caller.result_of, manager.__exit__))
     elif _is_async(manager):
         await stack.enter_async_context(manager)
     else:
+        if inspect.iscoroutine(manager):
+            manager.close()
         raise ConfigError(
             f"hook {_name(hook)} has returned a {type(manager).__name__}",
             hint="a hook of around_job yields once, or returns a context manager",
@@ -174,12 +188,12 @@ def checked(kind: str, hook: Hook, *parameters: str) -> Hook:
             inspect.signature(hook, follow_wrapped=False).bind(*parameters)
     except TypeError as problem:
         raise ConfigError(f"hook {_name(hook)} does not fit: {problem}", hint=hint) from None
-    is_async = inspect.isasyncgenfunction(hook)
-    if is_async or inspect.isgeneratorfunction(hook):
+    is_async = is_kind(hook, inspect.isasyncgenfunction)
+    if is_generator_function(hook):
         if kind != "around_job":
             raise ConfigError(f"hook {_name(hook)} is a generator", hint="only around_job yields")
         return contextlib.asynccontextmanager(hook) if is_async else contextlib.contextmanager(hook)
-    if kind == "around_job" and inspect.iscoroutinefunction(hook):
+    if kind == "around_job" and is_coroutine_function(hook):
         raise ConfigError(f"hook {_name(hook)} does not yield", hint="yield where the job runs")
     return hook
 

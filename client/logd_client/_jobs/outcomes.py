@@ -11,6 +11,7 @@ from logd_client._core.jobs.job_types import UNFIT
 from logd_client._core.jobs.job_values import ChangedError
 from logd_client._core.jobs.work_session import Answer, Failed, Retried
 from logd_client._jobs.handlers import Handler
+from logd_client._user_functions import NotRunError, check_result
 from logd_client.jobs import Job, encoded_result
 from logd_client.queue_values import NO_RESULT
 
@@ -29,7 +30,16 @@ def answer_of(
     return job._answer_to(error, handler.policy), error
 
 
+def check_has_run(task: str, value: object) -> None:
+    """Raise InvalidJobError if the task has only made a generator, as every attempt would."""
+    try:
+        check_result(f"task {task!r}", value)
+    except NotRunError as problem:
+        raise InvalidJobError(str(problem)) from None
+
+
 def _stored(job: Job, value: object, handler: Handler) -> bytes:
+    check_has_run(handler.name, value)
     unfit = ""
     try:
         value = handler.signature.result.write_same(value)

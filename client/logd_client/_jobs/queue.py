@@ -43,6 +43,7 @@ from logd_client._jobs.schedules import (
     split_task_options,
 )
 from logd_client._runtime import Lifecycle
+from logd_client._user_functions import check_function
 from logd_client.jobs import Job, Message, converted, failure_of
 from logd_client.queue_values import NO_RESULT
 from logd_client.serializers import json_deserializer
@@ -101,6 +102,7 @@ class BaseQueue:
         Callbacks are functions or coroutines. They run before the job's answer is sent, and what
         they raise is only logged.
         """
+        check_function("on_done", callback, can_await=True)
         self._kept_handlers().on_done.append(callback)
         return callback
 
@@ -109,12 +111,14 @@ class BaseQueue:
 
         If no handler has failed, as for an expired or lost job, `error` is a JobFailedError.
         """
+        check_function("on_failed", callback, can_await=True)
         self._kept_handlers().on_failed.append(callback)
         return callback
 
     def on_error(self, callback: Callback) -> Callback:
         """Decorator: a worker calls `callback(job, error)` for every error of a run, retried or
         not, and with None as job when it loses its connection."""
+        check_function("on_error", callback, can_await=True)
         self._kept_handlers().on_error.append(callback)
         return callback
 

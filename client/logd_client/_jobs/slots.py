@@ -33,6 +33,7 @@ from logd_client._jobs.process_pool import ProcessPool
 from logd_client._jobs.slot import InChild, Outcome, RunCatcher, Slot, log_stray
 from logd_client._jobs.time_limit import TimedRun
 from logd_client._runtime import until_done
+from logd_client._user_functions import awaited
 from logd_client.jobs import Job, encoded_result, failure_of
 
 logger = logging.getLogger("logd.client.worker")
@@ -264,7 +265,7 @@ class Slots:
 
         async def finish(coroutine: Awaitable[Any]) -> Any:
             slot.run = run
-            return await coroutine
+            return await awaited(coroutine)
 
         async def handle() -> Any:
             function = partial(handler.function, **data)
@@ -426,7 +427,7 @@ class Slots:
 
 async def _with_django(coroutine: Awaitable[Any]) -> Any:
     async with HookCaller(None).with_django():
-        return await coroutine
+        return await awaited(coroutine)
 
 
 def _is_current(context: Context) -> bool:

@@ -21,6 +21,7 @@ from logd_client._sql.joining import join
 from logd_client._sql.link import Link
 from logd_client._sql.modes import finish
 from logd_client._sql.tables import NAME_BYTES_MAX, checked_name
+from logd_client._user_functions import awaited, check_function, check_result, is_coroutine_function
 from logd_client.values import Record
 
 Key = str | bytes | int | uuid.UUID
@@ -55,8 +56,10 @@ class Once:
         self._mode = database._pool.mode
         if not callable(key or _place_of):
             raise ConfigError(f"key is {key!r:.80}", hint="key=lambda record: record.key")
-        if inspect.iscoroutinefunction(function) and not self._mode.is_async:
+        if is_coroutine_function(function) and not self._mode.is_async:
             raise ConfigError("the function is a coroutine", hint="use logd_client.aio.sql")
+        check_function("the idempotent function", function, can_await=True)
+        check_function("key", key or None, can_await=False)
         self._key = key or _place_of
         self._name = checked_name("name", _name_of(function) if name is None else name)
         self._keep_ms = _FOR_EVER_MS if keep is None else positive_ms("keep", keep)
@@ -88,7 +91,12 @@ class Once:
         async def once(link: Link, tx: object) -> Any:
             if not await self._claim(link, key):
                 return None
-            return await self._mode.call(self._function, tx, *arguments, **named)
+            result = await self._mode.call(self._function, tx, *arguments, **named)
+            if self._mode.is_async:
+                result = await awaited(result)
+            # Inside the transaction, so that the key does not stay without its effect.
+            check_result("the idempotent function", result)
+            return result
 
         if not joins:
             async with self._database._transaction() as cursor:
@@ -134,6 +142,7 @@ def _place_of(record: object = None, *_others: object, **_named: object) -> str:
 
 
 def _stored(key: object) -> bytes:
+    check_result("key", key)
     if isinstance(key, str | int | uuid.UUID):
         key = str(key).encode(errors="surrogatepass")
     if not isinstance(key, bytes) or not key:

@@ -21,6 +21,13 @@ from logd_client._sql.database import BaseDatabase
 from logd_client._sql.errors import DatabaseError, DatabaseUnavailableError, is_conflict
 from logd_client._sql.history import Receipt, Stamp, Stored
 from logd_client._sql.survey import Survey, key_of
+from logd_client._user_functions import (
+    NotRunError,
+    awaited,
+    check_function,
+    check_result,
+    is_coroutine_function,
+)
 
 T = TypeVar("T")
 
@@ -50,8 +57,9 @@ class Offsets:
 
     def bind(self, handler: Callable[..., object]) -> Callable[[Any], object]:
         mode = self._pool.mode
-        if inspect.iscoroutinefunction(handler) and not mode.is_async:
+        if is_coroutine_function(handler) and not mode.is_async:
             raise ConfigError("the handler is a coroutine", hint="use logd_client.aio")
+        check_function("the handler", handler, can_await=True)
         if _takes_one_argument(handler):
             # `on_error` would otherwise skip every record for its TypeError.
             raise ConfigError(
@@ -61,13 +69,14 @@ class Offsets:
 
         def blocking(item: object) -> None:
             assert self._open is not None
-            handler(self._open[1], item)
+            check_result("the handler", handler(self._open[1], item))
             # An error that the handler has caught is this record's, not the next one's.
             self._open[0].check_transaction()
 
         async def awaiting(item: object) -> None:
             assert self._open is not None
-            await mode.call(handler, self._open[1], item)
+            answer = await mode.call(handler, self._open[1], item)
+            check_result("the handler", await awaited(answer))
             self._open[0].check_transaction()
 
         return awaiting if mode.is_async else blocking
@@ -146,7 +155,7 @@ class Offsets:
         if isinstance(error, DatabaseUnavailableError) or is_conflict(error):
             # A database that has never answered is more likely misspelled than restarting.
             return Fault.FATAL if self._pool.is_sqlite is None else Fault.PASSING
-        is_fatal = isinstance(error, DatabaseError | ClosedError | ForkError)
+        is_fatal = isinstance(error, DatabaseError | ClosedError | ForkError | NotRunError)
         if not is_fatal and self._open is not None and self._open[0].is_broken:
             # A handler that uses `tx.connection` gets the driver's own error for an outage.
             return Fault.PASSING

@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ConfigError
 
+from logd_client._user_functions import check_function, check_result
+
 Metadata = tuple[tuple[str, str], ...]
 
 PASSWORD_BYTES_MAX: Final = 1024
@@ -34,6 +36,7 @@ class Login:
     def __init__(self, user: str, password: str | Callable[[], str]) -> None:
         self._user = user
         self._ask = password if callable(password) else None
+        check_function("sasl_plain_password", self._ask, can_await=False)
         self.metadata: Metadata = () if callable(password) else self._header(password)
 
     def _header(self, password: object) -> Metadata:
@@ -75,11 +78,13 @@ PLAINTEXT: Final = Security()
 
 def _password_of(ask: Callable[[], str]) -> str:
     try:
-        return ask()
+        password = ask()
     except Exception as error:
         raise ConfigError(
             f"the function in sasl_plain_password raised {type(error).__name__}"
         ) from error
+    check_result("sasl_plain_password", password)
+    return password
 
 
 def password_bytes(password: object, name: str) -> bytes:

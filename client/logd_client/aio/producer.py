@@ -18,6 +18,7 @@ from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
+from logd_client._user_functions import awaited, check_function, check_result
 from logd_client.aio._time_slices import SharesLoop
 from logd_client.aio._transaction import TransactionCalls
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
@@ -107,7 +108,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         """Send one record without waiting for the answer; awaiting the handle does.
 
         Waits only for the topic's metadata and for room in the buffer, `max_block_ms` at most.
-        `on_delivery(error, metadata)` is called on the I/O thread: be short. Raises
+        `on_delivery(error, metadata)`, a plain `def`, runs on the I/O thread: be short. Raises
         UnknownTopicError, BufferFullError, SerializationError, RecordTooLargeError,
         BootstrapError.
         """
@@ -190,6 +191,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         A ProducerRecord carries key, headers, partition or timestamp. When one of them cannot be
         sent, those before it are: `on_partial` gets their handle before the error is raised.
         """
+        check_function("on_partial", on_partial, can_await=True)
         queues = await self._admitted(topic)
         runs: Runs = []
         try:
@@ -200,7 +202,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
                     await self._admitted(topic)
         except BaseException:
             if on_partial is not None:
-                on_partial(AsyncBulkDelivery(runs))
+                check_result("on_partial", await awaited(on_partial(AsyncBulkDelivery(runs))))
             raise
         return AsyncBulkDelivery(runs)
 

@@ -18,6 +18,8 @@ from logd_wire.errors import ConfigError, LogdError, SerializationError
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
 from logd_client._core.jobs.work_session import Failed, Retried, Run
 from logd_client._core.ports import Rng
+from logd_client._jobs.outcomes import check_has_run
+from logd_client._user_functions import awaited
 from logd_client.app import Queue
 from logd_client.django import _current, _declared, _result_ids, _results, _schedules
 from logd_client.django._api import (
@@ -147,7 +149,14 @@ def _call(named: _Named, args: Any = None, kwargs: Any = None, *, job: Any) -> A
         _add_earlier_runs(result)
     with _current.running(job):
         signals.task_started.send(sender, task_result=result)
-        return _plain(_called(result))
+        value = _called(result)
+        return _finish(job, value) if inspect.iscoroutine(value) else _plain(job, value)
+
+
+async def _finish(job: Job, coroutine: object) -> Any:
+    """The rest of a task whose decorator hides that it is an `async def`."""
+    with _current.running(job):
+        return _plain(job, await awaited(coroutine))
 
 
 async def _acall(named: _Named, args: Any = None, kwargs: Any = None, *, job: Any) -> Any:
@@ -156,7 +165,7 @@ async def _acall(named: _Named, args: Any = None, kwargs: Any = None, *, job: An
         await asyncio.to_thread(_add_earlier_runs, result)
     with _current.running(job):
         await signals.task_started.asend(sender, task_result=result)
-        return _plain(await _called(result))
+        return _plain(job, await awaited(await _called(result)))
 
 
 def _add_earlier_runs(result: TaskResult[Any]) -> None:
@@ -173,7 +182,8 @@ def _called(result: TaskResult[Any]) -> Any:
     return result.task.func(*context, *result.args, **result.kwargs)
 
 
-def _plain(value: object) -> Any:
+def _plain(job: Job, value: object) -> Any:
+    check_has_run(job.name, value)
     try:
         return normalize_json(value)
     except (TypeError, ValueError, RecursionError) as problem:

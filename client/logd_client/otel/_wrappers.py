@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator
 from contextlib import AbstractContextManager
 from functools import partial, wraps
 from importlib import import_module
@@ -17,6 +17,8 @@ from opentelemetry.trace import Span
 import logd_client
 from logd_client import aio
 from logd_client._jobs.queue import NewJob
+from logd_client._producing import check_values
+from logd_client._user_functions import awaited, is_coroutine_function, is_generator_function
 from logd_client.otel._spans import (
     MESSAGE_COUNT,
     MESSAGE_ID,
@@ -116,8 +118,8 @@ def _send(spans: Spans, producer: object, /, topic: str, *value: Any, **named: A
 
 def _send_many(spans: Spans, producer: object, /, topic: str, values: Any, **named: Any) -> Around:
     with spans.sending(topic) as (span, carried):
-        if not isinstance(values, str | bytes | Mapping):
-            values = (_record_with(each, carried) for each in values)
+        check_values(values)
+        values = (_record_with(each, carried) for each in values)
         sent = yield (producer, topic, values), named
         span.set_attribute(MESSAGE_COUNT, len(sent))
 
@@ -178,19 +180,34 @@ def _run(spans: Spans, method: Method) -> Method:
     is_async = inspect.iscoroutinefunction(method)
 
     def run(self: Any, each_record: Any = None, *, each_batch: Any = None, **named: Any) -> Any:
-        group, traced = _group_of(self), _awaited_in if is_async else _called_in
-        if each_record is not None:
-            each_record = partial(traced, partial(spans.processing, group=group), each_record)
-        if each_batch is not None:
-            each_batch = partial(
-                traced, lambda batch: spans.processing_batch(batch.records, group), each_batch
-            )
+        group, wrapper = _group_of(self), _awaited_in if is_async else _called_in
+        is_concurrent = named.get("concurrency") not in (None, 1)
+        traced = partial(_traced, _in_thread if is_concurrent else wrapper)
+        each_record = traced(partial(spans.processing, group=group), each_record)
+        each_batch = traced(lambda batch: spans.processing_batch(batch.records, group), each_batch)
         return method(self, each_record, each_batch=each_batch, **named)
 
     async def awaiting(*arguments: Any, **named: Any) -> None:
         await run(*arguments, **named)
 
     return awaiting if is_async else run
+
+
+def _traced(
+    of_functions: Method, span: Callable[[Any], AbstractContextManager[Span]], handler: Any
+) -> Any:
+    """`run` chooses how to call a handler, or refuses it, by its kind. So that stays visible."""
+    if not callable(handler) or is_generator_function(handler):
+        return handler
+    return partial(_awaited_in if is_coroutine_function(handler) else of_functions, span, handler)
+
+
+def _in_thread(
+    span: Callable[[Any], AbstractContextManager[Span]], handler: Method, record: object
+) -> Any:
+    """A coroutine that the handler returns runs on the loop, where it needs a span of its own."""
+    answer = _called_in(span, handler, record)
+    return _awaited_in(span, lambda _: answer, record) if inspect.iscoroutine(answer) else answer
 
 
 def _called_in(
@@ -203,10 +220,11 @@ def _called_in(
 
 async def _awaited_in(
     span: Callable[[Any], AbstractContextManager[Span]], handler: Method, *arguments: Any
-) -> None:
+) -> Any:
     with span(arguments[-1]):
         if inspect.isawaitable(answer := handler(*arguments)):
-            await answer
+            return await awaited(await answer)
+        return answer
 
 
 def _loop(spans: Spans, method: Method) -> Method:

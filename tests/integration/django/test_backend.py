@@ -62,7 +62,7 @@ def test_the_page_and_the_checks_of_an_application_pass_beside_a_worker(node, tm
             check=False,
         )
         assert checks.returncode == 0, checks.stderr
-        assert "Ran 18 tests" in checks.stderr
+        assert "Ran 19 tests" in checks.stderr
         worker.terminate()
         assert worker.wait(60) == 0
     finally:

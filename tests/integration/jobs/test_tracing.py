@@ -9,7 +9,16 @@ from pathlib import Path
 from pkgutil import resolve_name
 
 import pytest
-from logd_client import Fail, JobFailedError, ProducerRecord, Retry, aio, on_error, otel
+from logd_client import (
+    ConfigError,
+    Fail,
+    JobFailedError,
+    ProducerRecord,
+    Retry,
+    aio,
+    on_error,
+    otel,
+)
 from opentelemetry import baggage, context, trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
@@ -17,6 +26,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.trace import SpanKind, StatusCode
 
 from tests.integration.jobs.scenes import in_memory, results
+from tests.support.lazy_functions import GENERATORS, each_lazy, never_runs
 
 ROOT = Path(__file__).resolve().parents[3]
 FOREIGN = b"00-" + b"ab" * 16 + b"-" + b"cd" * 8 + b"-01"
@@ -212,6 +222,18 @@ async def test_a_trace_reaches_handlers_and_loops_of_records(cluster, traces):
         span.context.span_id for span in traces.named("send t")
     ]
     assert traces.of("batch")[0] == ["batch", "process t"]
+
+
+@in_memory
+async def test_tracing_hides_neither_a_generator_nor_a_data_frame(cluster, traces):
+    await cluster.create_topic("t")
+    frame = type("DataFrame", (list,), {"columns": ["name"], "shape": (1, 1)})(["name"])
+    with pytest.raises(ConfigError, match="not its rows"):
+        await cluster.producer().send_many("t", frame)
+    await cluster.producer().send_and_wait("t", b"0")
+    for handler in each_lazy(GENERATORS, ["plain", "lambda"]):
+        with never_runs(ConfigError):
+            await reader(cluster).run(handler)
 
 
 @in_memory

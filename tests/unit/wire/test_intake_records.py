@@ -15,6 +15,7 @@ from logd_wire import decode_batch
 from logd_wire.limits import HEADER_BYTES_MAX, HEADERS_MAX, KEY_BYTES_MAX, RECORD_OVERHEAD_BYTES
 from logd_wire.partitioner import partition_for_key
 
+from tests.support.lazy_functions import VISIBLE, each_lazy
 from tests.support.needs import needs_both
 from tests.unit.wire.codecs import both, same
 
@@ -168,6 +169,18 @@ def test_a_callback_that_raises_does_not_stop_the_others(codec: Any) -> None:
     codec.call_back([0, 5, leave], 3, Where("t", 0, 0, -1), raised.append)
     assert [each.code for each in raised] == [0, 1, 2]
     assert all(each.__traceback__ for each in raised)
+
+
+def test_a_lazy_callback_is_declined_or_its_result_is_handed_over(codec: Any) -> None:
+    topic = Topic(codec)
+    for callback in each_lazy(forms=VISIBLE):
+        assert topic.add(b"v", None, None, 0, 1, callback) is None
+    for callback in (*each_lazy(forms=["lambda"]), slice):
+        assert topic.add(b"v", None, None, 0, 1, callback) is not None
+    made: list[Any] = []
+    codec.call_back(topic.calls[0], 4, Where("t", 0, 0, -1), made.append)
+    assert [type(each).__name__ for each in made] == ["coroutine", "generator", "async_generator"]
+    made[0].close()
 
 
 def test_rows_are_ordinary_tuples(codec: Any) -> None:

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from logd_wire import WireRecord, encode_batch
 from logd_wire.uptime import pure_uptime_ms, uptime_ms
 
+from tests.support.lazy_functions import lazy
 from tests.support.needs import needs_both
 from tests.unit.wire.codecs import Row, both, outcome, same
 
@@ -195,3 +196,17 @@ def test_nothing_of_an_outlet_is_left_behind() -> None:
 def test_both_codecs_read_the_same_clock() -> None:
     times = [clock() for clock in (pure_uptime_ms, uptime_ms) * 2]
     assert times == sorted(times)
+
+
+@pytest.mark.parametrize("what", ["key", "value"])
+def test_a_coroutine_is_refused_in_place_of_an_exception(what: str) -> None:
+    def refuse(_: object, part: str, made: Any) -> Exception:
+        made.close()
+        return ValueError(part)
+
+    function = lazy("coroutine", "plain")
+    for codec in both():
+        with pytest.raises(ValueError, match=what):
+            codec.convert_row(
+                function if what == "key" else None, function, refuse, ("t", 0, 1, b"k", b"v")
+            )

@@ -8,6 +8,12 @@ from typing import Any
 
 from logd_wire import convert_row
 
+from logd_client._user_functions import (
+    NotRunError,
+    check_function,
+    check_result,
+    is_coroutine_function,
+)
 from logd_client.read_errors import ReadError, ReadSerializationError, located
 from logd_client.values import Record
 
@@ -21,6 +27,10 @@ def deserializer(
     """One function over a record for both; None when there is nothing to do."""
     if of_key is None and of_value is None:
         return None
+    for name, function in (("key_deserializer", of_key), ("value_deserializer", of_value)):
+        # A generator is a value like any other: the application gets it, and iterates it.
+        if not callable(function) or is_coroutine_function(function):
+            check_function(name, function, can_await=False)
     return partial(convert_row, of_key, of_value, _refusal)
 
 
@@ -39,7 +49,14 @@ def deserialized(
     return records, None
 
 
-def _refusal(record: Record[Any, Any], what: str, problem: Exception) -> ReadError:
+def _refusal(record: Record[Any, Any], what: str, problem: object) -> ReadError:
+    """`problem` is what the deserializer has raised, or the coroutine that it has returned."""
+    hint, cause = f"skip it with seek(..., {record.offset + 1})", None
+    try:
+        check_result("it", problem)
+    except NotRunError as not_run:
+        problem = cause = not_run
+        hint = "read bytes, and await the function where the record is handled"
     error = located(
         ReadSerializationError,
         f"{what}_deserializer failed at {record.topic}[{record.partition}], offset "
@@ -47,8 +64,8 @@ def _refusal(record: Record[Any, Any], what: str, problem: Exception) -> ReadErr
         topic=record.topic,
         partition=record.partition,
         offset=record.offset,
-        hint=f"skip it with seek(..., {record.offset + 1})",
+        hint=hint,
     )
     assert isinstance(error, ReadSerializationError)
-    error.record = record
+    error.record, error.__cause__ = record, cause
     return error

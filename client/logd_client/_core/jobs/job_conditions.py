@@ -8,6 +8,7 @@ from hashlib import sha256
 
 from logd_wire.errors import ConfigError
 
+from logd_client._user_functions import checking
 from logd_client.queue_values import JobInfo
 
 Condition = Callable[[JobInfo], bool]
@@ -43,7 +44,7 @@ def condition_of(where: Where) -> Condition:
     if where is None:
         where = ()
     several = where if isinstance(where, Iterable) and not isinstance(where, str) else [where]
-    conditions = [each if callable(each) else _parse(each) for each in several]
+    conditions = [checking("where", each) if callable(each) else _parse(each) for each in several]
     return lambda job: all(holds(job) for holds in conditions)
 
 

@@ -45,6 +45,7 @@ from logd_wire.limits import (
 from logd_client._core.ports import OwnedLock, Rng
 from logd_client._core.producer.batch import PartitionQueue, ProducerBatch, TopicQueues
 from logd_client._core.producer.partitioner import next_sticky
+from logd_client._user_functions import check_result
 
 logger = logging.getLogger("logd.client.producer")
 
@@ -410,14 +411,14 @@ def _tell(batch: ProducerBatch) -> None:
     if batch.outcomes is None:
         if batch.append_time_ms >= 0:
             calls[1::3] = [batch.append_time_ms] * (len(calls) // 3)
-        call_back(calls, batch.count, batch.outcome(), _log_raised)
+        call_back(calls, batch.count, batch.outcome(), _log_problem)
         return
     ends = [*calls[3::3], batch.count]
     for first, stamp, callback, end in zip(calls[::3], calls[1::3], calls[2::3], ends, strict=True):
         for index in range(first, end):
             outcome = batch.outcome(index, stamp)
             time_ms = stamp if isinstance(outcome, Exception) else outcome.timestamp_ms
-            call_back([0, time_ms, callback], 1, outcome, _log_raised)
+            call_back([0, time_ms, callback], 1, outcome, _log_problem)
 
 
 def _cost(builder: BatchBuilder | None) -> int:
@@ -426,9 +427,15 @@ def _cost(builder: BatchBuilder | None) -> int:
     return builder.size_estimate + builder.count * RECORD_OVERHEAD_BYTES
 
 
-def _log_raised(raised: BaseException) -> None:
+def _log_problem(problem: object) -> None:
+    """Log what a callback has raised, or the coroutine or generator that it has returned."""
+    try:
+        check_result("on_delivery", problem)
+    except Exception as error:
+        problem = error
     # Even SystemExit is only logged: it would end the I/O thread, and with it every client.
-    logger.error("an on_delivery callback failed", exc_info=raised)
+    if isinstance(problem, BaseException):
+        logger.error("an on_delivery callback failed", exc_info=problem)
 
 
 def queue_for(

@@ -68,6 +68,11 @@ class Backend(SimpleTestCase):
             ["task_finished", "SUCCESSFUL", None, value],
         ]
 
+    def test_a_returned_coroutine_runs_and_a_generator_fails(self):
+        result = ended(chores.hidden_coroutine.enqueue())
+        assert result.return_value == "shop.chores.hidden_coroutine"
+        assert "never ran" in ended(chores.generator.enqueue()).errors[0].traceback
+
     def test_a_coroutine_is_retried_and_finishes_once(self):
         result = ended(asyncio.run(chores.flaky.aenqueue(1)))
         assert (result.return_value, result.attempts) == (result.id, 2)

@@ -28,6 +28,19 @@ def once(context, user):
     pass
 
 
+@task
+def hidden_coroutine():
+    async def name():
+        return current_job().name
+
+    return name()
+
+
+@task
+def generator():
+    yield
+
+
 @task(backend="immediate")
 def elsewhere():
     return {1: b"one"}
