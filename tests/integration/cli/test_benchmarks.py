@@ -138,3 +138,11 @@ def test_our_everyday_lanes_fill_their_rounds(shell: Shell, tmp_path: Path) -> N
 def test_lines(shell: Shell, tmp_path: Path) -> None:
     said, errors = python(shell, tmp_path, "bench.lines --lines 3000 --rounds 1").communicate()
     assert b"| logd | 3,000 | " in said, errors
+
+
+def test_handlers(shell: Shell, tmp_path: Path) -> None:
+    need_linux("/proc")
+    arguments = "bench.handlers --records 1500 --rounds 1 --seconds 0.05"
+    said, errors = python(shell, tmp_path, arguments).communicate()
+    assert said.count(b"| `aio.Consumer` | coroutine | 500 | ") == 2, errors
+    assert b" | 1 501 | " in said.partition(b"| all handled | ")[2], errors
