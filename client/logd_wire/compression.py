@@ -13,6 +13,7 @@ import zstandard
 
 from logd_wire.errors import CorruptBatchError, ErrorCode, RecordTooLargeError
 from logd_wire.errors import UnsupportedCompressionError as Unsupported
+from logd_wire.installing import install_command
 from logd_wire.limits import DECOMPRESSED_BYTES_MAX, KIB, MIB
 from logd_wire.records import Buffer
 
@@ -69,7 +70,7 @@ def _cramjam() -> Any:
         return importlib.import_module("logd_wire._cramjam")
     except ImportError as error:
         raise Unsupported(
-            f"snappy and lz4 need the package cramjam: {error}", hint="pip install cramjam"
+            f"snappy and lz4 need the package cramjam: {error}", hint=install_command("cramjam")
         ) from error
 
 

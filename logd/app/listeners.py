@@ -11,6 +11,7 @@ from dataclasses import replace
 from importlib import import_module
 
 from logd_wire.errors import ConfigError
+from logd_wire.installing import install_command
 
 from logd.amqp.server import AmqpServer
 from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
@@ -63,7 +64,7 @@ def check_extras(config: NodeConfig) -> None:
     if missing := import_module("logd.schemas.checker").missing_libraries():
         raise ConfigError(
             f"listeners.schema_registry needs {', '.join(missing)}",
-            hint="install the extra: pip install 'logd[schemas]'",
+            hint=install_command(*missing),
         )
 
 

@@ -82,8 +82,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.schema_registry",
         Kind.ADDRESS,
         "",
-        "Address for the schema registry's REST API; empty: none. It needs `logd[schemas]`, and "
-        "beyond loopback TLS or `security.insecure`. With that extra, the default of "
+        "Address for the schema registry's REST API; empty: none. It needs the extra `schemas`, "
+        "and beyond loopback TLS or `security.insecure`. With that extra, the default of "
         f"`logd serve --dev` is `{DEV_SCHEMA_REGISTRY_ADDRESS}`, or a free port if that is taken.",
     ),
     Setting(

@@ -40,7 +40,7 @@ PROBLEMS_MAX: Final = 50
 #: With two, one slow schema holds up no other.
 _CHILDREN: Final = 2
 _ANSWERS_KEPT: Final = 128
-_LIBRARIES: Final = {
+LIBRARIES: Final = {
     "avro": "avro",
     "fastavro": "fastavro",
     "google.type": "googleapis-common-protos",
@@ -71,8 +71,8 @@ class Answer(NamedTuple):
 
 
 def missing_libraries() -> list[str]:
-    """Return the packages of `logd[schemas]` that are not installed."""
-    return [package for module, package in _LIBRARIES.items() if find_spec(module) is None]
+    """Return the packages of the extra `schemas` that are not installed."""
+    return [package for module, package in LIBRARIES.items() if find_spec(module) is None]
 
 
 def scratch_prefix(pid: int) -> str:

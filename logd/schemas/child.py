@@ -15,12 +15,13 @@ import warnings
 from importlib import import_module
 from typing import Any, Final
 
+from logd_wire.installing import install_command
 from logd_wire.limits import MIB
 from logd_wire.platform.processes import lifeline_watch
 
 from logd.model.schemas import GivenSchema, Imports, Parsed, Schema, SchemaError, SchemaType
 from logd.platform.children import cap_memory
-from logd.schemas.checker import PROBLEMS_MAX, Answer
+from logd.schemas.checker import LIBRARIES, PROBLEMS_MAX, Answer
 
 _MODULES: Final = {
     SchemaType.AVRO: "logd.schemas.avro",
@@ -54,7 +55,8 @@ def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> Answe
             return Answer(parse(module, *arguments))
         return Answer([_short(each) for each in module.problems(*arguments)[:PROBLEMS_MAX]])
     except ImportError as error:
-        return Answer(refusal=f"this node lacks {error.name}", hint="pip install 'logd[schemas]'")
+        hint = f"on the node: {install_command(*LIBRARIES.values())}"
+        return Answer(refusal=f"this node lacks {error.name}", hint=hint)
     except SchemaError as error:
         reason = error.message.removeprefix("Invalid schema: ")
         return Answer(refusal=_short(reason), hint=error.hint)

@@ -65,7 +65,7 @@ def serve(
 
     `settings` are those of docs/reference/settings.md, such as `{"num.partitions": 3}`.
     Topics are created on first use. `schema_registry` opens that port too; it needs
-    `logd[schemas]`.
+    the extra `schemas`.
 
     Raises ConfigError for a wrong setting, and LogdError with the node's log if it
     does not serve within `timeout_s` or ends before the block does.

@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from logd_wire.installing import install_command
 
 from logd.http.server import HttpServer
 from tests.integration.cli.conftest import Shell, clean_environ
@@ -63,7 +64,7 @@ def test_a_refused_command_writes_nothing(tls, command, code, words):
 
 def test_a_missing_extra_is_named(tls, monkeypatch):
     monkeypatch.setitem(sys.modules, "cryptography", None)
-    assert b"logd[tls]" in tls("issue", "ann").stderr
+    assert install_command("cryptography").encode() in tls("issue", "ann").stderr
 
 
 async def test_check_reads_each_kind_of_listener(tls, tmp_path):

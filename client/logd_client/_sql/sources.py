@@ -12,6 +12,7 @@ from importlib import import_module
 from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import ConfigError
+from logd_wire.installing import install_command
 
 _URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+\w+)?://(.*)", re.DOTALL)
 _FORMS: Final = "write postgresql://user:password@host:5432/name, or sqlite:///path/to/file.db"
@@ -83,7 +84,7 @@ def _postgres(rest: str, is_async: bool) -> Source:
     except ImportError as error:
         raise ConfigError(
             f"PostgreSQL needs psycopg: {error}",
-            hint="pip install 'logd[postgres]', or 'logd-client[postgres]'",
+            hint=install_command("psycopg[binary]"),
         ) from None
     options = None
     # libpq would take the rest of such a password for the host or the name, and print it.

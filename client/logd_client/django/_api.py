@@ -5,8 +5,13 @@ from __future__ import annotations
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
+from logd_wire.installing import install_command
+
 if not (find_spec("django") and (find_spec("django.tasks") or find_spec("django_tasks"))):
-    raise ImportError("logd_client.django needs Django 6, or Django 5.2 with django-tasks")
+    raise ImportError(
+        "logd_client.django needs Django 6, or Django 5.2 with django-tasks: "
+        + install_command("django>=5.2", "django-tasks")
+    )
 
 if TYPE_CHECKING or not find_spec("django.tasks"):
     from django_tasks import signals, task_backends

@@ -16,8 +16,12 @@ from contextlib import AbstractContextManager
 from importlib.util import find_spec
 from typing import Any
 
+from logd_wire.installing import install_command
+
 if not (find_spec("opentelemetry") and find_spec("opentelemetry.trace")):
-    raise ImportError("logd_client.otel needs the extra `otel`: pip install opentelemetry-api")
+    raise ImportError(
+        f"logd_client.otel needs the extra `otel`: {install_command('opentelemetry-api')}"
+    )
 
 from opentelemetry.trace import Span, TracerProvider
 

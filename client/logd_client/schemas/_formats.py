@@ -8,6 +8,7 @@ from types import ModuleType
 from typing import Final
 
 from logd_wire.errors import ConfigError
+from logd_wire.installing import install_command
 
 from logd_client.schemas.codec import Codec
 from logd_client.schemas.values import InvalidSchemaError, Schema, SchemaType
@@ -25,7 +26,7 @@ def library(name: str) -> ModuleType:
     except ModuleNotFoundError as missing:
         raise ConfigError(
             f"this schema needs the package {missing.name}, which is not installed",
-            hint="install the extra `schemas`: logd-client[schemas], or logd[schemas]",
+            hint=install_command("fastavro", "googleapis-common-protos", "jsonschema"),
         ) from missing
 
 

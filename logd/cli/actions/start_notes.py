@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Mapping
 
 from logd_wire import CODEC
+from logd_wire.installing import install_command
 
 from logd.model.node_config import NodeConfig
 from logd.model.units import rough_size
@@ -32,8 +33,8 @@ def note_schemas() -> None:
     """Say how a node for development gets its schema registry."""
     from logd.schemas.checker import missing_libraries
 
-    if missing_libraries():
-        _logger.info("for a schema registry: pip install 'logd[schemas]'")
+    if missing := missing_libraries():
+        _logger.info("for a schema registry: %s", install_command(*missing))
 
 
 def note_system() -> None:

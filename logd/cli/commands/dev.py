@@ -72,7 +72,7 @@ def up(
         ),
     ] = None,
     secure: Annotated[
-        bool, typer.Option("--secure", help="With TLS and logins; needs the extra logd[tls].")
+        bool, typer.Option("--secure", help="With TLS and logins; needs the extra `tls`.")
     ] = False,
     console_port: ConsolePort = None,
     no_console: NoConsole = False,

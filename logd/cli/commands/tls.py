@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from logd_wire.errors import InvalidConfigError, LogdError
+from logd_wire.installing import install_command
 
 from logd.cli.exits import ExistsAlready, UsageProblem
 from logd.cli.options import Command, Invocation, group, invocation_of
@@ -181,7 +182,7 @@ def _refusals_of_grpc(address: str, ca: str) -> list[str]:
 def require_extra() -> None:
     """Raise UsageProblem unless certificates can be made."""
     if importlib.util.find_spec("cryptography") is None:
-        raise UsageProblem("this command needs the extra logd[tls]: pip install cryptography")
+        raise UsageProblem(f"this command needs the extra `tls`: {install_command('cryptography')}")
 
 
 def _address(text: str) -> str:

@@ -195,7 +195,7 @@ def test_without_the_library_the_error_names_the_extra(node, tmp_path):
     environ = {"PYTHONPATH": f"{tmp_path}:{node.environ['PYTHONPATH']}"}
     for command in ("consume bare -e --decode", "produce bare --schema bare-value"):
         done = node.process(*command.split(), environ=environ)
-        assert done.returncode == 2 and b"logd[schemas]" in done.stderr
+        assert done.returncode == 2 and b" fastavro googleapis-common-protos" in done.stderr
 
 
 @pytest.mark.parametrize(

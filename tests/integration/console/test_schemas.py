@@ -164,7 +164,7 @@ async def test_without_the_extra_the_page_says_what_to_install(console, monkeypa
     monkeypatch.delitem(sys.modules, "logd_client.schemas._avro")
     monkeypatch.setitem(sys.modules, "fastavro", None)
     page = await console.get("/topics/t/records/0/0")
-    assert (page.status_code, "logd[schemas]" in text_of(page)) == (200, True)
+    assert (page.status_code, " fastavro googleapis-common-protos" in text_of(page)) == (200, True)
 
 
 async def test_a_schema_that_one_user_has_seen_stays_hidden_from_another(console, monkeypatch):

@@ -62,6 +62,7 @@ def test_one_command_installs_everything(
 ) -> None:
     what = URL if source == "git" else wheel
     home, commands = str(tmp_path / "tools"), str(tmp_path / "bin")
+    places: dict[str, str] = {}
     if installer == "pip":
         Environment.create(tmp_path, python).install(what)
     elif installer == "pipx":
@@ -76,6 +77,9 @@ def test_one_command_installs_everything(
     versions = installed.do_the_job()
     installed.replicate(free_ports(9))
     assert versions["codec"] == "compiled"
+    certificates = f"'{commands}/logd' tls init --nodes a --out '{tmp_path}/certs'"
+    advice = installers.shell(f"! {certificates} 2>&1").partition("`tls`: ")[2].splitlines()[0]
+    installers.shell(f"{advice}; {certificates}", **places)
     record_figure(f"{installer} from {source}", f"Python {versions['python']}, compiled codec")
 
 

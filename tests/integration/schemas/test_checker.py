@@ -198,7 +198,7 @@ async def test_a_missing_library_names_the_extra(make, monkeypatch, tmp_path):
     assert missing_libraries() == ["fastavro"]
     (tmp_path / "fastavro.py").write_text("raise ImportError(name='fastavro')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    with pytest.raises(SchemaError, match=r"lacks fastavro.*logd\[schemas\]"):
+    with pytest.raises(SchemaError, match=r"lacks fastavro.*install .*avro fastavro"):
         await parse(make(), '"int"')
 
 

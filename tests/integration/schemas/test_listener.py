@@ -10,6 +10,7 @@ import sys
 
 import pytest
 from logd_wire.errors import ConfigError, ErrorCode, error_for
+from logd_wire.installing import install_command
 
 from logd.cli.actions.start_notes import note_schemas
 from logd.cli.commands.serve import _load
@@ -38,12 +39,12 @@ def test_only_dev_with_the_extra_opens_the_port_by_itself(monkeypatch, caplog):
     assert address(dev=True) == ""
     with caplog.at_level(logging.INFO):
         note_schemas()
-    assert "logd[schemas]" in caplog.text
+    assert install_command("avro") in caplog.text
 
 
 async def test_the_setting_without_the_extra_says_what_to_install(monkeypatch, tmp_path):
     monkeypatch.setattr(checker, "missing_libraries", lambda: ["avro"])
-    with pytest.raises(ConfigError, match=r"needs avro.*logd\[schemas\]"):
+    with pytest.raises(ConfigError, match=r"needs avro.*install .*avro"):
         async with node_at(tmp_path, {SETTING: "127.0.0.1:0"}):
             pass
 
