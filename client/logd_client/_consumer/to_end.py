@@ -41,7 +41,7 @@ class ReadToEnd:
         self._extents: dict[TopicPartition, Extent] = {}
         #: The records that follow the one that `take` returned.
         self.outlet = fetcher.new_outlet()
-        self._bound = EndBound(fetcher.state, self._extents, self.outlet)
+        self._bound = EndBound(fetcher.state, self._extents, self.outlet, self._topic_id)
         #: The unfinished partitions and their positions at the last wait.
         self._waiting_at: list[tuple[TopicPartition, int | None]] | None = None
         self._waited_s = self._looked_s = 0.0
@@ -58,8 +58,10 @@ class ReadToEnd:
         if self._subscription.pattern:
             timeout_ms = cluster.config.request_timeout_ms
             await cluster.refresh_until_heard((), all_topics=True, timeout_ms=timeout_ms)
-            known = [name for name, each in cluster.metadata.topics.items() if each.error is None]
-            names += _matching(self._subscription.pattern, known)
+            matches = list(_matching(self._subscription.pattern, cluster.metadata.topics))
+            # Asking by name shows which of them have been deleted.
+            await cluster.refresh_until_heard(matches, timeout_ms=timeout_ms)
+            names += [name for name in matches if cluster.metadata.topics[name].error is None]
         partitions = self._assigned or await engine.partitions_of(names)
         ends, starts = await asyncio.gather(
             engine.offsets(dict.fromkeys(partitions, Spec.latest())),
@@ -88,21 +90,14 @@ class ReadToEnd:
         """
         state, now_s = self._fetcher.state, self._clock_s()
         self._wakeups = state.wakeups
-        # Before the readers are looked at: a partition may arrive in between.
-        has_partitions = self._has_its_partitions()
         with state.lock:
             unfinished = self._bound.unfinished()
             partitions = set(state.readers)
             is_interrupted = state.has_announcements or state.closed or bool(state.woken)
         self._check_resets()
         self._check_partitions(partitions)
-        if not unfinished and not is_interrupted:
-            if partitions >= self._extents.keys() or (
-                has_partitions and self._has_its_partitions()
-            ):
-                return None
-            if self._engine.assignment_watch is not None:
-                self._engine.assignment_watch.ask()
+        if not unfinished and not is_interrupted and self._is_whole_share(partitions):
+            return None
         active = [each for each in unfinished if not each.paused]
         if unfinished and not active and not is_interrupted:
             raise ConfigError(
@@ -122,9 +117,16 @@ class ReadToEnd:
         if self._fetcher.state.wakeups != self._wakeups:
             raise ReadError("wakeup() has interrupted read_to_end()", hint=_GO_ON)
 
-    def _has_its_partitions(self) -> bool:
-        watch = self._engine.assignment_watch
-        return watch is None or bool(self._assigned) or watch.is_confirmed
+    def _is_whole_share(self, partitions: set[TopicPartition]) -> bool:
+        """Whether the group has no further partition for this member. It is asked if need be."""
+        watch, missing = self._engine.assignment_watch, self._extents.keys() - partitions
+        if watch is None or self._assigned or not missing:
+            return True
+        # Only the coordinator knows exactly what a pattern matches.
+        if watch.confirms({tp for tp in missing if tp.topic in self._subscription.topics}):
+            return partitions.issuperset(self._fetcher.assignment())
+        watch.ask()
+        return False
 
     def _check_resets(self) -> None:
         """Raise if `auto_offset_reset` has skipped records that were there at the call."""
@@ -139,8 +141,8 @@ class ReadToEnd:
     def _check_partitions(self, partitions: set[TopicPartition]) -> None:
         if self._assigned and not partitions <= self._extents.keys():
             raise _changed("assignment")
-        for tp, extent in self._extents.items():
-            if self._topic_id(tp) != extent.topic_id:
+        for tp in self._extents:
+            if self._bound.is_deleted(tp):
                 raise located(
                     ReadUnknownTopicError,
                     f"topic {tp.topic!r} was deleted during read_to_end()",

@@ -162,10 +162,12 @@ def test_members_read_their_own_partitions(make: Make) -> None:
 
 
 def test_a_replaced_topic_raises(logd: Facades, make: Make) -> None:
-    records = make("t").read_to_end()
+    consumer = make("t")
+    records = consumer.read_to_end()
     logd.cluster.delete("t")
     logd.cluster.create("t", 2)
     append(logd, T0, 3)
+    assert consumer.getone(timeout=30).value == b"1"
     with pytest.raises(logd_client.UnknownTopicError, match="deleted"):
         next(records)
 

@@ -4,6 +4,7 @@ fetcher           the callers' side: assignment, positions, and taking records. 
 subscriptions     the I/O thread's side: which node pushes which partition, and from where
 fetch_state       what both sides share
 partition_reader  one partition: what was fetched, and where its reader stands
+end_bound         keeps `read_to_end` below its end offsets
 deserializing     keys and values on their way through the application's deserializers
 group_member      one member of a group: its heartbeats and its assignment
 group_reading     which partitions a member reads, and which offsets it may commit

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -26,13 +26,18 @@ class EndBound:
     """The end offsets of one `read_to_end`, applied to what the readers have fetched.
 
     It has its own `outlet`, so a span that another read has opened never passes through it.
-    Every method expects the lock to be held.
+    Its methods expect the lock to be held.
     """
 
     def __init__(
-        self, state: FetchState, extents: Mapping[TopicPartition, Extent], outlet: Outlet
+        self,
+        state: FetchState,
+        extents: Mapping[TopicPartition, Extent],
+        outlet: Outlet,
+        topic_id_of: Callable[[TopicPartition], bytes],
     ) -> None:
         self._state = state
+        self._topic_id_of = topic_id_of
         self.extents = extents
         self.outlet = outlet
         #: Readers that are not fetched, and their positions. Records beyond their ends would use
@@ -41,7 +46,7 @@ class EndBound:
 
     def stops(self, reader: PartitionReader) -> bool:
         """Drop what `reader` has beyond its end. True: it may hand out nothing more."""
-        if self._is_at_end(reader):
+        if self._is_at_end(reader) or self.is_deleted(reader.tp):
             self._drop_fetched(reader)
             reader.hold |= Hold.RESTING
             self._parked[reader] = reader.position
@@ -66,6 +71,10 @@ class EndBound:
             if reader.position != position:
                 self._unpark(reader)
         return [each for each in self._state.readers.values() if not self._is_at_end(each)]
+
+    def is_deleted(self, tp: TopicPartition) -> bool:
+        """Whether the topic is gone, or another one has its name. Needs no lock."""
+        return self._topic_id_of(tp) != self.extents[tp].topic_id
 
     def release(self) -> None:
         """Fetch every partition again, for a read with other ends or none."""

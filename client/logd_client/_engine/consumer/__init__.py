@@ -5,6 +5,7 @@ fetch_link        the stream to one node: partitions and credit out, batches in
 position_lookup   finds where to begin a partition that has no position
 topic_watch       acts on topics that grow, shrink or are deleted
 reading_watch     logs partitions that stand still
+outage_check      tells an outage from the end of the data, for `consumer_timeout_ms`
 probes            reads single offsets, apart from the consumer's own reading
 status            how a consumer stands, in plain values
 dead_letters      sends records that could not be handled to a topic of their own

@@ -18,6 +18,7 @@ from logd_client._engine.consumer.group import GroupSession
 from logd_client._engine.coordinator import passes
 from logd_client._engine.ports import Clock
 from logd_client._transport.methods import DESCRIBE_GROUP
+from logd_client.values import TopicPartition
 
 logger = logging.getLogger("logd.client.group")
 
@@ -29,7 +30,7 @@ _PAUSE_MS_MAX: Final = 500.0
 class AssignmentWatch:
     """A watch on whether a member's assignment is complete.
 
-    `overtime`, `is_confirmed` and `ask` are for the reader's thread; the rest runs on the loop.
+    `overtime`, `confirms` and `ask` are for the reader's thread; the rest runs on the loop.
     """
 
     def __init__(
@@ -44,8 +45,10 @@ class AssignmentWatch:
         self._subscribed_ms = 0.0
         #: The member's epoch in which nothing more was to come.
         self._complete_in: int | None = None
-        #: Whether that was only assumed, because the coordinator did not answer.
+        #: Whether that was only assumed, for want of an answer about this subscription.
         self._is_assumed = False
+        #: The other members' partitions; None: the group was never described.
+        self._of_others: set[TopicPartition] | None = None
         self._asking: asyncio.Task[None] | None = None
 
     def subscribed(self) -> None:
@@ -53,11 +56,12 @@ class AssignmentWatch:
         self._subscribed_ms = self._clock.monotonic_ms()
         self._complete_in = None
 
-    @property
-    def is_confirmed(self) -> bool:
-        """Whether the coordinator has said that the member has all its partitions."""
+    def confirms(self, missing: set[TopicPartition]) -> bool:
+        """Whether the coordinator has said that the member has all its partitions, and that the
+        `missing` ones are for other members."""
         member = self._group.member
-        return self._complete_in == member.epoch and member.settled and not self._is_assumed
+        is_complete = self._complete_in == member.epoch and member.settled and not self._is_assumed
+        return is_complete and (self._of_others is None or missing <= self._of_others)
 
     def ask(self) -> None:
         """Have the coordinator asked, unless that is under way."""
@@ -112,7 +116,15 @@ class AssignmentWatch:
             logger.info("group %s could not be described: %s", group.config.group_id, error)
             is_complete, is_assumed = bool(member.held), passes(error)
         else:
-            is_assumed = False
+            patterns = {each.member_id: each.subscription_pattern for each in answer.members}
+            is_assumed = patterns.get(member.member_id) != member.subscription.pattern
+            self._of_others = {
+                TopicPartition(topic.topic, number)
+                for each in answer.members
+                if each.member_id != member.member_id
+                for topic in each.target
+                for number in topic.partitions
+            }
             is_complete = answer.assignment_epoch == answer.group_epoch and all(
                 sum(len(topic.partitions) for topic in each.target) <= len(member.held)
                 if each.member_id == member.member_id

@@ -1,0 +1,147 @@
+"""`read_to_end` against real nodes, in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from logd_client import OffsetOutOfRangeError
+
+from logd.testing import run
+from tests.integration.isolation.test_consumer import PARTITION, reader, write
+
+#: Little is fetched ahead.
+NARROW = {"max_partition_fetch_bytes": 1, "fetch_max_bytes": 2_000}
+
+
+async def values(records):
+    return [record.value async for record in records]
+
+
+async def fill(cluster, partitions=1):
+    await cluster.create_topic("t", partitions=partitions)
+    producer, sent = cluster.producer(), [b"%0500d" % n for n in range(60)]
+    for number, value in enumerate(sent):
+        await producer.send_and_wait("t", value, partition=number % partitions)
+    return sent
+
+
+@pytest.mark.parametrize("options", [{}, NARROW])
+def test_it_passes_markers_and_ends_at_an_open_transaction(options):
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        producer, consumer = cluster.producer(transactional_id="a"), reader(cluster, **options)
+        await write(producer, b"1")
+        await write(producer, b"no", commit=False)
+        async with producer.transaction():
+            await producer.send_and_wait("t", b"2")
+            assert await values(reader(cluster).read_to_end()) == [b"1"]
+            records = consumer.read_to_end()
+            await asyncio.sleep(1)
+        await asyncio.sleep(1)
+        assert await values(records) == [b"1"]
+        assert await values(consumer.read_to_end()) == [b"2"]
+
+    run(scenario)
+
+
+def test_it_ends_where_compaction_has_removed_the_last_record():
+    async def scenario(cluster):
+        admin, producer, consumer = cluster.admin(), cluster.producer(), reader(cluster)
+        await admin.create_topic("t", partitions=1, config={"cleanup.policy": "compact"})
+        for key in (b"a", b"a", b"b"):
+            await producer.send_and_wait("t", key, key=key)
+        records = consumer.read_to_end()
+        await asyncio.sleep(1)
+        await producer.send_and_wait("t", b"later", key=b"b")
+        await admin.compact_topic("t", now=True, wait=True)
+        assert await values(records) == [b"a"]
+        assert await values(consumer.read_to_end()) == [b"later"]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("reset", ["earliest", "latest", "error"])
+def test_it_raises_when_retention_overtakes_it(reset):
+    async def scenario(cluster):
+        sent = await fill(cluster)
+        consumer, late = reader(cluster, auto_offset_reset=reset, **NARROW), reader(cluster)
+        await consumer.seek(PARTITION, 0)
+        records = consumer.read_to_end()
+        await anext(records)
+        await cluster.admin().delete_records("t", {0: 50})
+        with pytest.raises(OffsetOutOfRangeError):
+            await values(records)
+        await late.seek(PARTITION, 0)
+        assert await values(late.read_to_end()) == sent[50:]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("group_id", [None, "g"])
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_it_outlasts_a_dead_node(node, group_id):
+    async def scenario(cluster):
+        sent = await fill(cluster, 3)
+        records = reader(cluster, group_id=group_id, **NARROW).read_to_end()
+        first = await anext(records)
+        await cluster.crash(node)
+        late = reader(cluster, node=node % 3 + 1).read_to_end()
+        assert sorted([first.value, *await values(records)]) == sent
+        assert sorted(await values(late)) == sent
+
+    run(scenario, nodes=3)
+
+
+def test_a_member_that_joins_takes_over_its_share():
+    async def slowly(records):
+        return [await asyncio.sleep(1, record.value) async for record in records]
+
+    async def scenario(cluster):
+        sent = await fill(cluster, 4)
+        first = asyncio.create_task(slowly(reader(cluster, group_id="g").read_to_end()))
+        await asyncio.sleep(5)
+        second = await values(reader(cluster, group_id="g").read_to_end())
+        assert second
+        assert sorted(await first + second) == sent
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("pattern", ["t|u", r"\pL", "[[:alpha:]]"])
+def test_a_pattern_with_a_slow_callback(pattern):
+    async def scenario(cluster):
+        sent = await fill(cluster)
+        await cluster.create_topic("other")
+        consumer = cluster.consumer(group_id="g", auto_offset_reset="earliest")
+        consumer.subscribe(pattern=pattern, on_assign=lambda _: asyncio.sleep(40))
+        assert await values(consumer.read_to_end()) == sent
+        await cluster.admin().delete_topic("t")
+        assert await values(consumer.read_to_end()) == []
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("group_id", [None, "g"])
+def test_a_partition_that_was_just_added_is_read(group_id):
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        consumer = reader(cluster, group_id=group_id)
+        assert await values(consumer.read_to_end()) == []
+        await cluster.admin().add_partitions("t", 2)
+        await cluster.producer().send_and_wait("t", b"new", partition=1)
+        assert await values(consumer.read_to_end()) == [b"new"]
+
+    run(scenario)
+
+
+def test_a_new_subscription_of_a_member_is_read():
+    async def scenario(cluster):
+        sent = await fill(cluster)
+        await cluster.create_topic("other")
+        consumer = cluster.consumer("other", group_id="g", auto_offset_reset="earliest")
+        assert await values(consumer.read_to_end()) == []
+        consumer.subscribe(["t"])
+        assert await values(consumer.read_to_end()) == sent
+
+    run(scenario)
