@@ -50,6 +50,7 @@ nav:
   - Streams:
       - streams/producing.md
       - streams/consuming.md
+      - streams/handlers.md
       - streams/replay.md
       - streams/transactions.md
       - streams/schemas.md

@@ -17,6 +17,7 @@ PACKAGE = ROOT / "client/logd_client"
 #: The modules that are generated from their namesakes in `aio`, and their docstrings.
 MODULES = {
     "_consumer/calls.py": "The calls of a consumer that wait.",
+    "_consumer/run_loop.py": "The loops of `run`.",
     "_consumer/units.py": "Units of work around the batches of `run`.",
     "_transaction.py": "A producer's transactions.",
     "admin.py": "The synchronous admin client.",
@@ -51,7 +52,6 @@ SPELLINGS = {
     "(SharesLoop, ": "(",
     "(BaseAdded,": "(BlockingAdded,",
     "(BaseApp[": "(BlockingApp[",
-    ", a coroutine or not,": "",
 }
 #: ruff sorts the imports, removes unused ones and unused variables, and writes `yield from`.
 FIXES = "I,F401,F841,UP028"

@@ -58,6 +58,12 @@ def before_termination_of_worker(last: Callable[[], None]) -> None:
         _Termination(last)
 
 
+def sigterm_ends_process() -> bool:
+    """Whether the application has left SIGTERM at its default."""
+    handler = signal.getsignal(signal.SIGTERM)
+    return handler is signal.SIG_DFL or isinstance(getattr(handler, "__self__", None), _Termination)
+
+
 class _Termination:
     """Works on a thread of its own: the main thread may hold a client's lock when the signal comes,
     or be in a call that runs no handlers."""

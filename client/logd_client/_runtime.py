@@ -152,7 +152,7 @@ class Lifecycle(Generic[E]):
                 _in_use[self] = None
                 before_exit_of_child(_close_rest)
                 if self._last is not None:
-                    before_termination_of_worker(_deliver_rest)
+                    before_termination_of_worker(deliver_rest)
                 if self.closed:
                     # Meanwhile, and whoever did it may have seen nothing to close.
                     self.generation = -1
@@ -325,7 +325,7 @@ def _close_rest() -> None:
     _wait_at_end([life.closing for life in mine])
 
 
-def _deliver_rest() -> None:
+def deliver_rest() -> None:
     """Before the process is terminated: what was sent still arrives."""
     _wait_at_end([life.last_work() for life in list(_in_use)])
 

@@ -7,12 +7,17 @@ The partition waits at the record that failed; the others go on.
 
 from __future__ import annotations
 
+import inspect
+from collections.abc import Mapping
 from dataclasses import field
 from importlib import import_module
-from typing import Protocol
+from typing import Any, Protocol
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
+
+from logd_client._user_functions import NotRunError, check_function
+from logd_client.read_errors import ReadSerializationError
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +52,10 @@ Action = Retry | Skip | Stop | DeadLetter
 
 
 class OnError(Protocol):
-    """Decides; one of the functions below makes one."""
+    """A policy for failed records; one of the functions below makes one.
+
+    An application's own policy also gets the exception if its `decide` has a parameter `error`.
+    """
 
     def decide(self, failures: int) -> Action:
         """What to do after a record has failed so many times in a row."""
@@ -73,10 +81,23 @@ class Retries:
     backoff_max: float
     then: OnError = field(default_factory=lambda: Always(Stop()))
 
-    def decide(self, failures: int) -> Action:
-        if failures > self.attempts:
-            return self.then.decide(failures)
+    def decide(self, failures: int, error: Exception | None = None) -> Action:
+        # A consumer starts without the modules of jobs.
+        fail = import_module("logd_client._core.job_policy").Fail
+        if failures > self.attempts or fail in _classes_of(error):
+            return _action_for(self.then, failures, error)
         return Retry(min(self.backoff_max, self.backoff * 2.0 ** min(failures - 1, 30)))
+
+
+@dataclass(frozen=True, slots=True)
+class ByException:
+    """See `by_exception`."""
+
+    policies: Mapping[type, OnError]
+
+    def decide(self, failures: int, error: Exception | None = None) -> Action:
+        chosen = next(each for each in _classes_of(error) if each in self.policies)
+        return _action_for(self.policies[chosen], failures, error)
 
 
 def stop() -> OnError:
@@ -92,7 +113,7 @@ def skip() -> OnError:
 def dead_letter(topic: str) -> OnError:
     """Send the record to `topic`, key, value and headers as they came and with headers that say
     what went wrong (`logd-dlq-reason`, `-exception`, `-traceback`, `-attempts`, `-topic`,
-    `-partition`, `-offset`, `-timestamp`), and go on behind it."""
+    `-partition`, `-offset`, `-timestamp`, `-group`), and go on behind it."""
     if not isinstance(topic, str) or not topic:
         raise ConfigError(f"dead_letter({topic!r}) names no topic", hint='dead_letter("t.dead")')
     return Always(DeadLetter(topic))
@@ -104,11 +125,75 @@ def retry(
     """Call the handler again, at most `attempts` times; the partition waits meanwhile.
 
     `backoff`: seconds before the first time, doubled each time up to `backoff_max`. `then`: what
-    to do when that does not help; stop, if nothing is said.
+    to do when that does not help; stop, if nothing is said. A handler that raises `Fail` goes
+    there at once.
     """
     if attempts < 1 or backoff < 0 or backoff_max < backoff:
         raise ConfigError(
             f"retry({attempts}, {backoff}, backoff_max={backoff_max}) makes no sense",
             hint="at least one attempt, and 0 <= backoff <= backoff_max seconds",
         )
+    _check_policy("then", then or stop())
     return Retries(attempts, backoff, backoff_max, then or stop())
+
+
+def by_exception(policies: Mapping[Any, OnError], *, otherwise: OnError | None = None) -> OnError:
+    """Choose a policy by what the handler or a deserializer has raised.
+
+    The keys of `policies` are exception classes, or tuples of them, and the most specific class
+    wins. `otherwise` is for all other exceptions; stop, if nothing is said.
+    """
+    hint = "by_exception({ValueError: skip()}, otherwise=retry(3))"
+    if not isinstance(policies, Mapping):
+        raise ConfigError(f"by_exception takes a dict, not {policies!r}", hint=hint)
+    by_class: dict[type, OnError] = {} if otherwise is None else {Exception: otherwise}
+    for key, policy in policies.items():
+        for each in key if isinstance(key, tuple) else (key,):
+            if not (isinstance(each, type) and issubclass(each, Exception)):
+                raise ConfigError(f"{each!r} is not a subclass of Exception", hint=hint)
+            if each in by_class:
+                raise ConfigError(f"{each.__name__} has two policies", hint="remove one")
+            by_class[each] = policy
+    for each, policy in by_class.items():
+        _check_policy(f"the policy for {each.__name__}", policy)
+    return ByException({Exception: stop(), **by_class})
+
+
+def _check_policy(name: str, policy: OnError) -> None:
+    if not callable(getattr(policy, "decide", None)):
+        raise ConfigError(
+            f"{name} is {policy!r}", hint="on_error.retry(3), on_error.skip(), with parentheses"
+        )
+    check_function(f"decide() of {name}", policy.decide, can_await=False)
+
+
+def _action_for(policy: OnError, failures: int, error: Exception | None) -> Action:
+    if NotRunError in _classes_of(error):
+        # The program is at fault and not the record, so every record would be dropped.
+        return Stop()
+    named = {"error": error} if "error" in inspect.signature(policy.decide).parameters else {}
+    action = policy.decide(failures, **named)
+    if not isinstance(action, Action):
+        raise ConfigError(f"on_error decided {action!r}", hint="logd_client.on_error.Skip()")
+    return action
+
+
+def _classes_of(error: Exception | None) -> list[type]:
+    """The most specific first. What a deserializer has raised precedes the error that wraps it."""
+    classes = type(error).__mro__
+    if isinstance(error, ReadSerializationError):
+        classes = type(error.__cause__).__mro__ + classes
+    return [*(each for each in classes if each is not Exception), Exception]
+
+
+def _dead_letter_topics(policy: OnError) -> set[str]:
+    """An application's own policy is not asked: its `decide` may have effects."""
+    match policy:
+        case Retries(then=then):
+            return _dead_letter_topics(then)
+        case ByException(policies):
+            return {topic for each in policies.values() for topic in _dead_letter_topics(each)}
+        case Always(DeadLetter(topic)):
+            return {topic}
+        case _:
+            return set()

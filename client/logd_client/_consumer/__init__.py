@@ -1,11 +1,16 @@
 """The parts of `Consumer`. The asyncio consumer shares those that wait for nothing.
 
-base        the options, and the calls that wait for nothing. Start here
-state       what a consumer keeps between its calls, and the checks of their arguments
-membership  the application's side of a group: subscribing, and the offsets to commit
-run         the bookkeeping of `run`: which batches are taken, done and failed
-span        the same where batches take effect in transactions
-calls       the calls that block; generated from `aio._consumer.calls`
-units       the units of work around the batches of `run`; generated likewise
-waiting     how a thread waits for records
+base            the options, and the calls that wait for nothing. Start here
+state           what a consumer keeps between its calls, and the checks of their arguments
+membership      the application's side of a group: subscribing, and the offsets to commit
+to_end          the bookkeeping of `read_to_end`
+run             the bookkeeping of `run`: which batches are taken, done and failed
+span            the same where batches take effect in transactions
+concurrent_run  the same where several records are handled at once
+handler_pool    the threads and tasks that handle those
+sigterm         ending every `run` before SIGTERM ends the process
+calls           the calls that block; generated from `aio._consumer.calls`
+run_loop        the loops of `run`; generated likewise
+units           the units of work around the batches of `run`; generated likewise
+waiting         how a thread waits for records and handlers
 """

@@ -11,6 +11,7 @@ from logd_client._consumer.state import ReadState, SessionClock
 from logd_client._engine.consumer.status import status_of
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
+from logd_client._user_functions import check_function
 from logd_client.rebalance import OnPartitions, RebalanceListener, callbacks_of
 from logd_client.values import ConsumerStatus, Deserializer, TopicPartition
 
@@ -19,6 +20,7 @@ class BaseConsumer:
     """The base of both consumers: their options, and the calls that do not wait."""
 
     _environment: Environment = Environment(clock=SessionClock())
+    _can_await = False
 
     def __init__(
         self,
@@ -108,6 +110,8 @@ class BaseConsumer:
         `on_assign` again, and whatever was cancelled with its read.
         """
         callbacks = callbacks_of(listener, on_assign, on_revoke, on_lost)
+        for name in ("on_assign", "on_revoke", "on_lost"):
+            check_function(name, getattr(callbacks, name), can_await=self._can_await)
         self._membership.subscribe(topics, pattern, callbacks)
 
     def subscription(self) -> set[str]:

@@ -3,15 +3,16 @@
 
 from __future__ import annotations
 
-import logging
+from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
-from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
-from logd_client._consumer.run import BatchView, Run, Work, check_handlers
+from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
+from logd_client._consumer.run_loop import RunLoop
+from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
     checked,
     idle_waits,
@@ -25,7 +26,8 @@ from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import wait_for
-from logd_client.on_error import DeadLetter, OnError, Stop, stop
+from logd_client._user_functions import check_result
+from logd_client.on_error import OnError, stop
 from logd_client.values import (
     Committable,
     Offset,
@@ -42,7 +44,6 @@ if TYPE_CHECKING:
 else:
     units = deferred.module("logd_client._consumer.units")
 
-logger = logging.getLogger("logd.client.consumer")
 
 K_co = TypeVar("K_co", covariant=True)
 V_co = TypeVar("V_co", covariant=True)
@@ -118,7 +119,7 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         left = None if deadline is None else deadline - self._environment.monotonic_s()
         if left is not None and left <= 0:
             return False
-        wait_for_news(fetcher, only, left)
+        wait_for_news(fetcher, only, sigterm.shortened(left))
         return not fetcher.take_wakeup()
 
     def _reader(self) -> Fetcher:
@@ -254,7 +255,8 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
             callback = self._membership.callbacks.of(announcement.news)
             try:
                 if callback is not None:
-                    callback(list(announcement.partitions))
+                    answer = callback(list(announcement.partitions))
+                    check_result("a rebalance listener", answer)
             except BaseException as problem:
                 reading.not_announced(announcement, problem)
                 raise
@@ -270,7 +272,8 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)
         if partitions and callback is not None:
-            callback(list(partitions))
+            answer = callback(list(partitions))
+            check_result("a rebalance listener", answer)
 
     # ---- handlers --------------------------------------------------------------------------
 
@@ -283,6 +286,7 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         on_error: OnError | None = None,
         max_records: int | None = None,
         producer: BaseProducer | None = None,
+        concurrency: int = 1,
     ) -> None: ...
     @overload
     def run(
@@ -303,8 +307,9 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         max_records: int | None = None,
         producer: BaseProducer | None = None,
         database: units.Store | None = None,
+        concurrency: int = 1,
     ) -> None:
-        """Call a handler with what comes, record by record or by batches
+        """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
         without one.
 
@@ -317,95 +322,25 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         the offsets. With a `database`, the handler gets an SQL transaction first, which holds the
         offsets too. A transaction takes the batches at hand for 100 ms, `max_records` at most if
         that is given. When it fails, the handler is called again with its records.
+
+        `concurrency` is how many calls of `each_record` may run at once: functions on threads,
+        coroutines as tasks. Records with the same key in a partition stay in order.
+
+        On SIGTERM, unless the application handles it, `run` in the main thread finishes the calls
+        in progress and closes the consumer. Then the signal ends the process.
         """
         check_handlers(each_record, each_batch, on_error)
-        engine = self._life.use()
-        count = self._read_state.most(max_records)
+        has_transactions = producer is not None or database is not None
+        check_concurrency(
+            concurrency, has_batches=each_record is None, has_transactions=has_transactions
+        )
         handler = each_batch if each_record is None else each_record
         assert handler is not None
-        arguments = engine, on_error or stop(), count, self._environment.monotonic_s
-        if producer is None and database is None:
-            run, driver = Run(*arguments), None
-        else:
-            unit = units.unit_of(self._membership, engine, producer, database)
-            driver = units.UnitDriver(
-                self._life, unit, Batch, arguments, bounded=max_records is not None
-            )
-            run, handler = driver.run, unit.bind(handler)
-        if each_record is not None:
-            handler = self._by_record(handler)
-        try:
-            fetcher = self._reader()
-            if topic := run.dead_letter_topic:
-                self._life.run(run.check_dead_letter_topic(topic), "run")
-            while self._run_once(run, fetcher, handler, driver):
-                pass
-        except ClosedError:
-            if not self._life.closed:
-                raise
-        finally:
-            run.end()
+        driver, unit = RunLoop(self, Batch, on_error or stop(), max_records), None
+        if has_transactions:
+            unit = units.unit_of(self._membership, self._life.use(), producer, database)
+        driver.run(handler, unit, concurrency, by_record=each_record is not None)
 
-    def _run_once(
-        self,
-        run: Run,
-        fetcher: Fetcher,
-        handler: Callable[[Batch[Any, Any]], object],
-        driver: units.UnitDriver | None,
-    ) -> bool:
-        """Handle what is there, or wait for something; False: that was all."""
-        run.begin_wait(self._read_state.iteration_seconds)
-        while True:
-            if fetcher.take_wakeup():
-                return False
-            self._tell()
-            if driver is not None:
-                driver.place()
-            work = run.take()
-            if work is not None:
-                if driver is None:
-                    self._handle(run, work, handler)
-                else:
-                    driver.handle(work, handler)
-                return True
-            if self._wait(fetcher, None, run.wait_until_s()):
-                continue
-            if run.is_over():
-                return False
-
-    def _handle(self, run: Run, work: Work, handler: Callable[[Batch[Any, Any]], object]) -> None:
-        batch: Batch[Any, Any] = Batch(self._life, work.reader, work.records)
-        try:
-            if work.error is not None:
-                raise work.error
-            handler(batch)
-        except Exception as error:
-            if run.is_stale(work):
-                logger.info("%s went while its handler failed: %r", work.reader.tp, error)
-                # It may only have seemed so: to a process that stood still.
-                run.put_back(work, batch)
-                return
-            failure = run.failed(work, batch, error)
-            if isinstance(failure.action, Stop):
-                raise
-            if isinstance(failure.action, DeadLetter):
-                try:
-                    self._life.run(run.send_away(failure, error), "_handle")
-                except BaseException:
-                    run.put_back(work, batch)
-                    raise
-                run.sent_away(work, failure)
-        except BaseException:
-            run.put_back(work, batch)
-            raise
-        else:
-            run.done(work, batch)
-
-    def _by_record(
-        self, each_record: Callable[[Record[Any, Any]], object]
-    ) -> Callable[[Batch[Any, Any]], object]:
-        def handle(batch: Batch[Any, Any]) -> None:
-            for record in batch._one_by_one():
-                each_record(record)
-
-        return handle
+    @abstractmethod
+    def close(self) -> None:
+        """Commit what is finished, and leave the group."""

@@ -12,13 +12,25 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
 
+from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.dead_letters import send_dead_letter
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
-from logd_client.on_error import Action, Always, DeadLetter, OnError, Retries, Retry, Skip, Stop
+from logd_client._user_functions import check_function
+from logd_client.on_error import (
+    Action,
+    DeadLetter,
+    OnError,
+    Retry,
+    Skip,
+    Stop,
+    _action_for,
+    _check_policy,
+    _dead_letter_topics,
+)
 from logd_client.values import Record, TopicPartition
 
 if TYPE_CHECKING:
@@ -28,6 +40,7 @@ logger = logging.getLogger("logd.client.consumer")
 
 #: In a transaction the clock is read after so many records at most.
 _PART_RECORDS_MAX: Final = 16
+CONCURRENCY_MAX: Final = 10_000
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -58,6 +71,7 @@ class BatchView(Generic[K, V]):
         self.resolved_offset: int | None = None
         self._sought = reader.sought
         self.told_to_stop = False
+        self._is_one_by_one = False
         #: Whether its transaction takes more records; None: there is none.
         self._has_time: Callable[[], bool] | None = None
 
@@ -87,7 +101,7 @@ class BatchView(Generic[K, V]):
         the partition all begin a new generation.
         """
         reader, state = self._reader, self._engine.fetcher.state
-        generation = -1
+        generation, self._is_one_by_one = -1, True
         records: Iterable[Record[K, V]] = self.records
         if self._has_time is not None:
             records = chain.from_iterable(self._parts(self._has_time))
@@ -149,11 +163,15 @@ class Work:
     raw: Sequence[Record[Any, Any]]
     records: list[Record[Any, Any]]
     error: Exception | None = None
+    #: If `error` may be due to any of several records, the offset behind them.
+    suspects_end: int | None = None
     #: How often somebody had sought when they had been taken.
     sought: int = field(init=False)
+    #: How many records the handler gets, which may change their list.
+    given: int = field(init=False)
 
     def __post_init__(self) -> None:
-        self.sought = self.reader.sought
+        self.sought, self.given = self.reader.sought, len(self.records)
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +181,18 @@ class Failure:
     action: Action
     record: Record[Any, Any]
     failures: int
+
+    def log(self, error: Exception) -> None:
+        where = f"{self.record.topic}[{self.record.partition}] at offset {self.record.offset}"
+        match self.action:
+            case Retry(seconds):
+                logger.warning("handler failed on %s, again in %.3g s: %r", where, seconds, error)
+            case Skip():
+                logger.warning("skipped %s: the handler failed", where, exc_info=error)
+            case DeadLetter(topic):
+                logger.warning("%s goes to %s: %r", where, topic, error)
+            case Stop():
+                pass
 
 
 class Run:
@@ -192,7 +222,9 @@ class Run:
         self._idle_s: float | None = None
         self._idle_until_s: float | None = None
         self._idle_waits: Iterator[float | None] = iter(())
-        self.dead_letter_topic = _dead_letter_topic(on_error)
+        #: Where the failed batch ends whose records are being tried in smaller ones.
+        self._searching: dict[PartitionReader, int] = {}
+        self.dead_letter_topics = sorted(_dead_letter_topics(on_error))
         engine.reading.come_back()
 
     async def check_dead_letter_topic(self, topic: str) -> None:
@@ -256,12 +288,18 @@ class Run:
         """Nothing waits for this run any more."""
         self._engine.reading.release(list(self._resting), Hold.RESTING)
         self._resting.clear()
+        for reader in self._searching:
+            reader.batch_records_max = None
 
     # ---- what became of it ---------------------------------------------------------------------
 
     def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
         """The handler returned."""
         self._failed.pop(work.reader.tp, None)
+        if size := work.reader.batch_records_max:
+            work.reader.batch_records_max = size * 2 if size < self._max_records else None
+            if size >= self._max_records:
+                self._searching.pop(work.reader, None)
         partly = batch.resolved_offset is not None or batch.told_to_stop
         if partly and batch.resolved_offset != work.records[-1].offset + 1:
             self.put_back(work, batch)
@@ -276,46 +314,64 @@ class Run:
         self._settle(work, work.raw[0].offset if resolved is None else resolved)
 
     def failed(self, work: Work, batch: BatchView[Any, Any] | None, error: Exception) -> Failure:
-        """The handler raised; the first record that is not resolved is the one that failed.
+        """The handler raised, at the first record that is not resolved or at a later one.
 
+        A record is only dropped when it has failed alone. Batches of 1, 2, 4... records find it.
         For a dead letter, the partition stays held until `sent_away` or `put_back`.
         """
-        record = self._failing(work, batch)
-        tp = work.reader.tp
-        before = self._failed.get(tp)
+        reader, record = work.reader, self._failing(work, batch)
+        suspects_end = self._suspects_end(work, batch)
+        if suspects_end is not None and record.offset < self._searching.get(reader, 0):
+            return self._try_alone(work, record)
+        before = self._failed.get(reader.tp)
         failures = before[1] + 1 if before is not None and before[0] == record.offset else 1
-        self._failed[tp] = (record.offset, failures)
         try:
-            action = self._on_error.decide(failures)
-            if not isinstance(action, Action):
-                raise ConfigError(
-                    f"on_error decided {action!r}", hint="logd_client.on_error.Skip()"
-                )
+            failure = Failure(self._decide(failures, error), record, failures)
         except BaseException:
             self._settle(work, record.offset)
             raise
-        where = f"{tp.topic}[{tp.partition}] at offset {record.offset}"
-        match action:
+        if suspects_end is not None and isinstance(failure.action, Skip | DeadLetter):
+            logger.warning("a batch of %s[%d] failed, trying smaller ones: %r", *reader.tp, error)
+            self._searching[reader] = suspects_end
+            return self._try_alone(work, record)
+        self._failed[reader.tp] = (record.offset, failures)
+        failure.log(error)
+        match failure.action:
             case Retry(seconds):
-                logger.warning("handler failed on %s, again in %.3g s: %r", where, seconds, error)
                 self._settle(work, record.offset)
-                self._engine.reading.hold([tp], Hold.RESTING)
-                self._resting[tp] = self._clock_s() + seconds
+                self._engine.reading.hold([reader.tp], Hold.RESTING)
+                self._resting[reader.tp] = self._clock_s() + seconds
             case Stop():
                 self._settle(work, record.offset)
             case Skip():
-                logger.warning("skipped %s: the handler failed", where, exc_info=error)
                 self._settle(work, record.offset + 1)
-            case DeadLetter(topic):
-                logger.warning("%s goes to %s: %r", where, topic, error)
-        return Failure(action, record, failures)
+            case DeadLetter():
+                pass
+        return failure
+
+    def _decide(self, failures: int, error: Exception) -> Action:
+        return _action_for(self._on_error, failures, error)
+
+    def _try_alone(self, work: Work, record: Record[Any, Any]) -> Failure:
+        work.reader.batch_records_max = 1
+        self._settle(work, record.offset)
+        return Failure(Retry(0), record, 0)
+
+    def _suspects_end(self, work: Work, batch: BatchView[Any, Any] | None) -> int | None:
+        """The offset behind the records that may have caused a failure; None: there is only one."""
+        if batch is None or batch._is_one_by_one or work.error is not None:
+            return work.suspects_end
+        last = work.raw[work.given - 1].offset
+        return last + 1 if self._failing(work, batch).offset < last else None
 
     async def send_away(
         self, failure: Failure, error: Exception, producer: ProducerEngine | None = None
     ) -> None:
         """Send the record to the topic of dead letters; on the I/O thread."""
         assert isinstance(failure.action, DeadLetter)
-        letter = failure.action.topic, failure.record, error, failure.failures
+        group = self._engine.config.group
+        group_id = None if group is None else group.group_id
+        letter = failure.action.topic, failure.record, error, failure.failures, group_id
         if producer is None:
             await self._engine.dead_letters.send(*letter)
         else:
@@ -338,17 +394,6 @@ class Run:
         self._engine.reading.settle(work.reader, next_offset, unless_sought_since=work.sought)
 
 
-def _dead_letter_topic(on_error: OnError) -> str | None:
-    """An application's own policy is not asked: its `decide` may have effects."""
-    match on_error:
-        case Retries(then=then):
-            return _dead_letter_topic(then)
-        case Always(DeadLetter(topic)):
-            return topic
-        case _:
-            return None
-
-
 def check_handlers(
     each_record: Callable[[Any], object] | None,
     each_batch: Callable[[Any], object] | None,
@@ -357,7 +402,24 @@ def check_handlers(
     """Raises ConfigError unless exactly one handler is given, and what can decide about errors."""
     if (each_record is None) == (each_batch is None):
         raise ConfigError("run takes one handler", hint="each_record=... or each_batch=...")
-    if on_error is not None and not callable(getattr(on_error, "decide", None)):
+    check_function("each_record", each_record, can_await=True)
+    check_function("each_batch", each_batch, can_await=True)
+    if on_error is not None:
+        _check_policy("on_error", on_error)
+
+
+def check_concurrency(concurrency: int, *, has_batches: bool, has_transactions: bool) -> None:
+    """Raises ConfigError."""
+    if integer("concurrency", concurrency, 1, CONCURRENCY_MAX) == 1:
+        return
+    if has_transactions:
         raise ConfigError(
-            f"on_error is {on_error!r}", hint="on_error.retry(3), on_error.skip(), with parentheses"
+            "concurrency cannot be combined with producer= or database=: records that finish out "
+            "of order could take effect twice",
+            hint="leave concurrency out, and run more members of the group",
+        )
+    if has_batches:
+        raise ConfigError(
+            "concurrency cannot be combined with each_batch",
+            hint="give run a handler of single records",
         )

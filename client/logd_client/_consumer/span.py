@@ -91,8 +91,8 @@ class SpanRun(Run):
         self._asked: dict[PartitionReader, int] = {}
         #: A reader's `sought` when it last stood where the store says.
         self._sought: dict[PartitionReader, int] = {}
-        #: The record that has failed, and is not yet reached again.
-        self._failing_at: dict[PartitionReader, tuple[int, Exception]] = {}
+        #: The record that has failed and is not yet reached again, its error, and `suspects_end`.
+        self._failing_at: dict[PartitionReader, tuple[int, Exception, int | None]] = {}
         self._rest_s = 0.0
         #: What the run raises once the span is committed.
         self.ending: Exception | None = None
@@ -108,8 +108,8 @@ class SpanRun(Run):
         self._handled = 0
         self._is_cut = False
         self._began_s = 0.0
-        #: The record that a handler was given last, or has failed at.
-        self._suspect: tuple[PartitionReader, int] | None = None
+        #: The record that a handler was given last, or has failed at, and `suspects_end`.
+        self._suspect: tuple[PartitionReader, int, int | None] | None = None
 
     # ---- where partitions begin ----------------------------------------------------------------
 
@@ -183,11 +183,12 @@ class SpanRun(Run):
             self._starts[reader] = first
             # An ordinary commit would erase the offset that a transaction has pending.
             self._reading.pin(reader, None if self._shares_offsets else first)
-        offset, error = self._failing_at.get(reader, (-1, None))
+        offset, error, suspects_end = self._failing_at.get(reader, (-1, None, None))
         if offset > first:
             work.records = [each for each in work.records if each.offset < offset]
+            work.given = len(work.records)
         elif self._failing_at.pop(reader, None) and offset == first:
-            work.records, work.error = [], error
+            work.records, work.error, work.suspects_end = [], error, suspects_end
         return work
 
     def take_more(self) -> Work | None:
@@ -210,12 +211,13 @@ class SpanRun(Run):
     def handling(self, work: Work, batch: BatchView[Any, Any]) -> None:
         """The handler is called with `batch`."""
         self._handled += len(work.records)
-        self._suspect = work.reader, work.records[0].offset
+        self._suspect = work.reader, work.records[0].offset, None
         batch._has_time = lambda: self._age_s() < self._span_seconds
 
     def blame(self, work: Work, batch: BatchView[Any, Any]) -> None:
         """The handler raised."""
-        self._suspect = work.reader, self._failing(work, batch).offset
+        offset = self._failing(work, batch).offset
+        self._suspect = work.reader, offset, self._suspects_end(work, batch)
 
     def _age_s(self) -> float:
         return self._clock_s() - self._began_s
@@ -284,8 +286,8 @@ class SpanRun(Run):
         elif fault is Fault.FATAL or self._suspect is None:
             return False
         elif fault is Fault.RECORD or self._handled == 1:
-            reader, offset = self._suspect
-            self._failing_at[reader] = offset, error
+            reader, offset, suspects_end = self._suspect
+            self._failing_at[reader] = offset, error, suspects_end
         else:
             logger.warning(
                 "a transaction of %d records failed, trying fewer: %s", self._handled, error

@@ -287,3 +287,18 @@ async def test_what_would_commit_outside_of_the_transaction_is_refused(cluster):
         with pytest.raises(ConfigError, match=text):
             await consumer.run(print, **options)
     assert await values(cluster) == []
+
+
+@in_memory
+async def test_a_failed_batch_makes_dead_letters_of_its_bad_records_only(cluster):
+    await fill(cluster, 20)
+    copier = Copier(cluster, fail_at_3_and_6)
+
+    async def copy_without_resolving(batch):
+        for record in batch:
+            await copier.copy(record)
+
+    copier.copy_batch = copy_without_resolving
+    await copier.run("each_batch", on_error=on_error.dead_letter("dead"))
+    assert await values(cluster) == [0, 1, 2, 4, 5, *range(7, 20)]
+    assert await values(cluster, "dead") == [3, 6]

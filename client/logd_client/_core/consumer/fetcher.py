@@ -324,6 +324,9 @@ class Fetcher:
                 if generation == reader.generation:
                     state.in_hand[reader] = handled or state.in_hand.get(reader, False)
                     reader.hand_out(made)
+                    if handled and reader.starts_at_take != reader.starts:
+                        # A batch must not span a seek by another thread.
+                        taken, reader.starts_at_take = [], reader.starts
                     taken = operator.iadd(taken, made) if taken else made
                     if error is not None:
                         return taken, error
@@ -424,7 +427,8 @@ class Fetcher:
                 if self.state.has_announcements:
                     return None
             for reader in self._in_turn(None):
-                records, error = self._take_from(reader, max_records, None, handled=True)
+                count = min(max_records, reader.batch_records_max or max_records)
+                records, error = self._take_from(reader, count, None, handled=True)
                 if records:
                     return reader, records, None
                 if error is not None:

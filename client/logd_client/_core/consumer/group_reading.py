@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from logd_wire import Lease
-from logd_wire.errors import ErrorCode, LogdError, RebalanceError
+from logd_wire.errors import ConfigError, ErrorCode, LogdError, RebalanceError
 
 from logd_client._core.consumer.fetch_state import Announcement, News
 from logd_client._core.consumer.fetcher import Fetcher
@@ -42,6 +42,8 @@ class GroupReading:
         self._by_transactions = False
         #: A partition that went before what was returned of it was committed.
         self._gone_uncommitted: TopicPartition | None = None
+        #: Whether handlers finish records out of order. Only `run` then knows what is finished.
+        self.is_concurrent = False
 
     # ---- partitions come and go ----------------------------------------------------------------
 
@@ -243,7 +245,7 @@ class GroupReading:
         """The application is done with everything it was handed; the offsets to go on from."""
         with self._lock:
             state = self._state
-            for reader in state.readers.values():
+            for reader in () if self.is_concurrent else state.readers.values():
                 if reader.handed_until is not None:
                     reader.finished = reader.handed_until
                 elif reader.position is not None:
@@ -266,8 +268,11 @@ class GroupReading:
                 reader = self._state.readers.get(tp)
                 if reader is None or record.offset < reader.first_offset:
                     raise self.not_ours(tp, record.offset)
-                found[tp] = max(found.get(tp, -1), record.offset + 1)
-                reader.finished = max(reader.finished or 0, record.offset + 1)
+                if not self.is_concurrent:
+                    found[tp] = max(found.get(tp, -1), record.offset + 1)
+                    reader.finished = max(reader.finished or 0, record.offset + 1)
+                elif reader.finished is not None:
+                    found[tp] = reader.finished
         return found
 
     def committed(self, offsets: Mapping[TopicPartition, int]) -> None:
@@ -299,6 +304,11 @@ class GroupReading:
     def rely_on_transactions(self) -> None:
         """The application sends offsets with a transaction. Raises RebalanceError if that may hold
         results of records whose partition has gone: no offset would stand for them."""
+        if self.is_concurrent:
+            raise ConfigError(
+                "a transaction cannot hold the offsets of a run with concurrency",
+                hint="use run(handler, producer=...), and more members for more speed",
+            )
         with self._lock:
             self._by_transactions = True
             if self._gone_uncommitted is not None:
@@ -368,6 +378,19 @@ class GroupReading:
         """The handler is done with everything below `next_offset`."""
         with self._lock:
             reader.finished = next_offset
+
+    def advance(self, reader: PartitionReader, starts: int, next_offset: int) -> None:
+        """As `resolve`, unless a seek or a reset has changed the reader's `starts`."""
+        with self._lock:
+            if reader.starts == starts:
+                reader.finished = next_offset
+
+    def drop_buffer(self, reader: PartitionReader) -> None:
+        """Give up what a held reader has fetched ahead. It fetches again when it is released."""
+        with self._lock:
+            self._state.abandon(reader)
+            reader.move_to(reader.position)
+            self._state.wake()
 
     def settle(
         self, reader: PartitionReader, next_offset: int | None, *, unless_sought_since: int

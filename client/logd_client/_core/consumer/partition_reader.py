@@ -42,6 +42,8 @@ class Hold(IntFlag):
     REVOKING = 2
     #: A handler failed; it is called again later.
     RESTING = 4
+    #: A concurrent `run` has as many of its records waiting as it may.
+    FULL = 8
 
 
 class Frame(NamedTuple):
@@ -63,6 +65,7 @@ class PartitionReader(Place):
         "address",
         "assigned_id",
         "attempts",
+        "batch_records_max",
         "blocked_until_ms",
         "breaks",
         "committed",
@@ -87,6 +90,8 @@ class PartitionReader(Place):
         "settled",
         "sought",
         "source",
+        "starts",
+        "starts_at_take",
         "subscription_id",
         "topic_id",
         "tp",
@@ -138,6 +143,10 @@ class PartitionReader(Place):
         self.first_offset = -1
         #: How often the application has sought.
         self.sought = 0
+        #: How often a seek or a reset has placed it: now, and when records were last taken.
+        self.starts = self.starts_at_take = 0
+        #: Set while `run` looks for the record that has failed a batch.
+        self.batch_records_max: int | None = None
         self.looking_up = False
         self.error: LogdError | None = None
         #: Why it was tried again last; None: nothing of it since something came.
@@ -161,6 +170,7 @@ class PartitionReader(Place):
     def begin_at(self, offset: int) -> None:
         """Everything below `offset` is none of the application's business."""
         self.finished = offset
+        self.starts += 1
         if self.first_offset < 0 or offset < self.first_offset:
             self.first_offset = offset
 

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import inspect
-import logging
+from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
-from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
-from logd_client._consumer.run import BatchView, Run, Work, check_handlers
+from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
+from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
     checked,
     idle_waits,
@@ -24,9 +23,11 @@ from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
+from logd_client._user_functions import check_result
+from logd_client.aio._consumer.run_loop import RunLoop
 from logd_client.aio._consumer.waiting import _result, wait_for_news
 from logd_client.aio._time_slices import SharesLoop
-from logd_client.on_error import DeadLetter, OnError, Stop, stop
+from logd_client.on_error import OnError, stop
 from logd_client.values import (
     Committable,
     Offset,
@@ -43,7 +44,6 @@ if TYPE_CHECKING:
 else:
     units = deferred.module("logd_client.aio._consumer.units")
 
-logger = logging.getLogger("logd.client.consumer")
 
 K_co = TypeVar("K_co", covariant=True)
 V_co = TypeVar("V_co", covariant=True)
@@ -72,6 +72,8 @@ class Batch(BatchView[K, V]):
 
 class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
     """The base of `Consumer` with its calls that wait: reads, seeks, commits and `run`."""
+
+    _can_await = True  # asyncio only
 
     # ---- reading ---------------------------------------------------------------------------
 
@@ -123,7 +125,7 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         left = None if deadline is None else deadline - self._environment.monotonic_s()
         if left is not None and left <= 0:
             return False
-        await wait_for_news(fetcher, only, left)
+        await wait_for_news(fetcher, only, sigterm.shortened(left))
         return not fetcher.take_wakeup()
 
     async def _prepare(self, fetcher: Fetcher, only: Only) -> None:  # asyncio only
@@ -269,7 +271,8 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
             callback = self._membership.callbacks.of(announcement.news)
             try:
                 if callback is not None:
-                    await _result(callback(list(announcement.partitions)))
+                    answer = await _result(callback(list(announcement.partitions)))
+                    check_result("a rebalance listener", answer)
             except BaseException as problem:
                 reading.not_announced(announcement, problem)
                 raise
@@ -285,7 +288,8 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         await self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)
         if partitions and callback is not None:
-            await _result(callback(list(partitions)))
+            answer = await _result(callback(list(partitions)))
+            check_result("a rebalance listener", answer)
 
     # ---- handlers --------------------------------------------------------------------------
 
@@ -298,6 +302,7 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         on_error: OnError | None = None,
         max_records: int | None = None,
         producer: BaseProducer | None = None,
+        concurrency: int = 1,
     ) -> None: ...
     @overload
     async def run(
@@ -318,6 +323,7 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         max_records: int | None = None,
         producer: BaseProducer | None = None,
         database: units.Store | None = None,
+        concurrency: int = 1,
     ) -> None:
         """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
@@ -332,103 +338,25 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         the offsets. With a `database`, the handler gets an SQL transaction first, which holds the
         offsets too. A transaction takes the batches at hand for 100 ms, `max_records` at most if
         that is given. When it fails, the handler is called again with its records.
+
+        `concurrency` is how many calls of `each_record` may run at once: functions on threads,
+        coroutines as tasks. Records with the same key in a partition stay in order.
+
+        On SIGTERM, unless the application handles it, `run` in the main thread finishes the calls
+        in progress and closes the consumer. Then the signal ends the process.
         """
         check_handlers(each_record, each_batch, on_error)
-        engine = self._life.use()
-        count = self._read_state.most(max_records)
+        has_transactions = producer is not None or database is not None
+        check_concurrency(
+            concurrency, has_batches=each_record is None, has_transactions=has_transactions
+        )
         handler = each_batch if each_record is None else each_record
         assert handler is not None
-        arguments = engine, on_error or stop(), count, self._environment.monotonic_s
-        if producer is None and database is None:
-            run, driver = Run(*arguments), None
-        else:
-            unit = units.unit_of(self._membership, engine, producer, database)
-            driver = units.UnitDriver(
-                self._life, unit, Batch, arguments, bounded=max_records is not None
-            )
-            run, handler = driver.run, unit.bind(handler)
-        if each_record is not None:
-            handler = self._by_record(handler)
-        try:
-            fetcher = await self._reader()
-            if topic := run.dead_letter_topic:
-                await self._life.arun(run.check_dead_letter_topic(topic))
-            while await self._run_once(run, fetcher, handler, driver):
-                pass
-        except ClosedError:
-            if not self._life.closed:
-                raise
-        finally:
-            run.end()
+        driver, unit = RunLoop(self, Batch, on_error or stop(), max_records), None
+        if has_transactions:
+            unit = units.unit_of(self._membership, self._life.use(), producer, database)
+        await driver.run(handler, unit, concurrency, by_record=each_record is not None)
 
-    async def _run_once(
-        self,
-        run: Run,
-        fetcher: Fetcher,
-        handler: Callable[[Batch[Any, Any]], object],
-        driver: units.UnitDriver | None,
-    ) -> bool:
-        """Handle what is there, or wait for something; False: that was all."""
-        run.begin_wait(self._read_state.iteration_seconds)
-        while True:
-            if fetcher.take_wakeup():
-                return False
-            await self._tell()
-            if driver is not None:
-                await driver.place()
-            work = run.take()
-            if work is not None:
-                if driver is None:
-                    await self._handle(run, work, handler)
-                else:
-                    await driver.handle(work, handler)
-                return True
-            if await self._wait(fetcher, None, run.wait_until_s()):
-                continue
-            if run.is_over():
-                return False
-
-    async def _handle(
-        self, run: Run, work: Work, handler: Callable[[Batch[Any, Any]], object]
-    ) -> None:
-        batch: Batch[Any, Any] = Batch(self._life, work.reader, work.records)
-        try:
-            if work.error is not None:
-                raise work.error
-            await _result(handler(batch))
-        except Exception as error:
-            if run.is_stale(work):
-                logger.info("%s went while its handler failed: %r", work.reader.tp, error)
-                # It may only have seemed so: to a process that stood still.
-                run.put_back(work, batch)
-                return
-            failure = run.failed(work, batch, error)
-            if isinstance(failure.action, Stop):
-                raise
-            if isinstance(failure.action, DeadLetter):
-                try:
-                    await self._life.arun(run.send_away(failure, error))
-                except BaseException:
-                    run.put_back(work, batch)
-                    raise
-                run.sent_away(work, failure)
-        except BaseException:
-            run.put_back(work, batch)
-            raise
-        else:
-            run.done(work, batch)
-
-    def _by_record(
-        self, each_record: Callable[[Record[Any, Any]], object]
-    ) -> Callable[[Batch[Any, Any]], object]:
-        async def handle(batch: Batch[Any, Any]) -> None:
-            for record in batch._one_by_one():
-                answer = each_record(record)
-                if answer is not None and inspect.isawaitable(answer):  # asyncio only
-                    await answer
-                if self._slice.over():  # asyncio only
-                    # It is finished also when the run is cancelled here.
-                    batch.resolve(record)
-                    await self._give_way()
-
-        return handle
+    @abstractmethod
+    async def close(self) -> None:
+        """Commit what is finished, and leave the group."""

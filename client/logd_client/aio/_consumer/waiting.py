@@ -1,4 +1,4 @@
-"""How a task waits for a consumer's records."""
+"""How a task waits for a consumer's records, and for its handlers."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import contextlib
 import inspect
 
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._user_functions import LAZY_TYPES, awaited, check_result
 from logd_client.values import TopicPartition
 
 
@@ -34,7 +35,45 @@ async def wait_for_news(
     return True
 
 
-async def _result(answer: object) -> None:
+async def _result(answer: object) -> object:
     """Callbacks and handlers may be coroutines, or not."""
-    if inspect.isawaitable(answer):
-        await answer
+    return await awaited(await answer) if inspect.isawaitable(answer) else answer
+
+
+class Doorbell:
+    """An event that any thread or signal handler may ring."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._event = asyncio.Event()
+        self._has_rung = False
+
+    def clear(self) -> None:
+        self._event.clear()
+        self._has_rung = False
+
+    def ring(self) -> None:
+        if not self._has_rung:
+            self._has_rung = True
+            with contextlib.suppress(RuntimeError):
+                self.loop.call_soon_threadsafe(self._event.set)
+
+    async def wait(self, timeout_s: float | None) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._event.wait()
+
+
+def is_pending(answer: object) -> bool:
+    """Whether the result of a handler needs `Results.complete`."""
+    return type(answer) in LAZY_TYPES or hasattr(answer, "__await__")
+
+
+class Results:
+    """What completes the result of a handler."""
+
+    async def complete(self, answer: object) -> None:
+        check_result("the handler", await _result(answer))
+
+    def close(self) -> None:
+        """The loop is the application's, and stays."""

@@ -1,0 +1,314 @@
+"""The bookkeeping of `run(concurrency=...)`: taking records, their outcomes, and handing back."""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from logd_wire.errors import ClosedError, LogdError
+
+from logd_client._consumer.handler_pool import HandlerPool
+from logd_client._consumer.run import Failure, Run
+from logd_client._consumer.sigterm import WAIT_SECONDS_MAX
+from logd_client._core.consumer.key_scheduler import Backlog, Call, KeyScheduler
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._runtime import Lifecycle
+from logd_client.on_error import DeadLetter, OnError, Retry, Skip, Stop
+
+logger = logging.getLogger("logd.client.consumer")
+
+#: What may wait for its key or for a retry. The assigned partitions get equal shares.
+WAITING_RECORDS_MAX: Final = 20_000
+WAITING_BYTES_MAX: Final = 64 * 2**20
+#: How long calls still start that close gaps, when a partition is handed back.
+WIND_DOWN_SECONDS: Final = 2.0
+OVERDUE_SECONDS: Final = 60.0
+#: Nothing announces a revocation, a seek or a resume, so backlogs are checked this often.
+_REVIEW_SECONDS: Final = 0.05
+#: A full backlog's buffer uses fetch credit that other partitions need, so it is dropped.
+_KEEP_BUFFER_SECONDS: Final = 1.0
+#: A full backlog takes records again below this part of its share.
+_REFILL_BELOW: Final = 0.9
+
+
+class ConcurrentRun(Run):
+    """A `Run` that keeps up to `concurrency` handler calls going.
+
+    A partition stays in hand while it has a backlog, so it is not handed over, and its finished
+    offset is that of the backlog's first record. Only the caller of `run` uses the methods. Other
+    threads add to `_outcomes` and call `wake`.
+    """
+
+    def __init__(
+        self,
+        life: Lifecycle[ConsumerEngine],
+        arguments: tuple[ConsumerEngine, OnError, int, Callable[[], float]],
+        concurrency: int,
+        pool: HandlerPool,
+        wake: Callable[[], None],
+    ) -> None:
+        super().__init__(*arguments)
+        self._life = life
+        self._concurrency = concurrency
+        self._pool = pool
+        self._wake = wake
+        self._reading = self._engine.reading
+        self._state = self._fetcher.state
+        self._scheduler = KeyScheduler()
+        self._backlogs: dict[PartitionReader, Backlog] = {}
+        self._outcomes: deque[tuple[Call, BaseException | None]] = deque()
+        self._review_s = 0.0
+        self._wind_down_s = WIND_DOWN_SECONDS
+        if (group := self._engine.config.group) is not None:
+            self._wind_down_s = min(WIND_DOWN_SECONDS, group.rebalance_timeout_ms / 4000)
+        #: Whether no more records are taken.
+        self.is_ending = False
+        #: What `run` raises, and the call that has caused it.
+        self.error: BaseException | None = None
+        self._failed_call: Call | None = None
+        self._was_busy = False
+        self._reading.is_concurrent = True
+
+    @property
+    def wants_records(self) -> bool:
+        return not self.is_ending and self._scheduler.running < self._concurrency
+
+    def step(self) -> bool:
+        """Apply the outcomes of calls, and start others. False: the run is over."""
+        now_s = self._clock_s()
+        changed: dict[Backlog, None] = {}
+        while self._outcomes:
+            call, error = self._outcomes.popleft()
+            self._apply(call, error, now_s)
+            changed[call.backlog] = None
+        if self._fetcher.take_wakeup() or self._state.closed:
+            self.wind_down()
+        if now_s >= self._review_s:
+            self._review_s = now_s + _REVIEW_SECONDS
+            changed = dict.fromkeys(self._backlogs.values())
+        for backlog in changed:
+            self._review(backlog, now_s)
+        self._start_calls(now_s)
+        if self.wants_records:
+            self._take_records(now_s)
+            self._start_calls(now_s)
+        return self._goes_on(now_s)
+
+    def wait_seconds(self) -> float:
+        """The time until the next step, if nothing happens."""
+        until_s = self._review_s if self._backlogs else self._idle_until_s or math.inf
+        if self._scheduler.running < self._concurrency:
+            until_s = min(until_s, self._scheduler.next_retry_s)
+        return max(0.001, min(until_s - self._clock_s(), WAIT_SECONDS_MAX))
+
+    def _goes_on(self, now_s: float) -> bool:
+        if any(each.running or not each.reader.paused for each in self._backlogs.values()):
+            self._was_busy = True
+            return True
+        if self.is_ending:
+            return False
+        if self._was_busy:
+            self._was_busy = False
+            self.begin_wait(self._idle_s)
+        return self._idle_until_s is None or now_s < self._idle_until_s or self._wait_on()
+
+    # ---- starting calls ------------------------------------------------------------------------
+
+    def _take_records(self, now_s: float) -> None:
+        try:
+            found = self._fetcher.take_batch(self._max_records)
+        except LogdError as failure:
+            self.error = failure
+            self.wind_down()
+            return
+        if found is None:
+            return
+        reader, records, error = found
+        if error is not None:
+            self.error = error
+            self.wind_down(but=self._backlogs.get(reader))
+            return
+        backlog = self._backlogs.setdefault(reader, Backlog(reader, reader.starts_at_take))
+        if backlog.starts != reader.starts_at_take:
+            self._scheduler.discard(backlog)
+            backlog.starts = reader.starts_at_take
+        self._scheduler.add(backlog, records)
+        self._review(backlog, now_s)
+
+    def _start_calls(self, now_s: float) -> None:
+        scheduler, deserialize = self._scheduler, self._fetcher.deserialize
+        while scheduler.running < self._concurrency:
+            call = scheduler.start_next(now_s, self._may_run)
+            if call is None:
+                return
+            call.overdue_s = call.overdue_s or now_s + OVERDUE_SECONDS
+            try:
+                record = call.record if deserialize is None else deserialize(call.record)
+            except LogdError as error:
+                self._report(call, error)
+            else:
+                self._pool.start(record, partial(self._report, call))
+
+    def _may_run(self, backlog: Backlog) -> bool:
+        reader, lease = backlog.reader, self._state.lease
+        if reader.paused or self._is_obsolete(backlog) or (lease is not None and lease.over()):
+            return False
+        return not (reader.hold and reader.hold & Hold.REVOKING and backlog.limit == math.inf)
+
+    def _is_obsolete(self, backlog: Backlog) -> bool:
+        """Whether its partition is gone, or is read from another offset."""
+        reader = backlog.reader
+        return self._state.readers.get(reader.tp) is not reader or reader.starts != backlog.starts
+
+    # ---- outcomes ------------------------------------------------------------------------------
+
+    def _report(self, call: Call, error: BaseException | None) -> None:
+        self._outcomes.append((call, error))
+        self._wake()
+
+    def _apply(self, call: Call, error: BaseException | None, now_s: float) -> None:
+        if error is not None and not isinstance(error, Exception):
+            self.interrupt(self.error or error)
+            self._scheduler.stopped(call)
+        elif error is None or not call.is_wanted:
+            self._scheduler.finish(call)
+        elif self._is_obsolete(call.backlog) or not self._reading.is_held(call.backlog.reader):
+            logger.info("%s went while its handler failed: %r", call.backlog.reader.tp, error)
+            # To a process that stood still, the partition may only seem to be gone.
+            call.is_dead_letter = False
+            self._scheduler.retry(call, now_s)
+        elif call.is_dead_letter:
+            self._stop_at(call, error)
+        else:
+            self._apply_policy(call, error, now_s)
+
+    def _apply_policy(self, call: Call, error: Exception, now_s: float) -> None:
+        call.failures += 1
+        try:
+            failure = Failure(self._decide(call.failures, error), call.record, call.failures)
+        except Exception as problem:
+            self._stop_at(call, problem)
+            return
+        failure.log(error)
+        match failure.action:
+            case Retry(seconds):
+                self._scheduler.retry(call, now_s + seconds)
+            case Skip():
+                self._scheduler.finish(call)
+            case Stop():
+                self._stop_at(call, error)
+            case DeadLetter():
+                self._send_dead_letter(call, failure, error)
+
+    def _send_dead_letter(self, call: Call, failure: Failure, error: Exception) -> None:
+        call.is_dead_letter = True
+        closed = ClosedError("the consumer is closed")
+        self._life.submit(self.send_away(failure, error)).add_done_callback(
+            lambda sent: self._report(call, closed if sent.cancelled() else sent.exception())
+        )
+
+    def _stop_at(self, call: Call, error: Exception) -> None:
+        """End the run once the records before this one are finished.
+
+        The application can then seek behind the failed record without skipping another.
+        """
+        self._scheduler.stopped(call)
+        call.backlog.limit = min(call.backlog.limit, call.number)
+        other = self._failed_call
+        if self.error is None or (
+            other is not None and other.backlog is call.backlog and call.number < other.number
+        ):
+            self.error, self._failed_call = error, call
+            self.wind_down(but=call.backlog)
+
+    # ---- backlogs and their readers ------------------------------------------------------------
+
+    def _review(self, backlog: Backlog, now_s: float) -> None:
+        reader = backlog.reader
+        if self._is_obsolete(backlog):
+            self._scheduler.discard(backlog)
+        if reader.hold and reader.hold & Hold.REVOKING:
+            backlog.wind_down(now_s + self._wind_down_s)
+        if now_s >= backlog.deadline_s or self._state.closed:
+            backlog.limit = 0
+        if backlog.is_done:
+            self._hand_back(backlog)
+            return
+        if backlog.parked and self._may_run(backlog):
+            self._scheduler.unpark(backlog)
+        self._bound(backlog, now_s)
+        if (first := backlog.first) is not None:
+            self._reading.advance(reader, backlog.starts, first.record.offset)
+            if first.runs and first.overdue_s is not None and now_s >= first.overdue_s:
+                first.overdue_s = math.inf
+                logger.warning(
+                    "%s[%d] at offset %d is unfinished after %d s; nothing behind it is committed",
+                    *reader.tp,
+                    first.record.offset,
+                    OVERDUE_SECONDS,
+                )
+
+    def _bound(self, backlog: Backlog, now_s: float) -> None:
+        """Stop reading a partition whose waiting records fill its share, and resume it."""
+        count = len(backlog.unfinished)
+        waiting = max(0, count - backlog.running)
+        waiting_bytes = backlog.size_bytes * waiting / max(1, count)
+        shares = len(self._state.readers) or 1
+        records_max = max(WAITING_RECORDS_MAX / shares, 2 * self._max_records)
+        used = max(waiting / records_max, waiting_bytes * shares / WAITING_BYTES_MAX)
+        if backlog.drop_buffer_s is None:
+            if used >= 1:
+                backlog.drop_buffer_s = now_s + _KEEP_BUFFER_SECONDS
+                self._reading.hold([backlog.reader.tp], Hold.FULL)
+        elif used < _REFILL_BELOW:
+            self._resume_reading(backlog)
+        elif now_s >= backlog.drop_buffer_s:
+            backlog.drop_buffer_s = math.inf
+            self._reading.drop_buffer(backlog.reader)
+
+    def _resume_reading(self, backlog: Backlog) -> None:
+        if backlog.drop_buffer_s is not None:
+            backlog.drop_buffer_s = None
+            self._reading.release([backlog.reader.tp], Hold.FULL)
+
+    def _hand_back(self, backlog: Backlog) -> None:
+        """Its reader goes on at the first unfinished record."""
+        reader, first = backlog.reader, backlog.first
+        sought = reader.sought
+        offset = None if first is None or self._is_obsolete(backlog) else first.record.offset
+        self._reading.settle(reader, offset, unless_sought_since=sought)
+        self._resume_reading(backlog)
+        del self._backlogs[reader]
+        self._scheduler.discard(backlog)
+
+    # ---- the end -------------------------------------------------------------------------------
+
+    def wind_down(self, but: Backlog | None = None) -> None:
+        """Take no more records, and hand all partitions back soon."""
+        self.is_ending, self._review_s = True, 0.0
+        for backlog in self._backlogs.values():
+            if backlog is not but:
+                backlog.wind_down(self._clock_s() + self._wind_down_s)
+
+    def interrupt(self, error: BaseException) -> None:
+        """Start no more calls, and end with `error`."""
+        self.is_ending, self.error, self._failed_call = True, error, None
+        for backlog in self._backlogs.values():
+            backlog.limit = 0
+
+    def end(self) -> None:
+        try:
+            while self._outcomes:
+                call, error = self._outcomes.popleft()
+                if error is None:
+                    self._scheduler.finish(call)
+        finally:
+            for backlog in list(self._backlogs.values()):
+                self._hand_back(backlog)
+            self._reading.is_concurrent = False
+            self._pool.close()

@@ -1,0 +1,137 @@
+"""Where the calls of a concurrent `run` execute: functions on threads, coroutines as tasks."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import inspect
+import queue
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from logd_client import _threads
+from logd_client._user_functions import check_result, is_coroutine_function
+from logd_client.values import Record
+
+#: Called once, on any thread, with what the handler has raised, or with None.
+Report = Callable[[BaseException | None], None]
+
+
+class HandlerPool:
+    """The threads and tasks that call one handler. Its user limits how many calls run.
+
+    Coroutines run on `loop`, or without one on a loop in a thread of the pool. The threads are
+    daemons, unlike those of a ThreadPoolExecutor, so a stuck handler cannot keep a process alive.
+    """
+
+    def __init__(
+        self,
+        handler: Callable[[Record[Any, Any]], object],
+        loop: asyncio.AbstractEventLoop | None,
+        *,
+        has_threads: bool,
+    ) -> None:
+        self._handler = handler
+        self._uses_threads = has_threads and not is_coroutine_function(handler)
+        self._loop = loop
+        self._owns_loop = loop is None
+        self._loop_lock = threading.Lock()
+        self._is_pending = inspect.iscoroutine if loop is None else inspect.isawaitable
+        self._tasks: dict[asyncio.Task[BaseException | None], None] = {}
+        self._work: queue.Queue[Callable[[], None] | None] = queue.Queue()
+        self._threads = 0
+        #: The calls that have not ended.
+        self.calls: set[Report] = set()
+
+    def start(self, record: Record[Any, Any], report: Report) -> None:
+        call = partial(self._handler, record)
+        if self._uses_threads and self._threads <= len(self.calls):
+            name = f"logd-handler-{self._threads}"
+            threading.Thread(target=self._serve, name=name, daemon=True).start()
+            self._threads += 1
+        self.calls.add(report)
+        if self._uses_threads:
+            self._work.put(partial(contextvars.copy_context().run, self._call, call, report))
+        elif self._owns_loop:
+            self._running_loop().call_soon_threadsafe(self._start_task, call, report)
+        else:
+            self._start_task(call, report)
+
+    def cancel(self) -> None:
+        """Cancel the coroutines. Functions run to their end."""
+        if self._owns_loop and self._loop is not None:
+            self._loop.call_soon_threadsafe(self._cancel_tasks)
+        else:
+            self._cancel_tasks()
+
+    def close(self) -> None:
+        for _ in range(self._threads):
+            self._work.put(None)
+        if self._owns_loop and self._loop is not None:
+            self._loop.call_soon_threadsafe(self._loop.stop)
+
+    def _ended(self, report: Report, error: BaseException | None) -> None:
+        self.calls.discard(report)
+        report(error)
+
+    # ---- functions -----------------------------------------------------------------------------
+
+    def _serve(self) -> None:
+        while (work := self._work.get()) is not None:
+            work()
+
+    def _call(self, call: Callable[[], object], report: Report) -> None:
+        try:
+            answer = call()
+            if self._is_pending(answer):
+                # A lambda or a decorator has hidden a coroutine function.
+                self._running_loop().call_soon_threadsafe(self._start_task, lambda: answer, report)
+                return
+            check_result("the handler", answer)
+        except BaseException as error:
+            self._ended(report, error)
+        else:
+            self._ended(report, None)
+
+    # ---- coroutines ----------------------------------------------------------------------------
+
+    def _running_loop(self) -> asyncio.AbstractEventLoop:
+        with self._loop_lock:
+            if self._loop is None:
+                self._loop = asyncio.new_event_loop()
+                _threads.thread(partial(_run_loop, self._loop), "logd-handler-loop").start()
+            return self._loop
+
+    def _start_task(self, call: Callable[[], object], report: Report) -> None:
+        task = asyncio.create_task(self._await(call))
+        self._tasks[task] = None
+        task.add_done_callback(partial(self._task_ended, report))
+
+    async def _await(self, call: Callable[[], Any]) -> BaseException | None:
+        try:
+            answer = call()
+            if inspect.isawaitable(answer):
+                answer = await answer
+            while inspect.iscoroutine(answer):
+                answer = await answer
+            check_result("the handler", answer)
+        except BaseException as error:
+            # Raised from a task, SystemExit would stop the loop.
+            return error
+        return None
+
+    def _task_ended(self, report: Report, task: asyncio.Task[BaseException | None]) -> None:
+        del self._tasks[task]
+        self._ended(report, asyncio.CancelledError() if task.cancelled() else task.result())
+
+    def _cancel_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+
+
+def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
+    with contextlib.closing(asyncio.Runner(loop_factory=lambda: loop)) as runner:
+        runner.get_loop().run_forever()

@@ -1,0 +1,228 @@
+# Generated from aio/_consumer/run_loop.py by `make sync-admin`. Do not edit.
+"""The loops of `run`."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from logd_wire import deferred
+from logd_wire.errors import ClosedError
+
+from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._consumer.sigterm import is_inside_run, sigterm
+from logd_client._consumer.waiting import Doorbell, Results, is_pending
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._runtime import deliver_rest
+from logd_client.on_error import DeadLetter, OnError, Stop
+
+if TYPE_CHECKING:
+    from logd_client._consumer import concurrent_run, handler_pool, units
+    from logd_client._consumer.calls import ConsumerCalls
+else:
+    concurrent_run = deferred.module("logd_client._consumer.concurrent_run")
+    handler_pool = deferred.module("logd_client._consumer.handler_pool")
+    units = deferred.module("logd_client._consumer.units")
+
+logger = logging.getLogger("logd.client.consumer")
+
+Handler = Callable[[Any], object]
+
+
+class RunLoop:
+    """One call of a consumer's `run`: it waits for records, and calls the handler."""
+
+    def __init__(
+        self,
+        consumer: ConsumerCalls[Any, Any],
+        batch_type: type[BatchView[Any, Any]],
+        on_error: OnError,
+        max_records: int | None,
+    ) -> None:
+        self._consumer = consumer
+        self._life = consumer._life
+        self._batch_type = batch_type
+        self._is_bounded = max_records is not None
+        count = consumer._read_state.most(max_records)
+        self._arguments = self._life.use(), on_error, count, consumer._environment.monotonic_s
+        self._results = Results()
+        self._bell = Doorbell()
+        self._is_terminated = False
+
+    def run(
+        self, handler: Handler, unit: units.Unit | None, concurrency: int, *, by_record: bool
+    ) -> None:
+        was_inside_run = is_inside_run.get()
+        if self._consumer._environment.has_threads and not was_inside_run:
+            sigterm.add(self._terminate)
+        is_inside_run.set(True)
+        try:
+            if concurrency > 1:
+                self._run_concurrently(handler, concurrency)
+            else:
+                handler = handler if unit is None else unit.bind(handler)
+                handler = self._by_record(handler) if by_record else self._by_batch(handler)
+                self._run_in_order(handler, unit)
+        except Exception as error:
+            if isinstance(error, ClosedError) and self._life.closed:
+                return
+            if self._is_terminated:
+                logger.exception("run() failed after SIGTERM")
+            raise
+        finally:
+            is_inside_run.set(was_inside_run)
+            self._end()
+
+    def _begin(self, run: Run) -> Fetcher:
+        fetcher = self._consumer._reader()
+        for topic in run.dead_letter_topics:
+            self._life.run(run.check_dead_letter_topic(topic), "_begin")
+        return fetcher
+
+    def _terminate(self) -> None:
+        self._is_terminated = True
+        self._consumer.wakeup()
+
+    def _end(self) -> None:
+        try:
+            self._results.close()
+            if self._is_terminated:
+                # What handlers have sent must arrive before their records are committed.
+                deliver_rest()
+                self._consumer.close()
+                deliver_rest()
+        except Exception:
+            logger.exception("run() could not end cleanly")
+        finally:
+            ending = sigterm.remove(self._terminate)
+        if ending is not None:
+            ending.add_done_callback(lambda _: self._bell.ring())
+            self._wait_until(ending.done)
+
+    def _wait_until(self, holds: Callable[[], bool]) -> None:
+        self._bell.clear()
+        while not holds():
+            self._bell.wait(None)
+            self._bell.clear()
+
+    # ---- one call at a time --------------------------------------------------------------------
+
+    def _run_in_order(self, handler: Handler, unit: units.Unit | None) -> None:
+        driver = None
+        if unit is not None:
+            driver = units.UnitDriver(
+                self._life, unit, self._batch_type, self._arguments, bounded=self._is_bounded
+            )
+        run = Run(*self._arguments) if driver is None else driver.run
+        try:
+            fetcher = self._begin(run)
+            while self._run_once(run, fetcher, handler, driver):
+                pass
+        finally:
+            run.end()
+
+    def _run_once(
+        self, run: Run, fetcher: Fetcher, handler: Handler, driver: units.UnitDriver | None
+    ) -> bool:
+        """Handle what is there, or wait for something; False: that was all."""
+        run.begin_wait(self._consumer._read_state.iteration_seconds)
+        while not (fetcher.take_wakeup() or self._is_terminated):
+            self._consumer._tell()
+            if driver is not None:
+                driver.place()
+            work = run.take()
+            if work is not None:
+                if driver is None:
+                    self._handle(run, work, handler)
+                else:
+                    driver.handle(work, handler)
+                return True
+            if not self._consumer._wait(fetcher, None, run.wait_until_s()) and run.is_over():
+                break
+        return False
+
+    def _handle(self, run: Run, work: Work, handler: Handler) -> None:
+        batch = self._batch_type(self._life, work.reader, work.records)
+        try:
+            if work.error is not None:
+                raise work.error
+            handler(batch)
+        except Exception as error:
+            if run.is_stale(work):
+                logger.info("%s went while its handler failed: %r", work.reader.tp, error)
+                # It may only have seemed so: to a process that stood still.
+                run.put_back(work, batch)
+                return
+            failure = run.failed(work, batch, error)
+            if isinstance(failure.action, Stop):
+                raise
+            if isinstance(failure.action, DeadLetter):
+                try:
+                    self._life.run(run.send_away(failure, error), "_handle")
+                except BaseException:
+                    run.put_back(work, batch)
+                    raise
+                run.sent_away(work, failure)
+        except BaseException:
+            run.put_back(work, batch)
+            raise
+        else:
+            run.done(work, batch)
+
+    def _by_batch(self, each_batch: Handler) -> Handler:
+        return lambda batch: self._results.complete(each_batch(batch))
+
+    def _by_record(self, each_record: Handler) -> Handler:
+
+        def handle(batch: BatchView[Any, Any]) -> None:
+            for record in batch._one_by_one():
+                answer = each_record(record)
+                if answer is not None and is_pending(answer):
+                    self._results.complete(answer)
+
+        return handle
+
+    # ---- several calls at a time ---------------------------------------------------------------
+
+    def _run_concurrently(self, handler: Handler, concurrency: int) -> None:
+        has_threads = self._consumer._environment.has_threads
+        pool = handler_pool.HandlerPool(handler, self._bell.loop, has_threads=has_threads)
+        run = concurrent_run.ConcurrentRun(
+            self._life, self._arguments, concurrency, pool, self._bell.ring
+        )
+        try:
+            fetcher = self._begin(run)
+            run.begin_wait(self._consumer._read_state.iteration_seconds)
+            while self._step(run):
+                self._wait_for_step(run, fetcher)
+        except BaseException as error:
+            if not isinstance(error, GeneratorExit):
+                # The partitions must not go to another member while their calls still run.
+                pool.cancel()
+                self._wait_until(lambda: not pool.calls)
+            raise
+        finally:
+            run.end()
+        if run.error is not None:
+            raise run.error
+
+    def _step(self, run: concurrent_run.ConcurrentRun) -> bool:
+        if self._is_terminated:
+            run.wind_down()
+        if not run.is_ending:
+            try:
+                self._consumer._tell()
+                self._consumer._membership.need_reading(None)
+            except Exception as error:
+                run.interrupt(error)
+        self._bell.clear()
+        return run.step()
+
+    def _wait_for_step(self, run: concurrent_run.ConcurrentRun, fetcher: Fetcher) -> None:
+        if run.wants_records and not fetcher.wait_nowait(self._bell.ring):
+            return
+        try:
+            self._bell.wait(run.wait_seconds())
+        finally:
+            fetcher.forget_waiter(self._bell.ring)

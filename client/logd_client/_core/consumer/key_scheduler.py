@@ -1,0 +1,191 @@
+"""Which records a concurrent `run` may handle next. No clock, no lock and no I/O."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from heapq import heappop, heappush
+from itertools import count
+from typing import Any
+
+from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client.values import Record, TopicPartition
+
+Key = tuple[TopicPartition, bytes]
+
+
+@dataclass(slots=True, eq=False)
+class Backlog:
+    """The records of one partition that were taken from its reader and are not finished.
+
+    Finished records are forgotten at once, so they cost no memory behind a stuck one.
+    """
+
+    reader: PartitionReader
+    #: The reader's `starts` when these were taken.
+    starts: int
+    #: By `Call.number`. Unlike a dict, it finds its first entry at once after many deletions.
+    unfinished: OrderedDict[int, Call] = field(default_factory=OrderedDict)
+    size_bytes: int = 0
+    #: This includes calls whose records were discarded meanwhile.
+    running: int = 0
+    highest_started: int = -1
+    #: No call with this number or a higher one starts.
+    limit: float = math.inf
+    #: When the limit drops to 0, because the partition is handed back.
+    deadline_s: float = math.inf
+    #: Calls whose turn came while the partition could not run any.
+    parked: list[Call] = field(default_factory=list)
+    #: When the reader's buffer is dropped if the backlog is still full; None: it is not full.
+    drop_buffer_s: float | None = None
+
+    @property
+    def first(self) -> Call | None:
+        return next(iter(self.unfinished.values()), None)
+
+    @property
+    def is_done(self) -> bool:
+        """Whether no call runs, and none will start."""
+        return not self.running and ((first := self.first) is None or first.number >= self.limit)
+
+    def wind_down(self, deadline_s: float) -> None:
+        """Start only the calls that close gaps between started ones, and wait for no retry.
+
+        A gap would make the next reader repeat every finished record behind it.
+        """
+        if deadline_s < self.deadline_s:
+            self.deadline_s = deadline_s
+            failed = (n for n, call in self.unfinished.items() if call.failures and not call.runs)
+            self.limit = min(self.limit, next(failed, self.highest_started + 1))
+
+
+@dataclass(slots=True, eq=False)
+class Call:
+    """One record, not deserialized, on its way through the handler."""
+
+    backlog: Backlog
+    record: Record[Any, Any]
+    #: Its place in the order in which records were taken.
+    number: int
+    key: Key | None
+    size_bytes: int
+    failures: int = 0
+    runs: bool = False
+    is_dead_letter: bool = False
+    #: When to warn that it holds up its partition's commits; None: it has not started.
+    overdue_s: float | None = None
+
+    @property
+    def is_wanted(self) -> bool:
+        """False once it is finished or discarded."""
+        return self.number in self.backlog.unfinished
+
+
+class KeyScheduler:
+    """A queue of calls that gives out the oldest one whose key is free.
+
+    A key is taken from the start of a record's first call until the record is finished or
+    discarded, and no call for it runs.
+    """
+
+    def __init__(self) -> None:
+        self.running = 0
+        self._numbers = count()
+        #: Only the first call of a key is ready, parked, running or waiting for a retry.
+        self._by_key: dict[Key, deque[Call]] = {}
+        self._ready: list[tuple[int, Call]] = []
+        self._retries: list[tuple[float, int, Call]] = []
+
+    @property
+    def next_retry_s(self) -> float:
+        return self._retries[0][0] if self._retries else math.inf
+
+    def add(self, backlog: Backlog, records: Iterable[Record[Any, Any]]) -> None:
+        for record in records:
+            key = None if record.key is None else (backlog.reader.tp, record.key)
+            call = Call(backlog, record, next(self._numbers), key, _size_of(record))
+            backlog.unfinished[call.number] = call
+            backlog.size_bytes += call.size_bytes
+            if key in self._by_key:
+                self._by_key[key].append(call)
+                continue
+            if key is not None:
+                self._by_key[key] = deque([call])
+            self._make_ready(call)
+
+    def start_next(self, now_s: float, may_run: Callable[[Backlog], bool]) -> Call | None:
+        """Return the next call, which counts as running until `stopped`."""
+        while self.next_retry_s <= now_s:
+            self._make_ready(heappop(self._retries)[2])
+        while self._ready:
+            number, call = heappop(self._ready)
+            backlog = call.backlog
+            if number >= backlog.limit:
+                continue
+            if not may_run(backlog):
+                backlog.parked.append(call)
+                continue
+            call.runs = True
+            self.running += 1
+            backlog.running += 1
+            backlog.highest_started = max(backlog.highest_started, number)
+            return call
+        return None
+
+    def unpark(self, backlog: Backlog) -> None:
+        while backlog.parked:
+            self._make_ready(backlog.parked.pop())
+
+    def stopped(self, call: Call) -> None:
+        """The call has ended. Its record stays unfinished, and keeps its key."""
+        call.runs = False
+        self.running -= 1
+        call.backlog.running -= 1
+
+    def retry(self, call: Call, at_s: float) -> None:
+        self.stopped(call)
+        if call.backlog.deadline_s < math.inf:
+            call.backlog.limit = min(call.backlog.limit, call.number)
+        heappush(self._retries, (at_s, call.number, call))
+
+    def finish(self, call: Call) -> None:
+        """The call has ended, and the next record of its key may follow."""
+        self.stopped(call)
+        if call.backlog.unfinished.pop(call.number, None):
+            call.backlog.size_bytes -= call.size_bytes
+        if call.key is not None:
+            calls = self._by_key[call.key]
+            calls.popleft()
+            if calls:
+                self._make_ready(calls[0])
+            else:
+                del self._by_key[call.key]
+
+    def discard(self, backlog: Backlog) -> None:
+        """Forget its records. A call that runs keeps its key until `finish`."""
+        if not backlog.unfinished:
+            return
+        keys = dict.fromkeys(call.key for call in backlog.unfinished.values())
+        backlog.unfinished.clear()
+        backlog.parked.clear()
+        backlog.size_bytes = 0
+        self._ready = sorted(each for each in self._ready if each[1].is_wanted)
+        self._retries = sorted(each for each in self._retries if each[2].is_wanted)
+        for key in filter(None, keys):
+            before = self._by_key.pop(key)
+            if calls := deque(call for call in before if call.runs or call.is_wanted):
+                self._by_key[key] = calls
+                if calls[0] is not before[0]:
+                    self._make_ready(calls[0])
+
+    def _make_ready(self, call: Call) -> None:
+        heappush(self._ready, (call.number, call))
+
+
+def _size_of(record: Record[Any, Any]) -> int:
+    size = len(record.key or b"") + len(record.value or b"")
+    for name, value in record.headers:
+        size += len(name) + len(value or b"")
+    return size
