@@ -105,6 +105,7 @@ nav:
           - asyncio: reference/python-asyncio.md
           - Integrations: reference/python-integrations.md
           - Types in signatures: reference/python-types.md
+      - reference/functions.md
       - reference/commands.md
       - reference/errors.md
       - reference/settings.md

@@ -21,30 +21,37 @@ _VALUE: Final = 4
 def convert_row(
     of_key: Callable[[Any], object] | None,
     of_value: Callable[[Any], object] | None,
-    refusal: Callable[[Row, str, Any], Exception],
+    refusal: Callable[[Row, str, Any], Any],
     row: Row,
     /,
 ) -> Row:
     """Return `row` with its key and value passed through these functions; a null stays None.
 
     When one of them fails, raises `refusal(row, "key" or "value", its exception)`. When it
-    returns a coroutine, that takes the place of the exception.
+    returns a coroutine, that takes the place of the exception, and a refusal of None keeps it.
     """
     key, value = row[_KEY], row[_VALUE]
-    what = "key"
+    if of_key is not None and key is not None:
+        key = _converted(of_key, refusal, row, "key", key)
+    if of_value is not None and value is not None:
+        value = _converted(of_value, refusal, row, "value", value)
+    return tuple.__new__(type(row), (*row[:_KEY], key, value, *row[_VALUE + 1 :]))
+
+
+def _converted(
+    function: Callable[[Any], object],
+    refusal: Callable[[Row, str, Any], Any],
+    row: Row,
+    what: str,
+    item: object,
+) -> object:
     try:
-        if of_key is not None and key is not None:
-            key = of_key(key)
-        what = "value"
-        if of_value is not None and value is not None and type(key) is not CoroutineType:
-            value = of_value(value)
+        made = function(item)
     except Exception as problem:
         raise refusal(row, what, problem) from problem
-    if type(key) is CoroutineType:
-        raise refusal(row, "key", key)
-    if type(value) is CoroutineType:
-        raise refusal(row, "value", value)
-    return tuple.__new__(type(row), (*row[:_KEY], key, value, *row[_VALUE + 1 :]))
+    if type(made) is CoroutineType and (error := refusal(row, what, made)) is not None:
+        raise error
+    return made
 
 
 class Place:

@@ -42,8 +42,9 @@ static PyObject *converted_item(PyObject *function, PyObject *refusal, PyObject 
             refuse(refusal, row, what);
     } else if (PyCoro_CheckExact(made)) {
         PyObject *error = PyObject_CallFunction(refusal, "OsO", row, what, made);
-        Py_CLEAR(made);
-        if (error != NULL)
+        if (error != Py_None)
+            Py_CLEAR(made);
+        if (error != NULL && error != Py_None)
             PyErr_SetObject((PyObject *)Py_TYPE(error), error);
         Py_XDECREF(error);
     }

@@ -79,6 +79,7 @@ class BaseConsumer:
             metadata_max_age_ms=metadata_max_age_ms,
             key_deserializer=key_deserializer,
             value_deserializer=value_deserializer,
+            can_await=self._can_await,
         )
         self._life = self._read_state.life
         self._membership = Membership(self._read_state)

@@ -3,15 +3,13 @@
 
 from __future__ import annotations
 
-from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
 
-from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
-from logd_client._consumer.run_loop import RunLoop
+from logd_client._consumer.run_loop import RunLoop, RunnableConsumer
 from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
     checked,
@@ -70,7 +68,7 @@ class Batch(BatchView[K, V]):
             self.commit()
 
 
-class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
+class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
     """The base of `Consumer` with its calls that wait: reads, seeks, commits and `run`."""
 
     # ---- reading ---------------------------------------------------------------------------
@@ -340,7 +338,3 @@ class ConsumerCalls(BaseConsumer, Generic[K_co, V_co]):
         if has_transactions:
             unit = units.unit_of(self._membership, self._life.use(), producer, database)
         driver.run(handler, unit, concurrency, by_record=each_record is not None)
-
-    @abstractmethod
-    def close(self) -> None:
-        """Commit what is finished, and leave the group."""

@@ -4,12 +4,14 @@
 from __future__ import annotations
 
 import logging
+from abc import abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from logd_wire import deferred
 from logd_wire.errors import ClosedError
 
+from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.run import BatchView, Run, Work
 from logd_client._consumer.sigterm import is_inside_run, sigterm
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
@@ -19,7 +21,6 @@ from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
     from logd_client._consumer import concurrent_run, handler_pool, units
-    from logd_client._consumer.calls import ConsumerCalls
 else:
     concurrent_run = deferred.module("logd_client._consumer.concurrent_run")
     handler_pool = deferred.module("logd_client._consumer.handler_pool")
@@ -30,12 +31,32 @@ logger = logging.getLogger("logd.client.consumer")
 Handler = Callable[[Any], object]
 
 
+class RunnableConsumer(BaseConsumer):
+    """A consumer as `RunLoop` uses it."""
+
+    @abstractmethod
+    def _reader(self) -> Fetcher:
+        """Begin to read, if that has not happened."""
+
+    @abstractmethod
+    def _tell(self) -> None:
+        """Call the rebalance listeners that are due."""
+
+    @abstractmethod
+    def _wait(self, fetcher: Fetcher, only: None, deadline: float | None) -> bool:
+        """Wait for news; False at the deadline, or after `wakeup`."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Commit what is finished, and leave the group."""
+
+
 class RunLoop:
     """One call of a consumer's `run`: it waits for records, and calls the handler."""
 
     def __init__(
         self,
-        consumer: ConsumerCalls[Any, Any],
+        consumer: RunnableConsumer,
         batch_type: type[BatchView[Any, Any]],
         on_error: OnError,
         max_records: int | None,

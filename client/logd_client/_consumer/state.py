@@ -53,6 +53,7 @@ class ReadState:
         consumer_timeout_ms: float | None,
         key_deserializer: Any,
         value_deserializer: Any,
+        can_await: bool,
         grouping: Mapping[str, Any],
         **fetching: Any,
     ) -> None:
@@ -69,7 +70,7 @@ class ReadState:
         if consumer_timeout_ms is not None:
             milliseconds = number("consumer_timeout_ms", consumer_timeout_ms, 0)
             self.iteration_seconds = milliseconds / 1000
-        deserialize = deserializer(key_deserializer, value_deserializer)
+        deserialize = deserializer(key_deserializer, value_deserializer, can_await=can_await)
         self._lock = lock = _threads.lock()
 
         def make(call_soon: CallSoon) -> ConsumerEngine:

@@ -125,3 +125,17 @@ def test_a_lazy_password_function_is_refused():
     for function in each_lazy():
         with never_runs(ConfigError):
             asyncio.run(Login("ann", function).renew())
+
+
+async def test_an_asyncio_application_may_await_what_its_deserializer_returns(
+    logd, producer, caplog
+):
+    async def decode(data):
+        return data.decode()
+
+    producer.send_many("t", [b"x", b"y"]).result(30)
+    async with logd.AsyncConsumer(
+        "t", bootstrap_servers=SERVERS, auto_offset_reset="earliest", value_deserializer=decode
+    ) as consumer:
+        assert [await record.value async for record in consumer.read_to_end()] == ["x", "y"]
+    assert caplog.text.count("only if you await record.value") == 1

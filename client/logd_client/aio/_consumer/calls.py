@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
 
-from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
@@ -24,9 +22,8 @@ from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
 from logd_client._user_functions import check_result
-from logd_client.aio._consumer.run_loop import RunLoop
+from logd_client.aio._consumer.run_loop import RunLoop, RunnableConsumer
 from logd_client.aio._consumer.waiting import _result, wait_for_news
-from logd_client.aio._time_slices import SharesLoop
 from logd_client.on_error import OnError, stop
 from logd_client.values import (
     Committable,
@@ -70,7 +67,7 @@ class Batch(BatchView[K, V]):
             await self.commit()
 
 
-class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
+class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
     """The base of `Consumer` with its calls that wait: reads, seeks, commits and `run`."""
 
     _can_await = True  # asyncio only
@@ -356,7 +353,3 @@ class ConsumerCalls(SharesLoop, BaseConsumer, Generic[K_co, V_co]):
         if has_transactions:
             unit = units.unit_of(self._membership, self._life.use(), producer, database)
         await driver.run(handler, unit, concurrency, by_record=each_record is not None)
-
-    @abstractmethod
-    async def close(self) -> None:
-        """Commit what is finished, and leave the group."""
