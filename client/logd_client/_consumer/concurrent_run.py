@@ -11,7 +11,7 @@ from typing import Final
 
 from logd_wire.errors import ClosedError, LogdError
 
-from logd_client._consumer.handler_pool import HandlerPool
+from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
 from logd_client._consumer.run import Failure, Run
 from logd_client._consumer.sigterm import WAIT_SECONDS_MAX
 from logd_client._core.consumer.key_scheduler import Backlog, Call, KeyScheduler
@@ -41,7 +41,7 @@ class ConcurrentRun(Run):
 
     A partition stays in hand while it has a backlog, so it is not handed over, and its finished
     offset is that of the backlog's first record. Only the caller of `run` uses the methods. Other
-    threads add to `_outcomes` and call `wake`.
+    threads ask `_may_enter`, add to `_outcomes` and call `wake`.
     """
 
     def __init__(
@@ -152,7 +152,13 @@ class ConcurrentRun(Run):
             except LogdError as error:
                 self._report(call, error)
             else:
-                self._pool.start(record, partial(self._report, call))
+                self._pool.start(
+                    record, partial(self._may_enter, call), partial(self._report, call)
+                )
+
+    def _may_enter(self, call: Call) -> bool:
+        """On the call's thread or task: another handler may have sought or paused meanwhile."""
+        return self._may_run(call.backlog) and call.is_wanted
 
     def _may_run(self, backlog: Backlog) -> bool:
         reader, lease = backlog.reader, self._state.lease
@@ -177,6 +183,9 @@ class ConcurrentRun(Run):
             self._scheduler.stopped(call)
         elif error is None or not call.is_wanted:
             self._scheduler.finish(call)
+        elif isinstance(error, NotStartedError):
+            self._scheduler.stopped(call)
+            call.backlog.parked.append(call)
         elif self._is_obsolete(call.backlog) or not self._reading.is_held(call.backlog.reader):
             logger.info("%s went while its handler failed: %r", call.backlog.reader.tp, error)
             # To a process that stood still, the partition may only seem to be gone.

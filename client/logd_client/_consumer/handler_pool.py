@@ -20,6 +20,10 @@ from logd_client.values import Record
 Report = Callable[[BaseException | None], None]
 
 
+class NotStartedError(Exception):
+    """The outcome of a call that was no longer allowed when its thread or task got to it."""
+
+
 class HandlerPool:
     """The threads and tasks that call one handler. Its user limits how many calls run.
 
@@ -46,8 +50,12 @@ class HandlerPool:
         #: The calls that have not ended.
         self.calls: set[Report] = set()
 
-    def start(self, record: Record[Any, Any], report: Report) -> None:
-        call = partial(self._handler, record)
+    def start(self, record: Record[Any, Any], may_run: Callable[[], bool], report: Report) -> None:
+        def call() -> object:
+            if not may_run():
+                raise NotStartedError
+            return self._handler(record)
+
         if self._uses_threads and self._threads <= len(self.calls):
             name = f"logd-handler-{self._threads}"
             threading.Thread(target=self._serve, name=name, daemon=True).start()

@@ -64,7 +64,8 @@ class Results:
                     "the handler is a coroutine, and run() blocks the event loop of this thread",
                     hint="use logd_client.aio.Consumer, and await its run()",
                 )
-            answer = self._runner.run(awaited(answer))
+            # `Runner.run` would set a signal handler for each record.
+            answer = self._runner.get_loop().run_until_complete(awaited(answer))
         check_result("the handler", answer)
 
     def close(self) -> None:

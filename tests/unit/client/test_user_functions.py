@@ -135,7 +135,7 @@ async def test_an_asyncio_application_may_await_what_its_deserializer_returns(
 
     producer.send_many("t", [b"x", b"y"]).result(30)
     async with logd.AsyncConsumer(
-        "t", bootstrap_servers=SERVERS, auto_offset_reset="earliest", value_deserializer=decode
+        "t", bootstrap_servers="n1:7171", auto_offset_reset="earliest", value_deserializer=decode
     ) as consumer:
         assert [await record.value async for record in consumer.read_to_end()] == ["x", "y"]
     assert caplog.text.count("only if you await record.value") == 1

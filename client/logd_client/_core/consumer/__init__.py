@@ -5,6 +5,7 @@ subscriptions     the I/O thread's side: which node pushes which partition, and 
 fetch_state       what both sides share
 partition_reader  one partition: what was fetched, and where its reader stands
 end_bound         keeps `read_to_end` below its end offsets
+key_scheduler     which records a concurrent `run` may handle next
 deserializing     keys and values on their way through the application's deserializers
 group_member      one member of a group: its heartbeats and its assignment
 group_reading     which partitions a member reads, and which offsets it may commit

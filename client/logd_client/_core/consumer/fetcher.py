@@ -327,7 +327,7 @@ class Fetcher:
                     if handled and reader.starts_at_take != reader.starts:
                         # A batch must not span a seek by another thread.
                         taken, reader.starts_at_take = [], reader.starts
-                    taken = operator.iadd(taken, made) if taken else made
+                    taken += made
                     if error is not None:
                         return taken, error
                     if len(taken) >= count:
@@ -337,14 +337,17 @@ class Fetcher:
                     return taken, None
                 raw, begin = reader.decoded, reader.cursor
                 if not raw and not reader.frames:
-                    if reader.error is None:
-                        state.ready.pop(reader, None)
-                    return taken, reader.error
+                    return taken, self._drained(reader)
                 generation = reader.generation if raw else -1
             if raw:
                 made, error = deserialized(raw[begin : begin + count - len(taken)], deserialize)
             else:
                 self._decode(reader, max(count - len(taken), ahead))
+
+    def _drained(self, reader: PartitionReader) -> LogdError | None:
+        if reader.error is None:
+            self.state.ready.pop(reader, None)
+        return reader.error
 
     def _served(self, reader: PartitionReader) -> None:
         """The others first, next time; `reader` is out when it has nothing more. With the lock."""

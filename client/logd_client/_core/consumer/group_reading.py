@@ -22,6 +22,11 @@ from logd_client._core.consumer.stall_watch import AtHand
 from logd_client.values import Record, TopicPartition
 
 
+class FinishedPrefixes(dict[TopicPartition, int]):
+    """Offsets of a concurrent run. They are read again when their commit has its turn, since
+    another commit may have gone further by then."""
+
+
 class GroupReading:
     """A member's account of the records in hand, those finished, and the pending callbacks.
 
@@ -243,9 +248,11 @@ class GroupReading:
 
     def finish_all(self) -> dict[TopicPartition, int]:
         """The application is done with everything it was handed; the offsets to go on from."""
+        if self.is_concurrent:
+            return FinishedPrefixes(self.finished())
         with self._lock:
             state = self._state
-            for reader in () if self.is_concurrent else state.readers.values():
+            for reader in state.readers.values():
                 if reader.handed_until is not None:
                     reader.finished = reader.handed_until
                 elif reader.position is not None:
@@ -268,12 +275,10 @@ class GroupReading:
                 reader = self._state.readers.get(tp)
                 if reader is None or record.offset < reader.first_offset:
                     raise self.not_ours(tp, record.offset)
+                found[tp] = max(found.get(tp, -1), record.offset + 1)
                 if not self.is_concurrent:
-                    found[tp] = max(found.get(tp, -1), record.offset + 1)
                     reader.finished = max(reader.finished or 0, record.offset + 1)
-                elif reader.finished is not None:
-                    found[tp] = reader.finished
-        return found
+        return FinishedPrefixes(self.finished(found)) if self.is_concurrent else found
 
     def committed(self, offsets: Mapping[TopicPartition, int]) -> None:
         """The group keeps these."""

@@ -40,7 +40,7 @@ class Hold(IntFlag):
     ASSIGNING = 1
     #: It is given up.
     REVOKING = 2
-    #: A handler failed; it is called again later.
+    #: It waits for a retry of its handler, or `read_to_end` has reached its end.
     RESTING = 4
     #: A concurrent `run` has as many of its records waiting as it may.
     FULL = 8
