@@ -17,8 +17,11 @@ RUN if [ -n "$COMPILER" ]; then \
 WORKDIR /source
 RUN python3 -m venv /opt/logd
 COPY . .
+# More Python packages, separated by spaces. Messages about a missing library read the file.
+ARG PACKAGES=""
 RUN /opt/logd/bin/python -m pip install --no-cache-dir --disable-pip-version-check \
-        $PIP_OPTIONS -c constraints.txt '.[fast,tls,schemas]'
+        $PIP_OPTIONS -c constraints.txt '.[fast,tls,schemas]' $PACKAGES \
+    && echo "$PACKAGES" > /opt/logd/logd-image-packages
 
 FROM ${BASE}
 COPY --from=build /opt/logd /opt/logd

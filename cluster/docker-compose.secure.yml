@@ -2,7 +2,7 @@
 #
 #   logd tls init --nodes node1,node2,node3,console --out cluster/secrets
 #   (umask 077; openssl rand -hex 16 > cluster/secrets/admin-password)
-#   docker compose -f cluster/docker-compose.secure.yml up -d --build
+#   docker compose -f cluster/docker-compose.secure.yml up --build --wait
 #
 # The addresses are those of docker-compose.yml. The console is at https://localhost:17188.
 
@@ -11,13 +11,9 @@ name: logd-secure
 
 x-node: &node
   image: ${LOGD_IMAGE:-logd:local}
-  build:
-    context: ..
-    dockerfile: cluster/Dockerfile
-    args:
-      BASE: ${LOGD_BASE:-python:3.11-slim}
-      COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
-      PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
+  # The service keys provides the image.
+  pull_policy: never
+  restart: unless-stopped
   # As process 1, logd would ignore SIGTERM until it has installed a handler.
   init: true
   stop_grace_period: 30s
@@ -54,6 +50,17 @@ services:
   # each service's files into its own volume. Run it again after renewing a certificate.
   keys:
     <<: *node
+    # Only one service builds: parallel builds of one tag can fail with "already exists".
+    build:
+      context: ..
+      dockerfile: cluster/Dockerfile
+      args:
+        BASE: ${LOGD_BASE:-python:3.11-slim}
+        COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
+        PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
+        PACKAGES: ${LOGD_PACKAGES:-}
+    pull_policy: if_not_present
+    restart: "no"
     user: "0:0"
     cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
     network_mode: none
@@ -128,6 +135,7 @@ services:
   # Ends once every node serves and the topic is there; an example for what depends on the cluster.
   init:
     <<: *node
+    restart: "no"
     entrypoint: [sh, -ec]
     command:
       - logd topic create greetings -p 3 --if-not-exists -X sasl.password=- < /etc/logd/admin-password
@@ -170,9 +178,9 @@ services:
           console.request("GET", "/healthz")
           sys.exit(console.getresponse().status != 200)
     depends_on:
-      node1: {condition: service_healthy}
-      node2: {condition: service_healthy}
-      node3: {condition: service_healthy}
+      # `up --wait` fails when a service exits, unless another one waits for that exit.
+      # Not required: the console also starts when init has an outdated password.
+      init: {condition: service_completed_successfully, required: false}
 
 volumes:
   node1:

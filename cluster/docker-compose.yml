@@ -1,25 +1,25 @@
-# Three nodes of one cluster, for `docker compose` and for `docker-compose` from 1.29 on.
+# Three nodes of one cluster, for Docker Compose:
 #
-#   docker compose -f cluster/docker-compose.yml up -d --build
+#   docker compose -f cluster/docker-compose.yml up --build --wait
 #
 # Clients on this machine connect to localhost:17171,localhost:17172,localhost:17173, containers of
 # the network to node1:7171,node2:7171,node3:7171. Kafka clients use localhost:19092 to 19094, or
 # node1:9092 to node3:9092. AMQP clients use node1:5672 to node3:5672; on this machine, the ports
-# that LOGD_AMQP_PORT_1 to _3 choose, or free ones: `docker compose port node1 5672`.
+# that LOGD_AMQP_PORT_1 to _3 choose, or free ones:
+# `docker compose -f cluster/docker-compose.yml port node1 5672`.
 # The schema registry is at port 8081 of each node, published likewise by LOGD_REGISTRY_PORT_1 to _3.
 # The console is at http://localhost:17188.
 # The cluster is open, so its ports are published on loopback only.
 # docker-compose.secure.yml has TLS and logins.
 
+# The volumes are named after this folder, as in cluster_node1. Adding a `name` to this file would
+# start an existing cluster on new, empty volumes.
+
 x-node: &node
   image: ${LOGD_IMAGE:-logd:local}
-  build:
-    context: ..
-    dockerfile: cluster/Dockerfile
-    args:
-      BASE: ${LOGD_BASE:-python:3.11-slim}
-      COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
-      PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
+  # The service node1 provides the image.
+  pull_policy: never
+  restart: unless-stopped
   # As process 1, logd would ignore SIGTERM until it has installed a handler.
   init: true
   stop_grace_period: 30s
@@ -49,6 +49,16 @@ x-environment: &environment
 services:
   node1:
     <<: *node
+    # Only one service builds: parallel builds of one tag can fail with "already exists".
+    build:
+      context: ..
+      dockerfile: cluster/Dockerfile
+      args:
+        BASE: ${LOGD_BASE:-python:3.11-slim}
+        COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
+        PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
+        PACKAGES: ${LOGD_PACKAGES:-}
+    pull_policy: if_not_present
     environment:
       <<: *environment
       LOGD__NODE__ID: 1
@@ -92,6 +102,7 @@ services:
   # Ends once every node serves and the topic is there; an example for what depends on the cluster.
   init:
     <<: *node
+    restart: "no"
     command: [topic, create, greetings, -p, "3", --if-not-exists]
     environment:
       LOGD_BOOTSTRAP: node1:7171,node2:7171,node3:7171
@@ -119,9 +130,8 @@ services:
           console.request("GET", "/healthz")
           sys.exit(console.getresponse().status != 200)
     depends_on:
-      node1: {condition: service_healthy}
-      node2: {condition: service_healthy}
-      node3: {condition: service_healthy}
+      # `up --wait` fails when a service exits, unless another one waits for that exit.
+      init: {condition: service_completed_successfully}
 
 volumes:
   node1:

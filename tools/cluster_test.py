@@ -1,6 +1,6 @@
 """`make cluster-test`: cluster/docker-compose.yml, run for real.
 
-Builds the image from a copy of this source tree, brings three containers up, repeats the demo from
+Starts three containers with the README's command in a copy of this tree, repeats the demo from
 outside through the published ports, opens the console, kills one container, shows that the others
 go on, starts it again, stops all and starts all, and checks after each that every acknowledged
 record is there. Ends what it started and removes what it made, the packages aside that it had to
@@ -40,6 +40,8 @@ from tools.containers import (
 from tools.demo import DemoError, check
 from tools.processes import free_ports
 
+COMPOSE = ("docker", "compose", "-f", "cluster/docker-compose.yml")
+UP = ("up", "--build", "--wait")
 NODES = (1, 2, 3)
 VICTIM = 2
 TOPIC = "through-a-kill"
@@ -70,6 +72,7 @@ class Cluster:
         self.image = f"{self._project}:test"
         self._environment = {
             **chosen.environment,
+            "COMPOSE_PROJECT_NAME": self._project,
             "LOGD_IMAGE": self.image,
             "LOGD_BASE": base,
             "LOGD_CONSOLE_PORT": str(self.console_port),
@@ -79,7 +82,7 @@ class Cluster:
         if wheels:
             options = "--no-index -f cluster/wheels"
             self._environment |= {"LOGD_COMPILER": "", "LOGD_PIP_OPTIONS": options}
-        self._file = source / "cluster" / "docker-compose.yml"
+        self._source = source
 
     def address(self, number: int) -> str:
         return f"localhost:{self._ports[number]}"
@@ -93,10 +96,11 @@ class Cluster:
 
     def compose(self, *arguments: str) -> str:
         """Run the compose tool; returns what it printed."""
-        command = [*self._engine.compose, "-p", self._project, "-f", str(self._file), *arguments]
-        print(f"$ {' '.join([*self._engine.compose, *arguments])}", flush=True)
+        command = [*COMPOSE, *arguments]
+        print(f"$ {' '.join(command)}", flush=True)
         done = subprocess.run(
             command,
+            cwd=self._source,
             env=self._environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -127,16 +131,22 @@ class Cluster:
             raise DemoError(f"{len(found)} containers of {service}")
         return found[0]
 
+    def inspect(self, service: str, template: str) -> str:
+        return self.docker("inspect", "-f", template, self.container(service))
+
     def state(self, service: str) -> dict[str, object]:
-        text = self.docker("inspect", "-f", "{{json .State}}", self.container(service))
-        found: dict[str, object] = json.loads(text)
+        found: dict[str, object] = json.loads(self.inspect(service, "{{json .State}}"))
         return found
 
     def up(self) -> None:
-        """Start everything, and wait until the one-shot service has had its way."""
-        self.compose("up", "-d")
-        wait_for("the init service ends", lambda: self.state("init")["Status"] == "exited")
-        check(self.state("init")["ExitCode"] == 0, "the init service found three healthy nodes")
+        """Run the README's command, and check that everything is ready when it returns."""
+        self.compose(*UP)
+        init = self.state("init")
+        check((init["Status"], init["ExitCode"]) == ("exited", 0), "the init service succeeded")
+        image = self.docker("image", "inspect", "-f", "{{.Id}}", self.image)
+        for service in [*(f"node{number}" for number in NODES), "console"]:
+            found = self.inspect(service, "{{.State.Health.Status}} {{.Image}}")
+            check(found == f"healthy {image}", f"{service} is healthy, and runs the built image")
 
     def remove(self) -> None:
         self.compose("down", "-v", "--remove-orphans")
@@ -187,13 +197,7 @@ def repeat_demo(cluster: Cluster, logd: demo.Logd) -> None:
 
 
 def open_console(cluster: Cluster) -> None:
-    """The console's container becomes healthy, and shows the topic that `init` made."""
-
-    def is_healthy() -> bool:
-        name = cluster.container("console")
-        return cluster.docker("inspect", "-f", "{{.State.Health.Status}}", name) == "healthy"
-
-    wait_for("the console is healthy", is_healthy)
+    """The console shows the topic that `init` made."""
     console = http.client.HTTPConnection("localhost", cluster.console_port, timeout=PATIENCE_S)
     with contextlib.closing(console):
         console.request("GET", "/topics")
@@ -269,6 +273,17 @@ def kill_one(cluster: Cluster, logd: demo.Logd) -> list[tuple[int, int, str]]:
     return written + write(cluster.addresses(), range(PARTITIONS), "after")
 
 
+def crash_one(cluster: Cluster) -> None:
+    """Docker restarts a node whose process dies. `docker kill` would count as a manual stop."""
+    demo.Terminal().heading("Crash node 3, and let Docker restart it")
+    # The node is the first child of the container's init.
+    crash = "kill -9 $(cut -d ' ' -f 1 /proc/1/task/1/children)"
+    cluster.docker("exec", "--detach", cluster.container("node3"), "sh", "-c", crash)
+    wait_for("Docker restarts it", lambda: cluster.inspect("node3", "{{.RestartCount}}") == "1")
+    wait_for("the node is back", lambda: in_service(cluster))
+    cluster.up()
+
+
 def stop_and_start(
     cluster: Cluster, logd: demo.Logd, written: Sequence[tuple[int, int, str]]
 ) -> None:
@@ -310,7 +325,6 @@ def run(scratch: Path) -> None:
         cluster = Cluster(chosen, source, base, wheels)
         say(f"ready after {time.monotonic() - begun:.0f} s")
         try:
-            cluster.compose("build", "node1")
             cluster.up()
             say(f"three containers serve after {time.monotonic() - begun:.0f} s")
             logd = demo.Logd(demo.Terminal(), scratch, cluster.port)
@@ -318,6 +332,7 @@ def run(scratch: Path) -> None:
             open_console(cluster)
             register_schemas(cluster)
             written = kill_one(cluster, logd)
+            crash_one(cluster)
             stop_and_start(cluster, logd, written)
         except BaseException:
             with contextlib.suppress(DemoError):

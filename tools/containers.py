@@ -40,7 +40,6 @@ class Engine:
     """How to reach a daemon. `own`: it was started here, and its containers reach no registry."""
 
     environment: dict[str, str]
-    compose: tuple[str, ...]
     own: bool
 
     def docker(
@@ -59,13 +58,14 @@ def engine(scratch: Path) -> Iterator[Engine]:
     environment = dict(os.environ)
     if not _answers(environment):
         _install({"dockerd": "docker.io", "docker": "docker.io"})
+    _require_compose(environment)
     # The package may have started one.
     if _answers(environment):
-        yield Engine(environment, _compose(environment), own=False)
+        yield Engine(environment, own=False)
         return
     environment["DOCKER_HOST"] = f"unix://{scratch}/docker.sock"
     with _daemon(scratch, environment):
-        yield Engine(environment, _compose(environment), own=True)
+        yield Engine(environment, own=True)
 
 
 def base_image(chosen: Engine, scratch: Path) -> str:
@@ -121,11 +121,12 @@ def _answers(environment: Mapping[str, str]) -> bool:
     )
 
 
-def _compose(environment: Mapping[str, str]) -> tuple[str, ...]:
-    if _run(["docker", "compose", "version"], environment, 60).returncode == 0:
-        return ("docker", "compose")
-    _install({"docker-compose": "docker-compose"})
-    return ("docker-compose",)
+def _require_compose(environment: Mapping[str, str]) -> None:
+    if "--wait" not in _run(["docker", "compose", "up", "--help"], environment, 60).stdout:
+        raise CannotRunError(
+            "`docker compose up --wait` is missing: install Docker's Compose plugin, "
+            "or run `.ci/install --proofs`"
+        )
 
 
 def _install(packages: Mapping[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""The console's service in the compose files. `make cluster-test` runs it in a container."""
+"""Rules for the compose files, and their console. `make cluster-test` runs the containers."""
 
 import re
 import subprocess
@@ -10,6 +10,9 @@ import yaml
 from tests.integration.cli.conftest import clean_environ
 from tests.support.nodes import ROOT, free_port
 from tests.support.quorum import PATIENCE_S, wait_for
+from tools.cluster_test import COMPOSE, UP
+
+both_files = pytest.mark.parametrize("name", ["docker-compose.yml", "docker-compose.secure.yml"])
 
 
 def services(name):
@@ -18,7 +21,44 @@ def services(name):
     return yaml.safe_load(text)["services"]
 
 
-@pytest.mark.parametrize("name", ["docker-compose.yml", "docker-compose.secure.yml"])
+@pytest.mark.parametrize("page", ["README.md", "docs/operating/operations.md"])
+def test_cluster_test_runs_the_documented_command(page):
+    assert " ".join([*COMPOSE, *UP]) in (ROOT / page).read_text()
+
+
+@both_files
+def test_one_service_builds_the_image_and_no_other_pulls_it(name):
+    found = services(name).values()
+    (builder,) = [each for each in found if "build" in each]
+    others = {(each["image"], each["pull_policy"]) for each in found if each is not builder}
+    assert others == {(builder["image"], "never")}
+    assert builder["pull_policy"] == "if_not_present"
+
+
+@both_files
+def test_a_service_is_either_restarted_or_its_exit_is_awaited(name):
+    found = services(name)
+    awaited = {
+        other
+        for each in found.values()
+        for other, how in each.get("depends_on", {}).items()
+        if how["condition"] == "service_completed_successfully"
+    }
+    assert awaited == found.keys() & {"init", "keys"}
+    for service, each in found.items():
+        assert each["restart"] == ("no" if service in awaited else "unless-stopped"), service
+
+
+@both_files
+def test_existing_clusters_find_their_volumes(name):
+    file = yaml.safe_load((ROOT / "cluster" / name).read_text())
+    assert file.get("name") == ("logd-secure" if "secure" in name else None)
+    for node in ("node1", "node2", "node3"):
+        assert f"{node}:/var/lib/logd" in file["services"][node]["volumes"]
+        assert file["volumes"][node] is None
+
+
+@both_files
 def test_every_port_is_published_on_loopback(name):
     found = services(name)
     assert found["console"]["ports"] == ["127.0.0.1:17188:7188"]
