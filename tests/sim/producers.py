@@ -96,7 +96,9 @@ class ProducerWorker:
         who, key = f"{self._name}.{self._life}", f"{topic}/{partition}"
         send = world.history.begin_send(who, key, name, digest_of(value))
         try:
-            batch, index = await self.engine.send(topic, value, partition=partition)
+            batch, index = await self.engine.send(
+                topic, value, key=self._record_key(), partition=partition
+            )
         except LogdError as error:
             # Refused before it became part of a batch: it never leaves the client.
             world.history.end_send(send, "fail", error=str(error))
@@ -112,6 +114,9 @@ class ProducerWorker:
         # What one node of several alone has acknowledged may go with it.
         may_go = world.replicated and self._acks != -1
         batch.add_done_callback(partial(self._on_done, may_go=may_go), self.engine.accumulator.lock)
+
+    def _record_key(self) -> bytes | None:
+        return None
 
     async def _refresh(self, topic: str) -> None:
         """The topic has grown: learn of it, as an application would."""

@@ -29,6 +29,7 @@ ROOT = Path(__file__).parents[2]
         in_proof("tests.sim.replicas.run", "1100000:1100004"),
         ("tests.sim.groups.run", "100:101"),
         in_proof("tests.sim.groups.run", "100:102"),
+        in_proof("tests.sim.groups.run_concurrent", "100:102"),
         in_proof("tests.sim.transactions.run", "1000100:1000104"),
         in_proof("tests.sim.readers.run", "100:102"),
         in_proof("tests.sim.queues.run", "100:130"),

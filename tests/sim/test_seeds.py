@@ -13,6 +13,7 @@ from tests.sim import run as node
 from tests.sim.commands import Result
 from tests.sim.coverage import Sometimes
 from tests.sim.groups import run as groups
+from tests.sim.groups import run_concurrent as concurrent
 from tests.sim.groups.faults import PEACEFUL
 from tests.sim.queues import run as queues
 from tests.sim.queues import run_flows as flows
@@ -31,6 +32,7 @@ SEEDS = {
     "node": (node.COMMAND, range(50)),
     # In the last one a member seeks ahead.
     "groups": (groups.COMMAND, (*range(21), 32)),
+    "concurrent": (concurrent.COMMAND, range(40)),
     "queues": (queues.COMMAND, range(200)),
     "queue nodes": (queue_nodes.COMMAND, range(30)),
     "flows": (flows.COMMAND, range(12)),
@@ -63,6 +65,7 @@ MORE = {
 SAMPLE = {
     "node": (2, 3, 5, 6, 9, 10, 17, 23, FEW_FROM, FEW_FROM + 307),
     "groups": (2, 4, 5, 6, 12, 32, FEW_FROM),
+    "concurrent": (2, 4, 6),
     "queues": range(30),
     "queue nodes": (0, 6, 16, 19),
     "flows": (0, FEW_FROM + 100_319),
@@ -96,7 +99,7 @@ def test_seed(name: str, seed: int) -> None:
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    "name", [in_proof(it) if it in ("flows", "transactions") else it for it in SEEDS]
+    "name", [in_proof(it) if it in ("concurrent", "flows", "transactions") else it for it in SEEDS]
 )
 def test_every_named_state_is_reached(name: str) -> None:
     """A change of the code changes what a seed reaches, so further seeds run while states lack."""
@@ -123,3 +126,11 @@ def test_what_stays_is_read_on_while_members_come_and_go(seed: int) -> None:
     faults = tuple(sorted(PEACEFUL))
     outcome = groups.COMMAND.run_seed(seed, faults=faults)
     assert not outcome.problems, groups.COMMAND.report(outcome, faults)
+
+
+@pytest.mark.timeout(300)
+def test_concurrent_handlers_keep_their_order_through_many_seeks() -> None:
+    faults = ("seek", "busy")
+    outcome = concurrent.run_seed(FEW_FROM + 1, faults=faults)
+    assert not outcome.problems, concurrent.COMMAND.report(outcome, faults)
+    assert outcome.counts["call beside one from before a seek or loss"]

@@ -46,3 +46,20 @@ STATES = (
 
 #: Reached now and then.
 RARE = frozenset({"producer gave a record up", "record refused", "record unknown"})
+
+#: With members that call `run(concurrency=...)`.
+CONCURRENT_STATES = (
+    *STATES,
+    "call beside one from before a seek or loss",
+    "call outlasts its assignment",
+    "concurrency used up",
+    "handler committed",
+    "partition paused",
+    "policy gave a record up",
+    "record finished before an earlier one",
+    "record retried",
+    "run cancelled",
+    "run stopped by a failure",
+    "run woken during calls",
+    "window full",
+)

@@ -201,10 +201,7 @@ class Application:
         delivery = Delivery(now_ms, self.member_id, tp, partition, first, last)
         world.notes.delivered.append(delivery)
         world.trace(f"{self.name} {tp.topic}/{tp.partition} {first}..{last}")
-        if now_ms >= world.notes.deadlines.get(self.member_id, 0):
-            world.problems.append(f"delivered-past-session: {delivery}")
-        if self._told and tp not in self._has:
-            world.problems.append(f"delivered-untold: {delivery}")
+        self._check_entitled(delivery)
         before, expected = self._next.get(tp, (None, first))
         if before is reader and first != expected:
             world.problems.append(f"delivered-out-of-order: {delivery}, expected {expected}")
@@ -213,6 +210,13 @@ class Application:
         self._next[tp] = (reader, last + 1)
         self._read_ms[tp] = now_ms
         return delivery
+
+    def _check_entitled(self, delivery: Delivery) -> None:
+        world = self._world
+        if delivery.at_ms >= world.notes.deadlines.get(self.member_id, 0):
+            world.problems.append(f"delivered-past-session: {delivery}")
+        if self._told and delivery.tp not in self._has:
+            world.problems.append(f"delivered-untold: {delivery}")
 
     def _check_flows(self, delivery: Delivery, sent_ms: int) -> None:
         """Members that come and go do not keep what stays waiting."""
@@ -323,8 +327,11 @@ class Application:
 class Slot:
     """A place in the group: when one life of a member has ended the next one begins."""
 
-    def __init__(self, world: GroupWorld, name: str, *, static: bool) -> None:
+    def __init__(
+        self, world: GroupWorld, name: str, kind: type[Application], *, static: bool
+    ) -> None:
         self.name = name
+        self._kind = kind
         self.static = static
         self.current: Application | None = None
         self._world = world
@@ -349,7 +356,7 @@ class Slot:
         instance_id = self.name if self.static else None
         if self.static and self._lives > 1:
             self._world.sometimes("static member came back")
-        app = Application(self._world, self._rng.child(name), name, instance_id)
+        app = self._kind(self._world, self._rng.child(name), name, instance_id)
         context = copy_context()
         context.run(OWNER.set, app)
         self._world.loop.create_task(app.run(), name=f"member {name}", context=context)

@@ -77,6 +77,10 @@ class GroupOutcome:
 class GroupSimulation:
     """Everything of one seed."""
 
+    application = Application
+    producer = ProducerWorker
+    states: tuple[str, ...] = STATES
+
     def __init__(
         self, seed: int, *, sink: TextIO | None = None, faults: tuple[str, ...] = ()
     ) -> None:
@@ -96,7 +100,7 @@ class GroupSimulation:
             network=self.network,
             client_clock=self.clock,
             bootstrap=tuple(map(address_of, ids)),
-            sometimes=Sometimes(STATES, RARE),
+            sometimes=Sometimes(self.states, RARE),
             replicated=plan.nodes > 1,
             group_id=f"readers-{seed}",
             session_ms=plan.session_ms,
@@ -115,7 +119,7 @@ class GroupSimulation:
         )
         self.recorder = GroupRecorder(self.nodes.processes, self.world.group_id)
         self.slots = [
-            Slot(self.world, f"m{number}", static=number < plan.static)
+            Slot(self.world, f"m{number}", self.application, static=number < plan.static)
             for number in range(plan.slots)
         ]
         self._config = {"segment.bytes": str(plan.segment_bytes), "retention.ms": "-1"}
@@ -173,7 +177,7 @@ class GroupSimulation:
         ]
         making = nodes.create_topics(TOPICS, len(nodes.ids), self._config)
         await nodes.within(NODES_S, "topics are made", making)
-        workers = [ProducerWorker(world, f"p{n}") for n in range(self.plan.producers)]
+        workers = [self.producer(world, f"p{n}") for n in range(self.plan.producers)]
         producing = [loop.create_task(each.run(), name="producer") for each in workers]
         members = [loop.create_task(each.run(), name=f"slot {each.name}") for each in self.slots]
         world.calls = self.plan.calls
