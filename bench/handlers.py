@@ -52,7 +52,8 @@ LANES = (
 
 
 def _fill(address: str, count: int, keys: int) -> None:
-    records = itertools.cycle([ProducerRecord(VALUE, b"user-%04d" % n) for n in range(keys)])
+    distinct: list[Any] = [ProducerRecord(VALUE, b"user-%04d" % n) for n in range(keys)]
+    records = itertools.cycle(distinct)
     with Admin(address) as admin, Producer(address) as producer:
         admin.create_topic(TOPIC, partitions=1)
         for sent in range(0, count, 1_000):
