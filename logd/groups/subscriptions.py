@@ -125,5 +125,9 @@ class Subscriptions:
             # It was one when the member joined: by the engine of another version.
             return _NONE
         topics = self._topics
-        names = (name for name in topics if not is_internal(name, topics[name].topic_id))
-        return frozenset(name for name in names if compiled.fullmatch(name))
+        # A pattern finds an internal topic only by spelling out its name; see decision 109.
+        return frozenset(
+            name
+            for name in filter(compiled.fullmatch, topics)
+            if not is_internal(name, topics[name].topic_id) or name in pattern
+        )

@@ -271,8 +271,8 @@ MUTANTS = (
     Mutant(
         "patterns-find-internal-topics",
         "subscriptions",
-        "if not is_internal(name, topics[name].topic_id))\n",
-        "if is_internal(name) or name)\n",
+        "if not is_internal(name, topics[name].topic_id) or name in pattern\n",
+        "if is_internal(name) or name\n",
         "test_topics.py::test_a_pattern_finds_no_internal_topic_and_a_name_does",
     ),
     Mutant(

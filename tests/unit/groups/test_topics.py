@@ -35,6 +35,15 @@ def test_a_pattern_finds_no_internal_topic_and_a_name_does() -> None:
     assert reply.assignment == parts("__consumer_offsets", 0)
 
 
+@pytest.mark.parametrize(
+    ("pattern", "count"),
+    [(".*(?:^__consumer_offsets$).*", 1), ("__.*", 0), ("__consumer_offsets_copy", 0)],
+)
+def test_a_pattern_finds_an_internal_topic_that_it_spells_out(pattern: str, count: int) -> None:
+    there = Coordinator(topics(__consumer_offsets=1, orders=1))
+    assert len(there.heartbeat("a", pattern=pattern).assignment or ()) == count
+
+
 def test_a_pattern_finds_topics_that_come_later() -> None:
     there = Coordinator(topics(orders=1))
     there.heartbeat("a", pattern="orders.*")
