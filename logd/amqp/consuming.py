@@ -20,6 +20,7 @@ from logd.amqp.errors import AmqpError, Code
 from logd.amqp.frames import with_content
 from logd.amqp.prefetch import Prefetch
 from logd.amqp.unacked import Settle, Source, Unacked
+from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table, plain, to_text
 from logd.model.topology import QueueRef
 from logd.model.work import SessionOptions
@@ -144,7 +145,7 @@ class Consuming:
         self,
         name: str,
         tag: bytes,
-        _no_local: bool,
+        no_local: bool,
         no_ack: bool,
         exclusive: bool,
         no_wait: bool,
@@ -157,6 +158,8 @@ class Consuming:
             name = await self._declare_reply_queue(no_ack)
         queue = self._messages.readable_queue(self._context.queue_name(name))
         source = await self._subscribe(queue, options)
+        given = {"no-local": True, **arguments} if no_local else arguments
+        warn_of_unused(self._context, "basic.consume", queue.plain_name, given, ["x-priority"])
         source.tag = tag or f"amq.ctag-{secrets.token_urlsafe(16)}".encode()
         source.no_ack, source.prefetch = no_ack, 0 if no_ack else self._next_prefetch
         self._context.reply("basic.consume-ok", source.tag, unless=no_wait)

@@ -11,10 +11,11 @@ from functools import partial
 from logd_wire.errors import UnknownTopicError
 
 from logd.amqp.edge import REPLY_PREFIX, REPLY_TO, Context, Continuation, Handlers
+from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table
-from logd.model.declarations import binding_arguments
+from logd.model.declarations import QUEUE_ARGUMENTS, binding_arguments
 from logd.model.queue_config import QUORUM
-from logd.model.topology import Binding
+from logd.model.topology import DELAYED, Binding
 
 
 class Declaring:
@@ -62,6 +63,8 @@ class Declaring:
                 internal=internal,
                 arguments=arguments,
             )
+            used = ["alternate-exchange", *["x-delayed-type"] * (kind == DELAYED)]
+            warn_of_unused(self._context, "exchange.declare", name, arguments, used)
         self._context.reply("exchange.declare-ok", unless=no_wait)
 
     async def _delete_exchange(self, name: str, if_unused: bool, no_wait: bool) -> None:
@@ -100,6 +103,8 @@ class Declaring:
                     auto_delete=auto_delete,
                     arguments=arguments,
                 )
+                used = {*QUEUE_ARGUMENTS, "x-queue-type"}
+                warn_of_unused(self._context, "queue.declare", queue.plain_name, arguments, used)
                 if arguments.get("x-queue-type") == QUORUM:
                     is_new = before.queue_by_id(queue.queue_id) is None
                     await self._messages.quorum_queues.declared(queue, is_new=is_new)

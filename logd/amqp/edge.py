@@ -22,10 +22,10 @@ from logd.amqp.handshake import Negotiated
 from logd.amqp.memory import Unfinished
 from logd.amqp.wire import READ_BYTES, Wire
 from logd.model.node_config import LimitsSection
+from logd.node.client_warnings import Warnings
 from logd.node.messages import MessageSession
 from logd.node.scheduler import Share
 from logd.node.services import Services
-from logd.node.tcp_listener import Warnings
 from logd.runtime.ports import Clock
 
 #: The pseudo-queue of direct reply-to. A reply address is the prefix and the name of a real queue.

@@ -89,7 +89,7 @@ def effective_settings(edge: KafkaEdge, configs: Sequence[Fields]) -> dict[str, 
             raise InvalidConfigError(f"topic setting {name[:64]!a} has no value")
         if _has_no_effect(name, value.strip()) and not edge.services.topics.stores_ignored_settings:
             check_topic_setting(name, value)
-            edge.warn_once(
+            edge.warn.once(
                 f"a Kafka client sets {name} of a topic, which is not stored until every node is "
                 "upgraded and in service: see `logd cluster level`"
             )

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from logd_wire.records import Buffer
 
@@ -17,13 +17,13 @@ from logd.kafka.responses import ResponseQueue
 from logd.metadata import NodeImage
 from logd.model.ids import NodeId
 from logd.node.caller import Caller
+from logd.node.client_warnings import Warnings
 from logd.node.encoded_topics import EncodedTopics
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import Sasl
 from logd.node.logins.service import Login
 from logd.node.scheduler import Scheduler, Share
 from logd.node.services import Services
-from logd.node.tcp_listener import Warnings
 from logd.node.writer import Rest
 from logd.observe import RequestMeters
 from logd.runtime.ports import Clock
@@ -31,8 +31,6 @@ from logd.runtime.ports import Clock
 _logger = logging.getLogger("logd.kafka")
 
 T = TypeVar("T")
-
-_SINGLE_WARNINGS_MAX: Final = 1_000
 
 
 @dataclass(slots=True)
@@ -50,7 +48,6 @@ class KafkaEdge:
     #: By the version of Metadata.
     encoded_topics: dict[int, EncodedTopics] = field(default_factory=dict)
     warn: Warnings = field(init=False)
-    _warned_once: set[str] = field(default_factory=set, init=False)
 
     def __post_init__(self) -> None:
         self.warn = Warnings(_logger, self.clock)
@@ -62,16 +59,6 @@ class KafkaEdge:
             return None
         rack = node.rack or None
         return {"node_id": node.node_id, "host": host.strip("[]"), "port": int(port), "rack": rack}
-
-    def warn_once(self, text: str) -> None:
-        """Log each text once. Texts beyond those that are remembered are logged as by `warn`."""
-        if text in self._warned_once:
-            return
-        if len(self._warned_once) < _SINGLE_WARNINGS_MAX:
-            self._warned_once.add(text)
-            _logger.warning("%s", text)
-        else:
-            self.warn(text, text)
 
 
 @dataclass(slots=True)

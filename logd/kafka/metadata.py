@@ -123,7 +123,7 @@ def _refusal(
     if isinstance(answer, TopicImage):
         # These clients keep one name for a topic id.
         stored = edge.services.topics.name_of(answer.topic_id)
-        edge.warn_once(f"Kafka clients find the queue {answer.name!a} as topic {stored}")
+        edge.warn.once(f"Kafka clients find the queue {answer.name!a} as topic {stored}")
         return {"name": asked, "error_code": Code.INVALID_TOPIC_EXCEPTION}
     if isinstance(asked, bytes):
         code = Code.UNKNOWN_TOPIC_ID if isinstance(answer, UnknownTopicError) else code_of(answer)
@@ -151,7 +151,7 @@ def _cluster(call: Call, request: Fields, view: ClusterView) -> Fields:
         if endpoint := call.edge.endpoint_of(view.image.nodes[node_id]):
             brokers[node_id] = endpoint
         else:
-            call.edge.warn_once(
+            call.edge.warn.once(
                 f"node {node_id} has no Kafka listener, so Kafka clients cannot use the partitions"
                 " that it leads: set listeners.kafka on every node"
             )
@@ -190,12 +190,12 @@ def _not_created(edge: KafkaEdge, name: str, error: LogdError) -> Code:
         # The first group or transaction creates it.
         return Code.UNKNOWN_TOPIC_OR_PARTITION
     if isinstance(error, UnknownTopicError):
-        edge.warn_once(
+        edge.warn.once(
             f"a Kafka client asks for the topic {name}, which does not exist: run"
             f" `logd topic create {name}`, or set auto.create.topics.enable=true"
         )
     else:
-        edge.warn_once(f"cannot create the topic {name[:64]!a} for a Kafka client: {error}")
+        edge.warn.once(f"cannot create the topic {name[:64]!a} for a Kafka client: {error}")
     return code_of(error)
 
 

@@ -7,6 +7,7 @@ these have Kafka's types, bounds and defaults. See decision 44.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from logd_wire.errors import InvalidConfigError
@@ -87,6 +88,12 @@ _FOR_KAFKA_S_TESTS: Final = _ignored(
 IGNORED_SETTINGS: Final = {
     setting.name: setting for setting in (*LISTED_BY_KAFKA, _FOR_KAFKA_S_TESTS, *REMOVED_FROM_KAFKA)
 }
+#: The value that asks for nothing, and what to do in place of any other.
+_NOTICEABLE: Final = {
+    "compression.type": ("producer", "choose the compression in the producers"),
+    "unclean.leader.election.enable": ("false", "see `logd node replace --accept-data-loss`"),
+    **dict.fromkeys(THROTTLED_REPLICAS, ("", "set replication.move_bytes_per_second on the nodes")),
+}
 
 
 def check_ignored_value(name: str, value: Value) -> None:
@@ -103,6 +110,13 @@ def check_ignored_value(name: str, value: Value) -> None:
     else:
         return
     raise InvalidConfigError(f"{name}: {problem}", hint=hint)
+
+
+def unmet_settings(config: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """The name and a warning for each setting whose value would change what Kafka does."""
+    for name, (harmless, instead) in _NOTICEABLE.items():
+        if name in config and config[name].strip().lower() != harmless:
+            yield name, f"{name} has no effect: {instead}"
 
 
 def _names_replicas(text: str) -> bool:

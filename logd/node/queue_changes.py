@@ -63,7 +63,9 @@ async def apply_change(  # noqa: C901 (its `match` only dispatches)
         case "retry":
             count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
         case "discard" | "discard_failed":
-            count = _discard(dispatcher, offsets, only_failed=action != "discard")
+            count = _discard(
+                dispatcher, offsets, which if action == "discard" else [JobState.FAILED]
+            )
         case "purge":
             count = sum([await dispatcher.purge(state) for state in which])
         case "cancel":
@@ -87,10 +89,11 @@ async def apply_change(  # noqa: C901 (its `match` only dispatches)
     return count
 
 
-def _discard(dispatcher: Dispatcher, offsets: Sequence[int], *, only_failed: bool) -> int:
+def _discard(dispatcher: Dispatcher, offsets: Sequence[int], states: Sequence[JobState]) -> int:
+    """Without `states`, jobs in any state."""
     queue = dispatcher.queue
-    kept = queue.state.failed if only_failed else queue.state.alive
-    count = queue.discard([each for each in offsets if each in kept], dispatcher.clock.wall_ms())
+    chosen = [each for each in offsets if not states or queue.state.state_of(each) in states]
+    count = queue.discard(chosen, dispatcher.clock.wall_ms())
     if count > 1 and not queue.count(JobState.WAITING):
         # At a terminal, `logd queue purge` names the jobs that it has asked about.
         dispatcher.note_purge()

@@ -406,13 +406,15 @@ class QueueService:
         led = self._partition(caller, rights.get(action, Operation.ALTER), name, partition)
         _one_of("action", action, rights)
         check_count("offsets", len(offsets), CHANGED_JOBS_MAX)
+        if action == "purge" and offsets:
+            raise InvalidRequestError("purge takes no offsets", hint="use discard for single jobs")
         allowed = _UNLEASED if action == "purge" else _ENDED
         which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
         _check_notes(notes)
         change = QueueChange(action, offsets, which, delay_ms, priority, schedule, notes)
         what = change.in_words(name, partition)
-        routine = f"{action} {name}" if offsets and action != "purge" else ""
+        routine = f"{action} {name}" if offsets else ""
         with self._audit.changing(caller, what, routine=routine) as audited:
             if change.destroys:
                 done = "purged" if action == "purge" else "made to discard jobs"

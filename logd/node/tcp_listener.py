@@ -10,7 +10,6 @@ connection needs no timer for them.
 from __future__ import annotations
 
 import asyncio
-import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from logd_wire.errors import OverloadedError
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor
 from logd.node.caller import Caller
+from logd.node.client_warnings import Warnings
 from logd.node.connections import Connections, Slot
 from logd.node.logins.origin import Origin, certificate_names, peer_name
 from logd.node.scheduler import Scheduler, Share
@@ -43,27 +43,6 @@ LOGIN_TIMEOUT_MS: Final = 10_000
 STOP_TIMEOUT_MS: Final = 200
 _SWEPT_PER_ITERATION: Final = 256
 _HANDSHAKE_S: Final = 10.0
-_MINUTE_MS: Final = 60_000
-_WARNINGS_PER_MINUTE: Final = 100
-
-
-class Warnings:
-    """A log that warns once a minute for each subject, because clients repeat their mistakes."""
-
-    def __init__(self, logger: logging.Logger, clock: Clock) -> None:
-        self._logger = logger
-        self._clock = clock
-        self._warned: set[object] = set()
-        self._since_ms = 0
-
-    def __call__(self, subject: object, text: str) -> None:
-        now_ms = self._clock.monotonic_ms()
-        if not self._warned or now_ms - self._since_ms >= _MINUTE_MS:
-            self._warned.clear()
-            self._since_ms = now_ms
-        if subject not in self._warned and len(self._warned) < _WARNINGS_PER_MINUTE:
-            self._warned.add(subject)
-            self._logger.warning("%s", text)
 
 
 @dataclass(slots=True, kw_only=True)

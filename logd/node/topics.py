@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -39,6 +40,7 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
+from logd.model.ignored_settings import unmet_settings
 from logd.model.names import check_topic_name
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
@@ -57,6 +59,7 @@ from logd.node.checks import (
     check_partition,
     check_range,
 )
+from logd.node.client_warnings import Warnings
 from logd.node.cluster import ClusterView
 from logd.node.log_maintenance import CopyStats
 from logd.node.protection import check_may_destroy
@@ -98,6 +101,7 @@ class TopicService:
         self._access = access
         self._clock = clock
         self._finder = TopicFinder(broker, access, clock)
+        self._warn = Warnings(logging.getLogger("logd.node"), clock)
 
     # --- finding -----------------------------------------------------------------------------
 
@@ -176,6 +180,7 @@ class TopicService:
         check_config(config)
         check_queue_settings(self._access, caller, name, config)
         check_drawn_id("topic_id", topic_id)
+        self._warn_of_unmet(name, config)
         given = "".join(f", {setting}={value}" for setting, value in config.items())
         with self._audit.changing(caller, "" if validate_only else f"created topic {name}{given}"):
             if assignment:
@@ -191,6 +196,10 @@ class TopicService:
                 validate_only=validate_only,
                 topic_id=topic_id,
             )
+
+    def _warn_of_unmet(self, name: str, config: Mapping[str, str]) -> None:
+        for setting, text in unmet_settings(config):
+            self._warn.once(f"topic {name[:64]!a}: {text}", setting)
 
     async def delete(self, caller: Caller, name: str, *, request_id: bytes = b"") -> TopicId:
         """Delete a topic; returns its id."""
@@ -286,6 +295,7 @@ class TopicService:
             set_config, delete_config = await self._with_dead_letters(
                 caller, name, set_config, delete_config
             )
+        self._warn_of_unmet(name, set_config)
         changes = settings_changes(self._stored_config(name), set_config, delete_config)
         if partitions:
             changes.append(f"{partitions} partitions")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterable
 from dataclasses import asdict, fields
 from functools import partial
@@ -12,10 +13,12 @@ from logd_wire.errors import ShuttingDownError
 
 from logd.model.work import JobNote, JobProgress
 from logd.node.caller import Caller
+from logd.node.client_warnings import Warnings
 from logd.node.queues import WorkerLink
 from logd.queues.listing import JobDescription
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
+from logd.rpc.queue_fields import warn_of_unused_in_change, warn_of_unused_in_jobs
 from logd.rpc.work_frames import fields_of, first_frame, later_frame
 from logd.rpc.work_lanes import WorkLanes
 from logd.runtime.pacing import Pacer
@@ -30,6 +33,7 @@ class QueueHandlers:
     def __init__(self, edge: Edge) -> None:
         self._queues = edge.services.queues
         self._pacer = partial(Pacer, edge.clock, ROWS_AT_ONCE)
+        self._warn = Warnings(logging.getLogger("logd.rpc"), edge.clock)
 
     async def _described(self, jobs: Iterable[JobDescription]) -> list[queue_pb2.JobDescription]:
         return [_job(job) async for job in self._pacer().each(jobs)]
@@ -79,6 +83,11 @@ class QueueHandlers:
         return queue_pb2.DescribeQueueResponse(**values, waiting_by_priority=waiting)
 
     async def jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:
+        response = await self._jobs(request, caller)
+        warn_of_unused_in_jobs(self._warn, request)
+        return response
+
+    async def _jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:
         where = caller, request.queue, request.partition
         if request.state == "children":
             children, cursor = await self._queues.children(
@@ -117,6 +126,13 @@ class QueueHandlers:
         return queue_pb2.JobsResponse(jobs=[_job(job)] if job else [])
 
     async def change(
+        self, request: queue_pb2.ChangeQueueRequest, caller: Caller
+    ) -> queue_pb2.ChangeQueueResponse:
+        response = await self._change(request, caller)
+        warn_of_unused_in_change(self._warn, request)
+        return response
+
+    async def _change(
         self, request: queue_pb2.ChangeQueueRequest, caller: Caller
     ) -> queue_pb2.ChangeQueueResponse:
         where = caller, request.queue, request.partition

@@ -100,6 +100,12 @@ async def commit(
         stored = await call.edge.services.groups.begin_commit(call.caller, asked)
     except LogdError as error:
         return await refused(error)
+    if request.get("retention_time_ms", -1) > 0:
+        call.edge.warn.once(
+            f"the retention time in the commits of group {request['group_id'][:64]!a} has no"
+            " effect: set groups.offsets_retention_ms on the nodes",
+            "retention_time_ms",
+        )
 
     async def respond() -> Fields:
         try:
