@@ -68,6 +68,10 @@ class Invocation:
             self._said.add(message)
             self.say(message)
 
+    def warn_of_unused(self, flag: str, why: str) -> None:
+        """Name a flag that has no effect. A refusal would break the scripts that pass it."""
+        self.say_once(f"logd: {flag} has no effect {why}")
+
 
 _META_KEY = "logd.cli.invocation"
 CONSOLE_PORT_DEFAULT = 7188

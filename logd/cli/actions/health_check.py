@@ -95,13 +95,13 @@ def _own_problems(admin: Admin, node_id: int) -> Problems:
 
 def ask_membership(invocation: Invocation, local: str | None, *, only_up: bool) -> Health:
     """Ask one node whether it is in service, or only whether it answers."""
-    if local == BARE:
+    if has_fallback := local == BARE:
         try:
             socket_path(invocation, local)
         except (NetworkError, AuthError):
             # The data directory may be set by a flag or a file, which a health check cannot see.
             local = None
-    with admin_for(invocation, local) as admin:
+    with admin_for(invocation, local, has_fallback=has_fallback) as admin:
         cluster = admin.describe_cluster()
         own = () if only_up else admin.describe_quorum().problems
     found = membership_health(cluster, own)

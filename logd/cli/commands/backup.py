@@ -111,6 +111,8 @@ def restore(
     from logd.cli.backups.restoring import Restoration
 
     invocation, folder = invocation_of(ctx), Folder(directory)
+    if schema is not None and database is None:
+        invocation.warn_of_unused("--schema", "without --database: no database is rewound")
     opened = nullcontext() if database is None else _database(database, schema)
     with opened as db, folder.locked(), _progress(invocation) as progress:
         backup = _verified(folder, number, progress)

@@ -417,6 +417,10 @@ def health(
     )
 
     invocation = invocation_of(ctx)
+    if admin not in (None, invocation.environ.get("LOGD__LISTENERS__ADMIN")) and (
+        up or local != BARE
+    ):
+        invocation.warn_of_unused("--admin", "here: it needs --local, without DATA_DIR and --up")
 
     def ask() -> Health:
         if up or local not in (None, BARE):

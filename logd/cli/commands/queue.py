@@ -26,7 +26,7 @@ from logd.cli.commands import (
 )
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
-from logd.cli.input.arguments import parse_pairs
+from logd.cli.input.arguments import parse_topic_settings
 from logd.cli.options import Command, DryRun, Invocation, VhostFilter, confirm, group, invocation_of
 from logd.cli.terminal.completion import (
     possible_queues,
@@ -93,7 +93,7 @@ def create(
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
-    settings = parse_pairs("-c", config)
+    settings = parse_topic_settings(invocation, config)
     if settings.setdefault("queue", "true") != "true":
         raise UsageProblem("-c queue: leave it out, or use `logd topic create` for a stream")
     for key in settings:

@@ -11,7 +11,7 @@ from logd_wire.errors import AuthError, LogdError, TopicExistsError, UnknownTopi
 from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.arguments import parse_assignment, parse_pairs, parse_partitions
+from logd.cli.input.arguments import parse_assignment, parse_partitions, parse_topic_settings
 from logd.cli.options import Command, DryRun, asks, confirm, group, invocation_of
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
@@ -86,7 +86,7 @@ def create(
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
-    settings = parse_pairs("-c", config)
+    settings = parse_topic_settings(invocation, config)
     assignment = parse_assignment(replica_assignment)
     made = []
     with open_admin(invocation) as admin:
@@ -257,7 +257,7 @@ def alter(
     from logd.cli.connection.connect import open_admin, suggest_topic
 
     invocation = invocation_of(ctx)
-    settings = parse_pairs("-c", config)
+    settings = parse_topic_settings(invocation, config)
     assignment = parse_assignment(replica_assignment)
     if assignment and partitions is None:
         raise UsageProblem("--replica-assignment needs -p N, the new number of partitions")

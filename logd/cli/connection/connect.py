@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from logd_wire.errors import ConfigError, LogdError, UnknownTopicError
 from logd_wire.security_names import DOTTED
 
-from logd.cli.connection.settings import ClientSettings, client_settings, option_name
+from logd.cli.connection.settings import ClientSettings, client_settings, option_name, setting_name
 from logd.cli.exits import TimeLimitPassed, report
 from logd.cli.input.profile_file import Scalar
 from logd.cli.options import Invocation
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 _CLIENT_ID = "logd-cli"
 _CLIENTS = ("Producer", "Consumer", "Admin")
 _NO_SETTINGS = frozenset({"self", "topics", "partitioner", "bootstrap_servers", "security"})
+_SET_BY_FLAGS = ("acks", "compression_type", "group_id", "isolation_level", "transactional_id")
 #: Cleaning up after the time limit is interrupted as well.
 _AGAIN_SECONDS = 3.0
 _TRUE = frozenset({"true", "yes", "on", "1"})
@@ -65,7 +66,11 @@ def open_app(invocation: Invocation) -> App:
     """An App, for adding jobs."""
     from logd_client import App
 
-    return App(**_prepare(invocation, App, {}))
+    options = _prepare(invocation, App, {})
+    for name in map(option_name, invocation.properties):
+        if name in _SET_BY_FLAGS and name not in options:
+            invocation.warn_of_unused(f"-X {setting_name(name)}", "on jobs")
+    return App(**options)
 
 
 def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> dict[str, Any]:
@@ -80,11 +85,13 @@ def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> di
     if invocation.verbose >= 2:
         _log_to_stderr()
     options = client_options(client, settings) | _security_options(invocation, settings)
-    options |= {
-        name: value
-        for name, value in chosen.items()
-        if value is not None and settings.properties.get(name, ("", ""))[1] != "flag -X"
-    }
+    for name, value in chosen.items():
+        if value is None:
+            continue
+        if settings.properties.get(name, ("", ""))[1] != "flag -X":
+            options[name] = value
+        elif name in _SET_BY_FLAGS and options.get(name) != value:
+            invocation.say_once(f"logd: -X {setting_name(name)} overrides the value {value!r}")
     options["bootstrap_servers"] = settings.bootstrap
     if "client_id" in _parameters(client):
         options.setdefault("client_id", _CLIENT_ID)

@@ -51,8 +51,11 @@ class LocalCommand(Command):
         return filled + args[end:]
 
 
-def admin_for(invocation: Invocation, local: str | None) -> Admin:
-    """An Admin over the socket file with --local, which reads no profile; else the usual one."""
+def admin_for(invocation: Invocation, local: str | None, *, has_fallback: bool = False) -> Admin:
+    """An Admin over the socket file with --local, which reads no profile; else the usual one.
+
+    `has_fallback`: the caller uses the flags for the network if there is no socket file.
+    """
     from urllib.parse import quote
 
     from logd_client import Admin
@@ -61,6 +64,14 @@ def admin_for(invocation: Invocation, local: str | None) -> Admin:
         return open_admin(invocation)
     start_time_limit(invocation)
     path = socket_path(invocation, local)
+    flags = {
+        "-b": invocation.bootstrap,
+        "--profile": invocation.profile,
+        "-X": invocation.properties,
+    }
+    for flag, value in flags.items():
+        if value and not has_fallback:
+            invocation.warn_of_unused(flag, f"with --local: acting as a super user at {path}")
     if invocation.verbose:
         invocation.say(f"connecting to {path} (flag --local)")
     address = "unix:" + quote(os.fsencode(path))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from logd.cli.exits import UsageProblem
+from logd.cli.options import Invocation
 
 
 def parse_assignment(text: str | None) -> list[list[int]] | None:
@@ -38,3 +39,13 @@ def parse_partitions(text: str | None) -> list[int] | None:
     if not all(part.isascii() and part.isdigit() for part in parts):
         raise UsageProblem(f"-p: {text!r} is not a list of partition numbers such as 0,1")
     return sorted({int(part) for part in parts})
+
+
+def parse_topic_settings(invocation: Invocation, items: list[str] | None) -> dict[str, str]:
+    """The pairs of `-c`. Warns of those that ask for something that logd does not do."""
+    from logd.model.ignored_settings import unmet_settings
+
+    settings = parse_pairs("-c", items)
+    for _, warning in unmet_settings(settings):
+        invocation.say(f"logd: {warning}")
+    return settings
