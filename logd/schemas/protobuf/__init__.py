@@ -1,6 +1,7 @@
 """Protobuf schemas, as `.proto` text or as a `FileDescriptorProto` in base64.
 
 `compiler` makes a descriptor of text, `printer` text of a descriptor, and `rules` compares two.
+`dialect` rewrites the text of Confluent's libraries for protoc, with `statements` and `names`.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from google.protobuf.message import DecodeError
 
 from logd.model.schemas import Imports, Parsed, Resolved
 from logd.schemas.protobuf.compiler import compile_text, invalid, link
+from logd.schemas.protobuf.dialect import Compiled, compile_dialect
 from logd.schemas.protobuf.printer import print_file
 from logd.schemas.protobuf.rules import file_problems
 
@@ -29,11 +31,13 @@ def parse(text: str, imports: Imports, *, normalize: bool) -> Parsed:
         # Compiling the printed text proves that clients which ask for text can use it.
         given = _decode(text)
         text = print_file(given, link(given, imports).pool)
-        file = compile_text(text, imports, positions=False)
+        file, left_out = Compiled(compile_text(text, imports), [])
     else:
-        file = compile_text(text, imports)
+        file, left_out = compile_dialect(text, imports)
     printed = print_file(file, link(file, imports).pool)
-    return Parsed(printed if normalize else text, file.SerializeToString(), printed.encode())
+    canonical = (printed + "\n".join(left_out)).encode(errors="replace")
+    stored = printed if normalize and not left_out else text
+    return Parsed(stored, file.SerializeToString(), canonical)
 
 
 def problems(reader: Resolved, writer: Resolved) -> list[str]:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from importlib import resources
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
@@ -25,7 +25,7 @@ from logd.schemas.checker import scratch_prefix
 
 #: A stored schema has no file name of its own: each importer names it in its reference.
 _NAME: Final = "default"
-_ERRORS_MAX: Final = 5
+PROBLEMS_SHOWN: Final = 5
 _POSITION: Final = re.compile(rf"{_NAME}:(?:(\d+):(\d+):)? (?!warning:)(.*)")
 
 #: The files that Confluent's serializers import without a reference.
@@ -53,47 +53,70 @@ _CONFLUENT: Final = {
 }
 
 
+class Problem(NamedTuple):
+    """An error that protoc reports. Line 0 means that it has no position."""
+
+    line: int
+    column: int
+    message: str
+
+
 def invalid(reason: str, *, hint: str = "") -> SchemaError:
     return SchemaError(RegistryCode.INVALID_SCHEMA, f"Invalid schema: {reason}", hint=hint)
 
 
-def compile_text(text: str, imports: Imports, *, positions: bool = True) -> FileDescriptorProto:
-    """The descriptor of `.proto` text. `positions` puts line and column into an error."""
+def refusal(problems: Sequence[Problem]) -> SchemaError:
+    said = " ".join(
+        f"line {line}, column {column}: {message}" if line else message
+        for line, column, message in problems[:PROBLEMS_SHOWN]
+    )
+    hint = "Give each import as a reference of that name." if "Import " in said else ""
+    return invalid(said or "protoc refuses it", hint=hint)
+
+
+def compile_text(text: str, imports: Imports) -> FileDescriptorProto:
+    """The descriptor of printed text. The user has not seen it, so an error has no position."""
+    file, problems = try_compile(text, imports)
+    if file is None:
+        raise refusal([each._replace(line=0) for each in problems])
+    return file
+
+
+def try_compile(text: str, imports: Imports) -> tuple[FileDescriptorProto | None, list[Problem]]:
+    """The descriptor of `.proto` text, or else its problems."""
     with tempfile.TemporaryDirectory(prefix=scratch_prefix(os.getpid())) as name:
         folder = Path(name)
         sources, known = folder / "sources", folder / "imports"
         sources.mkdir()
         (sources / _NAME).write_bytes(text.encode(errors="replace"))
-        known.write_bytes(FileDescriptorSet(file=_importable(imports).values()).SerializeToString())
+        known.write_bytes(FileDescriptorSet(file=importable(imports).values()).SerializeToString())
         files, output = _protoc(folder, [f"-I{sources}", f"--descriptor_set_in={known}", _NAME])
     if files:
-        return files[0]
-    output = output.replace(f"{sources}{os.sep}", "")
-    errors = [
-        f"line {found[1]}, column {found[2]}: {found[3]}" if found[1] and positions else found[3]
-        for found in map(_POSITION.fullmatch, output.splitlines())
+        return files[0], []
+    lines = output.replace(f"{sources}{os.sep}", "").splitlines()
+    return None, [
+        Problem(int(found[1] or 0), int(found[2] or 0), found[3])
+        for found in map(_POSITION.fullmatch, lines)
         if found
     ]
-    hint = "Give each import as a reference of that name." if "Import " in output else ""
-    raise invalid(" ".join(errors[:_ERRORS_MAX]) or "protoc refuses it", hint=hint)
 
 
 def link(file: FileDescriptorProto, imports: Imports) -> FileDescriptor:
     """Validates `file` in a pool of its own, which holds only what it imports."""
-    pool, importable = DescriptorPool(), _importable(imports)
+    pool, files = DescriptorPool(), importable(imports)
     added: set[str] = set()
 
     def add(names: Iterable[str]) -> None:
         for name in names:
-            if name not in importable:
+            if name not in files:
                 raise invalid(
                     f"the import {name!r} was not found",
                     hint="Give each import as a reference of that name.",
                 )
             if name not in added:
                 added.add(name)
-                add(importable[name].dependency)
-                pool.AddSerializedFile(importable[name].SerializeToString())
+                add(files[name].dependency)
+                pool.AddSerializedFile(files[name].SerializeToString())
 
     file.name = _NAME
     try:
@@ -104,7 +127,7 @@ def link(file: FileDescriptorProto, imports: Imports) -> FileDescriptor:
     return linked
 
 
-def _importable(imports: Imports) -> dict[str, FileDescriptorProto]:
+def importable(imports: Imports) -> dict[str, FileDescriptorProto]:
     files = {file.name: file for file in _well_known()}
     for name, schema in imports:
         if name == _NAME:

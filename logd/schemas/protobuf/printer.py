@@ -37,6 +37,11 @@ def print_file(file: FileDescriptorProto, pool: DescriptorPool) -> str:
     return "".join(f"{line}\n" for line in _Printer(file, pool).lines())
 
 
+def json_name(name: str) -> str:
+    """The name that a field has in JSON unless an option gives another."""
+    return re.sub(r"_+(.?)", lambda found: found[1].upper(), name)
+
+
 class _Scope:
     """The messages that a file or a message declares, handed out in their order.
 
@@ -252,6 +257,5 @@ def _pseudo_options(field: Field) -> Lines:
         elif field.type == Field.TYPE_BYTES:
             value = _quoted(text_encoding.CUnescape(value))
         yield f"default = {value}"
-    usual = re.sub(r"_+(.?)", lambda found: found[1].upper(), field.name)
-    if field.HasField("json_name") and field.json_name != usual:
+    if field.HasField("json_name") and field.json_name != json_name(field.name):
         yield f"json_name = {_quoted(field.json_name)}"

@@ -8,6 +8,8 @@ from typing import Final
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescriptor
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
+from logd.schemas.protobuf.dialect import ENUM_SCOPE
+
 _KINDS: Final[dict[int, str]] = {
     number: name.removeprefix("TYPE_").lower() for name, number in FieldDescriptorProto.Type.items()
 }
@@ -17,6 +19,7 @@ _ENCODED_LIKE: Final = {
     "uint32": "int32",
     "uint64": "int32",
     "bool": "int32",
+    "enum": "int32",
     "sint64": "sint32",
     "bytes": "string",
     "sfixed32": "fixed32",
@@ -38,7 +41,7 @@ def file_problems(reader: FileDescriptor, writer: FileDescriptor) -> Iterator[st
     for message in _all(writer.message_types_by_name.values()):
         if message.full_name in known:
             pairs.append((known[message.full_name], message))
-        else:
+        elif message.fields or not message.name.endswith(ENUM_SCOPE):
             yield f"MESSAGE_REMOVED: the reader lacks the message {message.full_name}"
     # The list grows by the messages that fields lead to: those of imports, and entries of maps.
     seen = set(pairs)
@@ -119,8 +122,15 @@ def _same_type(read: FieldDescriptor, written: FieldDescriptor) -> bool:
     # The entry of a map is named after its field, and a field may be renamed.
     if _is_map(read) or _is_map(written):
         return _kind(read) == _kind(written)
-    first, second = _type(read), _type(written)
-    return _ENCODED_LIKE.get(first, first) == _ENCODED_LIKE.get(second, second)
+    return _encoding(read) == _encoding(written)
+
+
+def _encoding(field: FieldDescriptor) -> str:
+    """A message counts without its package: it may move, and its fields are compared anyway."""
+    kind = _kind(field)
+    if message := field.message_type:
+        return f"{kind} {message.full_name.removeprefix(f'{message.file.package}.')}"
+    return _ENCODED_LIKE.get(kind, kind)
 
 
 def _is_map(field: FieldDescriptor) -> bool:

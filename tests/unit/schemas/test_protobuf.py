@@ -203,6 +203,7 @@ def fields_found(reader, writer, syntax=P3):
         ("int32 a = 1;", "uint64 renamed = 1;"),
         ("bool a = 1;", "optional int64 a = 1;"),
         ("optional int32 a = 1;", ""),
+        ("E a = 1;", "int32 a = 1;"),
         ("sint32 a = 1; fixed32 b = 2;", "sint64 a = 1; sfixed32 b = 2;"),
         ("string a = 1; fixed64 b = 2;", "repeated bytes a = 1; sfixed64 b = 2;"),
         ("M a = 1;", "repeated M a = 1;"),
@@ -269,6 +270,16 @@ def test_a_change_in_an_import_counts():
 
     (problem,) = problems(using("string a = 1;"), using("int32 a = 1;"))
     assert "field N.a" in problem
+
+
+def test_an_imported_message_may_move_to_another_package():
+    def using(package, kind):
+        imports = (("n.proto", stored(f"{P3} package {package}; message N {{ {kind} a = 1; }}")),)
+        text = f'{P3} import "n.proto"; message M {{ {package}.N n = 1; }}'
+        return Resolved(stored(text, imports), imports)
+
+    assert problems(using("new", "int32"), using("old", "int32")) == []
+    assert "field new.N.a" in problems(using("new", "string"), using("old", "int32"))[0]
 
 
 def test_the_client_decodes_the_types_that_need_no_reference():
