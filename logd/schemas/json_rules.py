@@ -1,7 +1,8 @@
 """Whether one JSON Schema, the reader, accepts every value that another, the writer, accepts.
 
 The writer is split into shapes, which together cover at least its values. Each rule of the reader
-must then follow from each shape. Where that cannot be shown, there is a problem.
+must then follow from each shape. Where that cannot be shown, there is a problem. Decision 108 has
+the exceptions: defaults, unions of open objects, and `additionalItems` without `items`.
 """
 
 from __future__ import annotations
@@ -18,14 +19,9 @@ from typing import Any, Final, NamedTuple
 _KINDS: Final = ("null", "boolean", "integer", "fraction", "string", "array", "object")
 _NUMBERS: Final = ("integer", "fraction")
 _SIZES: Final = {"string": "Length", "array": "Items", "object": "Properties"}
-#: Keywords that the writer must have in the same form, with the kinds that they restrict.
-_AS_THEY_ARE: Final = (
-    (("if", "then", "else"), _KINDS),
-    (("contains", "minContains", "maxContains"), ("array",)),
-    (("dependencies",), ("object",)),
-    (("dependentRequired",), ("object",)),
-    (("dependentSchemas",), ("object",)),
-)
+#: Keywords that the writer must have in the same form. Only a metaschema stays a `$ref`.
+_AS_THEY_ARE: Final = (("if", "then", "else"), ("$ref",))
+DEPENDENCIES: Final = ("dependencies", "dependentRequired", "dependentSchemas")
 _UNEVALUATED: Final = {"array": "unevaluatedItems", "object": "unevaluatedProperties"}
 _STEPS_MAX: Final = 200_000
 _PROBLEMS_MAX: Final = 50
@@ -40,6 +36,7 @@ class Node:
     def __init__(self, rules: dict[str, Any]) -> None:
         self.rules = rules
         self.ref = ""
+        self.has_default = False
 
     def in_place(self) -> list[Node]:
         """Return the nodes that apply to the same value as this one."""
@@ -53,6 +50,7 @@ class Node:
 ANYTHING: Final = Node({})
 NOTHING: Final = Node({"type": frozenset()})
 _STRING: Final = Node({"type": frozenset(["string"])})
+_OBJECT: Final = Node({"type": frozenset(["object"])})
 Nodes = tuple[Node, ...]
 
 
@@ -176,6 +174,30 @@ class _Comparison:
         itself = Node({"enum": frozenset([shape.only])} if shape.only else {"type": types})
         return self._is_empty((itself, node, *shape.parts))
 
+    def _is_other_record(self, shape: _Shape, branch: Node) -> bool:
+        """Whether `branch` describes another kind of record than this one of the writer's oneOf.
+
+        The writer is trusted not to write properties that only the other kind declares.
+        """
+        declared = _declared(shape)
+        if not (shape.all("oneOf") and shape.all("type") and declared and shape.kind == "object"):
+            return False
+        # Beside a branch that takes nearly any object, no reader can rely on a single match.
+        overlaps = any(
+            _declared(each) and not _required(each) and _is_open(each)
+            for sibling in shape.excluded
+            for each in self._shapes((sibling, _OBJECT))
+        )
+        return all(
+            each.all("type")
+            and any(
+                overlaps or name in _required(each)
+                for name in _declared(each).keys() - declared.keys() - _required(shape)
+            )
+            for each in self._shapes((branch,))
+            if each.kind == "object"
+        )
+
     def _fit(self, reader: Node, shape: _Shape, path: str) -> Iterator[str]:
         self._step()
         if any(self._same(reader, part) for part in shape.parts):
@@ -184,7 +206,7 @@ class _Comparison:
         if not _allows(reader, shape.kind):
             yield f"{where}: {_type_problem(reader, shape)}"
             return
-        for problem in (*_value_problems(reader, shape), *self._unproved(reader, shape)):
+        for problem in (*_value_problems(reader, shape), *self._unproved(reader, shape, path)):
             yield f"{where}: {problem}"
         if shape.kind == "object":
             yield from self._fit_object(reader, shape, path)
@@ -203,7 +225,9 @@ class _Comparison:
         for index, branch in enumerate(branches):
             if next(self._fit(branch, shape, path), None) is None:
                 others = branches[:index] + branches[index + 1 :]
-                if keyword == "oneOf" and not all(self._excludes(shape, e) for e in others):
+                if keyword == "oneOf" and not all(
+                    self._excludes(shape, e) or self._is_other_record(shape, e) for e in others
+                ):
                     yield f"{where}: {_said(shape)} may fit several branches of the reader's oneOf"
                 return
         if nearest := next((e for e in branches if not self._excludes(shape, e)), None):
@@ -211,20 +235,50 @@ class _Comparison:
         else:
             yield f"{where}: no branch of the reader's {keyword} accepts {_said(shape)}"
 
-    def _unproved(self, reader: Node, shape: _Shape) -> Iterator[str]:
+    def _unproved(self, reader: Node, shape: _Shape, path: str) -> Iterator[str]:
         rules = reader.rules
-        if "not" in rules and not self._excludes(shape, rules["not"]):
+        if (
+            "not" in rules
+            and not self._excludes(shape, rules["not"])
+            and all(self.check(each, (rules["not"],), path) for each in shape.excluded)
+        ):
             yield "the writer may write what the reader's 'not' forbids"
         if rules.get(keyword := _UNEVALUATED.get(shape.kind, ""), ANYTHING).rules:
             yield f"a schema with '{keyword}' must stay as it is"
-        for group, kinds in _AS_THEY_ARE:
-            if group[0] in rules and shape.kind in kinds:
+        if shape.kind == "object":
+            yield from self._unmet_dependencies(reader, shape, path)
+        if shape.kind == "array" and not self._meets_contains(reader, shape, f"{path}[]"):
+            yield "the reader's 'contains' is new or stricter"
+        for group in _AS_THEY_ARE:
+            if group[0] in rules:
                 ours = [rules.get(each) for each in group]
                 theirs = ([part.rules.get(each) for each in group] for part in shape.parts)
                 if not any(self._same(ours, each) for each in theirs):
                     yield f"the reader's '{group[0]}' is new or changed"
 
+    def _unmet_dependencies(self, reader: Node, shape: _Shape, path: str) -> Iterator[str]:
+        written = [each for keyword in DEPENDENCIES for each in shape.all(keyword)]
+        for keyword in DEPENDENCIES:
+            for name, ours in reader.rules.get(keyword, {}).items():
+                theirs = (*(each[name] for each in written if name in each), *shape.parts)
+                if self.check(ours, theirs, path) and not self._is_empty(_of_name(theirs, name)):
+                    yield f"the reader's '{keyword}' is new or stricter for '{name}'"
+
+    def _meets_contains(self, reader: Node, shape: _Shape, path: str) -> bool:
+        if (ours := reader.rules.get("contains")) is None:
+            return True
+        least, most = reader.rules.get("minContains", 1), reader.rules.get("maxContains", math.inf)
+        enough, few_enough = least == 0, most >= min([math.inf, *shape.all("maxItems")])
+        for rules in (part.rules for part in shape.parts if "contains" in part.rules):
+            if not enough and rules.get("minContains", 1) >= least:
+                enough = not self.check(ours, (rules["contains"],), path)
+            if not few_enough and rules.get("maxContains", math.inf) <= most:
+                few_enough = not self.check(rules["contains"], (ours,), path)
+        return bool(enough and few_enough)
+
     def _fit_array(self, reader: Node, shape: _Shape, path: str) -> Iterator[str]:
+        if "additionalItems" in reader.rules and (stated := shape.all("additionalItems")):
+            yield from self.check(reader.rules["additionalItems"], tuple(stated), f"{path}[]")
         nodes = (reader, *shape.parts)
         listed = max(len(each.rules.get("prefixItems", ())) for each in nodes)
         for index in range(int(min([listed + 1, *shape.all("maxItems")]))):
@@ -234,8 +288,9 @@ class _Comparison:
     def _fit_object(self, reader: Node, shape: _Shape, path: str) -> Iterator[str]:
         rules, lead = reader.rules, f"{path}." if path else ""
         for name in sorted(rules.get("required", frozenset()) - _required(shape)):
-            yield f"property '{lead}{name}': the reader requires it, and the writer may omit it"
-        declared = {name: None for each in shape.all("properties") for name in each}
+            if not _has_default(rules.get("properties", {}).get(name, ANYTHING)):
+                yield f"property '{lead}{name}': the reader requires it, and the writer may omit it"
+        declared = _declared(shape)
         for name in rules.get("properties", {}) | declared:
             theirs = _of_name(shape.parts, name)
             for ours in _of_name((reader,), name):
@@ -371,6 +426,18 @@ def _matches(pattern: str, text: str) -> bool:
 
 def _required(shape: _Shape) -> frozenset[str]:
     return frozenset().union(*shape.all("required"))
+
+
+def _declared(shape: _Shape) -> dict[str, None]:
+    return {name: None for each in shape.all("properties") for name in each}
+
+
+def _is_open(shape: _Shape) -> bool:
+    return not any(each.rules for each in shape.all("additionalProperties"))
+
+
+def _has_default(node: Node) -> bool:
+    return node.has_default or any(map(_has_default, node.rules.get("allOf", ())))
 
 
 def _additional(node: Node) -> Node:

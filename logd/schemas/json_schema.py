@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from graphlib import CycleError, TopologicalSorter
 from typing import Any, Final, NamedTuple
 from urllib.parse import urljoin
 
 import jsonschema
 from jsonschema.exceptions import best_match
-from referencing import Registry
+from referencing import Registry, Resource
 from referencing.exceptions import Unresolvable
 from referencing.jsonschema import specification_with
 
 from logd.model.schemas import Imports, Parsed, Resolved
 from logd.schemas.documents import dump, invalid, load
-from logd.schemas.json_rules import ANYTHING, NOTHING, Node, compare, value_key
+from logd.schemas.json_rules import ANYTHING, DEPENDENCIES, NOTHING, Node, compare, value_key
 
 _DRAFTS: Final[dict[str, Any]] = {
     "draft-04": jsonschema.Draft4Validator,
@@ -36,7 +38,7 @@ _SCHEMAS: Final = frozenset(
     | {"not", "oneOf", "prefixItems", "propertyNames", "then"}
     | {"unevaluatedItems", "unevaluatedProperties"}
 )
-_BY_NAME: Final = ("properties", "patternProperties", "dependentSchemas", "dependencies")
+_BY_NAME: Final = ("properties", "patternProperties", *DEPENDENCIES)
 _REFS: Final = ("$ref", "$dynamicRef", "$recursiveRef")
 #: Keywords that count in the drafts that know another.
 _COUNTS_WITH: Final = {
@@ -45,6 +47,13 @@ _COUNTS_WITH: Final = {
     "minContains": "unevaluatedItems",
     "maxContains": "unevaluatedItems",
 }
+#: What a metaschema demands of these keywords in vain: the schema's meaning is clear without it.
+_HARMLESS: Final = frozenset(
+    {(keyword, "type") for keyword in ("title", "description", "$comment", "examples")}
+    | {("required", "minItems"), ("allOf", "minItems")}
+    | {("required", "uniqueItems"), ("enum", "uniqueItems")}
+)
+_METASCHEMA: Final = re.compile(r"https?://json-schema\.org/(draft[-/][\d-]+)/schema#?")
 
 
 class _Place(NamedTuple):
@@ -86,9 +95,34 @@ def _specification(draft: Any) -> Any:
 def _check(schema: Any, draft: Any) -> None:
     # Formats are not checked: a pattern is ECMAScript's, which Python may be unable to compile.
     errors = draft(draft.META_SCHEMA, registry=Registry()).iter_errors(schema)
-    if (first := next(errors, None)) is not None:
+    if (first := next((each for each in errors if not _is_harmless(each)), None)) is not None:
         error = best_match([first])
         raise invalid(f"at #/{'/'.join(map(str, error.absolute_path))}: {error.message}")
+
+
+def _is_harmless(error: jsonschema.ValidationError) -> bool:
+    branches: dict[str | int, list[bool]] = {}
+    for each in error.context or ():
+        branches.setdefault(each.schema_path[0], []).append(_is_harmless(each))
+    return tuple(error.schema_path)[-2:] in _HARMLESS or any(map(all, branches.values()))
+
+
+@contextmanager
+def _without_dependency_lists(resources: list[Resource[Any]]) -> Iterator[None]:
+    """Hide them from `referencing`, which takes all `dependencies` to be like the first."""
+    hidden, waiting = [], list(resources)
+    while waiting:
+        resource = waiting.pop()
+        schema = resource.contents
+        if isinstance(schema, dict) and isinstance(given := schema.get("dependencies"), dict):
+            hidden.append((schema, given))
+            schema["dependencies"] = {k: v for k, v in given.items() if isinstance(v, dict)}
+        waiting += resource.subresources()
+    try:
+        yield
+    finally:
+        for schema, given in reversed(hidden):
+            schema["dependencies"] = given
 
 
 class _Graph:
@@ -108,7 +142,8 @@ class _Graph:
             registry = registry.with_resources(
                 (uri, resource) for uri in (name, urljoin(base, name))
             )
-        self._registry = registry.crawl()
+        with _without_dependency_lists(list(registry.values())):
+            self._registry = registry.crawl()
         for (name, each), draft in zip(documents, drafts, strict=True):
             self.root = self._node(each, _Place(draft, self._registry.resolver(name)))
         while self._unfilled:
@@ -137,7 +172,7 @@ class _Graph:
 
     def _fill(self, schema: dict[str, Any], place: _Place) -> None:
         node, known = self._nodes[id(schema)], place.draft.VALIDATORS
-        rules = node.rules
+        rules, node.has_default = node.rules, "default" in schema
         # Before draft 2019-09, keywords beside a $ref do not count.
         if "$ref" not in schema or "unevaluatedItems" in known:
             for keyword, value in schema.items():
@@ -153,7 +188,9 @@ class _Graph:
     def _rule(self, keyword: str, value: Any, place: _Place) -> Any:
         if keyword in _BY_NAME:
             return {
-                name: each if isinstance(each, list) else self._node(each, place)
+                name: Node({"required": frozenset(each)})
+                if isinstance(each, list)
+                else self._node(each, place)
                 for name, each in value.items()
             }
         if keyword not in _SCHEMAS:
@@ -164,11 +201,16 @@ class _Graph:
 
     def _target(self, ref: str, place: _Place) -> Node:
         is_named = ref.partition("#")[0] in self._names
-        try:
-            found = (self._registry.resolver() if is_named else place.resolver).lookup(ref)
-        except (Unresolvable, ValueError, TypeError):
+        # Confluent's registry also finds the members of `definitions` under `$defs`.
+        for each in (ref, ref.replace("#/$defs/", "#/definitions/")):
+            with suppress(Unresolvable, ValueError, TypeError):
+                found = (self._registry.resolver() if is_named else place.resolver).lookup(each)
+                break
+        else:
+            if metaschema := _METASCHEMA.fullmatch(ref):
+                return Node({"$ref": metaschema[1]})
             hint = "nothing is fetched: register that schema, and name it in the references"
-            raise invalid(f"the $ref '{ref}' leads nowhere", hint) from None
+            raise invalid(f"the $ref '{ref}' leads nowhere", hint)
         if id(found.contents) not in self._nodes:
             # The metaschema has not seen what stands under an unknown keyword.
             _check(found.contents, place.draft)
@@ -181,9 +223,13 @@ def _unify_drafts(node: Node, schema: dict[str, Any]) -> None:
     for bound, exclusive in (("minimum", "exclusiveMinimum"), ("maximum", "exclusiveMaximum")):
         if schema.get(exclusive) is True and bound in rules:
             rules[exclusive] = rules.pop(bound)
-    rest = rules.pop("additionalItems", ANYTHING)
+    rest = rules.pop("additionalItems", None) if "items" in rules else None
     if isinstance(rules.get("items"), list):
-        rules["prefixItems"], rules["items"] = rules["items"], rest
+        rules["prefixItems"] = rules.pop("items")
+        if rest:
+            rules["items"] = rest
+    if "unevaluatedItems" in rules and "contains" not in rules and not node.in_place():
+        rules.setdefault("items", rules.pop("unevaluatedItems"))
     if "unevaluatedProperties" in rules and not node.in_place():
         rules.setdefault("additionalProperties", rules.pop("unevaluatedProperties"))
     if "enum" in rules:

@@ -84,6 +84,26 @@ WIDER = [
     ({"$ref": "#/definitions/a", "definitions": {"a": NUMBER}} | INT, INT, "type integer"),
     (NUMBER, {"$ref": "#/$defs/a", "$defs": {"a": NUMBER}} | INT, "type integer"),
     (True, False, "allows no such"),
+    ({"not": INT}, {"not": NUMBER}, "'not' forbids"),
+    (
+        {"dependencies": {"a": {"required": ["b"]}, "c": ["d"]}},
+        {"dependencies": {"c": ["d", "e"], "a": ["b"]}},
+        "stricter for 'c'",
+    ),
+    ({"dependentRequired": {"a": ["b"]}}, opened("b"), "requires it"),
+    ({"dependentSchemas": {"a": opened("b")}}, closed(c=INT), "property 'c'"),
+    ({"contains": NUMBER}, {"contains": INT}, "'contains' is new or stricter"),
+    (D2020 | {"contains": INT}, D2020 | {"contains": INT, "minContains": 2}, "'contains'"),
+    (
+        D2020 | {"contains": INT, "minContains": 0, "maxContains": 2},
+        D2020 | {"contains": NUMBER, "minContains": 0, "maxContains": 2},
+        "'contains'",
+    ),
+    ({"unevaluatedItems": NUMBER}, {"prefixItems": [INT], "unevaluatedItems": NUMBER}, "'[0]'"),
+    ({"additionalItems": NUMBER}, {"additionalItems": INT}, "property '[]'"),
+    ({}, {"$ref": D4["$schema"]}, "'$ref' is new"),
+    (NUMBER, {"$ref": "#/$defs/a", "definitions": {"a": INT}}, "type integer"),
+    (D4 | array(opened() | {"allOf": [], "title": None}), array(opened("a", "a")), "requires it"),
 ]
 
 
@@ -99,6 +119,30 @@ def test_the_wider_schema_reads_the_narrower_and_not_the_reverse(wide, narrow, p
 def test_annotations_change_nothing():
     annotated = opened(a=STRING | {"title": "A", "default": "", "format": "email"})
     assert problems(annotated, opened(a=STRING)) == []
+
+
+def test_a_newly_required_property_needs_a_default():
+    default = INT | {"default": 0}
+    referring = closed("a", a={"$ref": "#/$defs/a"}) | {"$defs": {"a": default}}
+    for writer in (closed(), closed(a=INT)):
+        assert problems(closed("a", a=default), writer) == problems(referring, writer) == []
+    assert problems(closed("a", a=INT), closed(a=default))
+
+
+def test_a_union_of_open_objects_gains_another_kind_of_record():
+    def gaining(new, *old):
+        return problems({"oneOf": [*old, new]}, {"oneOf": old})
+
+    paid, sent = opened("id", "sum", id=INT, sum=INT), opened("id", "to", id=INT, to=STRING)
+    assert gaining(opened("id", "why", id=INT, why=STRING), paid, sent) == []
+    assert gaining(opened(c=INT), opened(a=INT), opened(b=INT)) == []
+    # Every old record would fit this branch too.
+    assert "several branches" in gaining(opened("id", id=INT, why=STRING), paid, sent)[0]
+
+
+def test_dependencies_of_both_kinds_are_stored_as_given():
+    document = opened(p={"dependencies": {"a": {"$id": "urn:a"}, "b": ["c"]}}, q={"$ref": "urn:a"})
+    assert json.loads(parse(document, other=document).text) == document
 
 
 def test_what_was_proved_from_a_false_assumption_is_forgotten():
@@ -123,6 +167,7 @@ def test_too_many_combinations_are_a_problem():
         (D2020 | {"items": [INT]}, "at #/items"),
         (D4 | {"exclusiveMinimum": 1, "minimum": 1}, "at #/exclusiveMinimum"),
         ([], "not of type"),
+        (opened(title=1), "at #/properties/title"),
         ({"$ref": "#/definitions/a"}, "leads nowhere"),
         ({"definitions": {"unused": {"$ref": "other.json"}}}, "'other.json' leads nowhere"),
         ({"$ref": "#/x", "x": {"type": 1}}, "at #/type"),
@@ -175,17 +220,21 @@ LEAVES = [
     *({"required": [name]} for name in "ab"),
     *({"pattern": "^a"}, {"uniqueItems": True}, {"additionalProperties": False}, {}),
     *({"properties": {"a": {"$ref": "#"}}}, {"unevaluatedProperties": False}),
+    *({"minContains": 0}, {"minContains": 2}, {"maxContains": 1}),
+    {"dependentRequired": {"a": ["b"]}},
 ]
 
 
 def grown(inner):
     single = ["items", "additionalProperties", "not", "propertyNames", "contains", "if", "then"]
+    single += ["unevaluatedItems"]
+    by_name = ["properties", "patternProperties", "dependentSchemas"]
     several = ["anyOf", "oneOf", "allOf", "prefixItems"]
     named = st.dictionaries(st.sampled_from(["a", "b"]), inner, min_size=1)
     return st.one_of(
         st.builds(lambda k, v: {k: v}, st.sampled_from(single), inner),
         st.builds(lambda k, *v: {k: list(v)}, st.sampled_from(several), inner, inner),
-        st.builds(lambda k, v: {k: v}, st.sampled_from(["properties", "patternProperties"]), named),
+        st.builds(lambda k, v: {k: v}, st.sampled_from(by_name), named),
         st.builds(dict.__or__, inner, inner),
     )
 
