@@ -131,6 +131,6 @@ def test_what_stays_is_read_on_while_members_come_and_go(seed: int) -> None:
 @pytest.mark.timeout(300)
 def test_concurrent_handlers_keep_their_order_through_many_seeks() -> None:
     faults = ("seek",)
-    outcome = concurrent.run_seed(FEW_FROM + 4, faults=faults)
+    outcome = concurrent.run_seed(FEW_FROM + 2, faults=faults)
     assert not outcome.problems, concurrent.COMMAND.report(outcome, faults)
     assert outcome.counts["call beside one from before a seek or loss"]
