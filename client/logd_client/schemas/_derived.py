@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Context, Decimal
 from types import NoneType
@@ -12,19 +13,21 @@ from uuid import UUID
 
 from logd_wire.errors import ConfigError
 
+from logd_client.schemas._dumping import Dumper
 from logd_client.schemas._json_values import json_ready
 from logd_client.schemas._models import (
     AVRO_NAME,
     NO_DEFAULT,
     Field,
     Hint,
+    avro_name,
     fields_of,
     hint_of,
     is_enum,
     is_model,
-    plain,
     symbols_of,
 )
+from logd_client.schemas._scalars import is_text
 from logd_client.schemas.values import Schema
 
 #: Each type in Avro and in JSON Schema.
@@ -43,12 +46,37 @@ _SCALARS: Final[dict[object, tuple[Any, dict[str, str]]]] = {
         {"type": "long", "logicalType": "timestamp-micros"},
         {"type": "string", "format": "date-time"},
     ),
+    timedelta: ("string", {"type": "string", "format": "duration"}),
 }
+_PRECISION: Final = 38
+_SCALE: Final = 9
+
+
+@dataclass(frozen=True)
+class _Digits:
+    """The size of an Avro decimal. `max_digits` alone allows them all before the point."""
+
+    max_digits: int
+    precision: int
+    scale: int
+
+
+def _digits(hint: Hint) -> _Digits:
+    most, places = hint.noted("max_digits") or _PRECISION, hint.noted("decimal_places")
+    if places is not None:
+        return _Digits(most, most, min(most, places))
+    scale = min(most, _SCALE)
+    return _Digits(most, max(most, min(most + scale, _PRECISION)), scale)
 
 
 def avro_schema(model: type) -> Schema:
     """The Avro schema of a Pydantic model or a dataclass. The record has the class's name."""
-    return Schema(json.dumps(_avro(_root(model), {})))
+    return Schema(json.dumps(_avro(_root(model), {}), default=lambda digits: digits.precision))
+
+
+def narrow_avro_schema(model: type) -> Schema:
+    """The schema with `max_digits` as each precision, which earlier releases have registered."""
+    return Schema(json.dumps(_avro(_root(model), {}), default=lambda digits: digits.max_digits))
 
 
 def json_schema(model: type) -> Schema:
@@ -70,18 +98,45 @@ def _root(model: type) -> Hint:
     return hint_of(model)
 
 
-def _each_field(model: Any, make: Callable[[Field], Any]) -> dict[str, Any]:
+def _in_schema(field: Field, *, avro: bool) -> bool:
+    """An excluded field stays if a record can do without it, so excluding it is compatible."""
+    if not field.excluded:
+        return True
+    return not (avro and field.default is NO_DEFAULT) and _has_schema(field.hint, avro, set())
+
+
+def _has_schema(hint: Hint, avro: bool, seen: set[type]) -> bool:
+    kind = hint.kind
+    if is_model(kind):
+        fields = [] if kind in seen else [each for each in fields_of(kind) if not each.excluded]
+        seen.add(kind)
+        return all(_has_schema(each.hint, avro, seen) for each in fields)
+    if kind is Union or _items(hint):
+        return all(each is ... or _has_schema(each, avro, seen) for each in hint.parts)
+    return (
+        kind in (*_SCALARS, Literal) or is_enum(kind) or is_text(kind) or (kind is Any and not avro)
+    )
+
+
+def _each_field(model: Any, make: Callable[[Field], Any], *, avro: bool) -> dict[str, Any]:
     made, where = {}, model.__name__
     try:
         for field in fields_of(model):
             where = f"{model.__name__}.{field.attribute}"
-            made[field.name] = make(field)
-    except (TypeError, NameError, ArithmeticError) as problem:
+            if _in_schema(field, avro=avro):
+                made[field.name] = make(field)
+    except (TypeError, ValueError, NameError, ArithmeticError) as problem:
         raise ConfigError(
             f"{where} has no schema: {problem}",
             hint="use a type that docs/streams/schemas.md lists, or give the schema as text",
         ) from problem
     return made
+
+
+def _scalar(hint: Hint) -> tuple[Any, dict[str, str]] | None:
+    if hint.naive:
+        return {"type": "long", "logicalType": "local-timestamp-micros"}, {"type": "string"}
+    return _SCALARS.get(str if is_text(hint.kind) else hint.kind)
 
 
 def _items(hint: Hint) -> Hint | None:
@@ -107,9 +162,9 @@ def _unknown(hint: Hint) -> TypeError:
 def _avro(hint: Hint, defined: dict[str, Any]) -> Any:
     kind = hint.kind
     if kind is Decimal:
-        return _SCALARS[kind][0] | {"precision": hint.digits[0], "scale": hint.digits[1]}
-    if kind in _SCALARS:
-        return _SCALARS[kind][0]
+        return _SCALARS[kind][0] | {"precision": _digits(hint), "scale": _digits(hint).scale}
+    if scalar := _scalar(hint):
+        return scalar[0]
     if kind is Literal and len({type(each) for each in hint.parts}) == 1:
         return _avro(hint_of(type(hint.parts[0])), defined)
     if kind is Union:
@@ -123,11 +178,11 @@ def _avro(hint: Hint, defined: dict[str, Any]) -> Any:
     if not (is_enum(kind) or is_model(kind)):
         raise _unknown(hint)
     if not _is_new(kind, defined):
-        return kind.__name__
+        return avro_name(kind)
     if is_enum(kind):
         return {"type": "enum", "name": kind.__name__, "symbols": list(symbols_of(kind).values())}
-    fields = _each_field(kind, lambda field: _avro_field(field, defined))
-    return {"type": "record", "name": kind.__name__, "fields": list(fields.values())}
+    fields = _each_field(kind, lambda field: _avro_field(field, defined), avro=True)
+    return {"type": "record", "name": avro_name(kind), "fields": list(fields.values())}
 
 
 def _avro_field(field: Field, defined: dict[str, Any]) -> dict[str, Any]:
@@ -152,14 +207,15 @@ def _avro_default(hint: Hint, value: Any) -> Any:
     if hint.kind is Union:
         return _avro_default(_led_by(hint, value).parts[0], value)
     if hint.kind is Decimal:
-        unscaled = int(Decimal(str(value)).scaleb(hint.digits[1], Context(hint.digits[0])))
+        digits = _digits(hint)
+        unscaled = int(Decimal(str(value)).scaleb(digits.scale, Context(digits.precision)))
         value = unscaled.to_bytes(unscaled.bit_length() // 8 + 1, signed=True)
     if items := _items(hint):
         if isinstance(value, dict):
             return {key: _avro_default(items, each) for key, each in value.items()}
         return [_avro_default(items, each) for each in value]
     if is_model(type(value)):
-        fields = fields_of(value.__class__)
+        fields = [each for each in fields_of(value.__class__) if _in_schema(each, avro=True)]
         return {f.name: _avro_default(f.hint, getattr(value, f.attribute)) for f in fields}
     if isinstance(value, time):
         value = datetime.combine(date(1970, 1, 1), value, UTC)
@@ -169,7 +225,9 @@ def _avro_default(hint: Hint, value: Any) -> Any:
     if isinstance(value, date):
         return (value - date(1970, 1, 1)).days
     return (
-        value.decode("latin-1") if isinstance(value, bytes) else json_ready(plain(value, avro=True))
+        value.decode("latin-1")
+        if isinstance(value, bytes)
+        else json_ready(Dumper(avro=True).plain(value))
     )
 
 
@@ -183,26 +241,32 @@ class _JsonWalk:
         return {
             "title": model.__name__,
             "type": "object",
-            "properties": _each_field(model, self._property),
-            "required": [each.name for each in fields_of(model) if each.default is NO_DEFAULT],
+            "properties": _each_field(model, self._property, avro=False),
+            "required": [
+                each.name
+                for each in fields_of(model)
+                if each.default is NO_DEFAULT and not each.excluded
+            ],
             "additionalProperties": False,
         }
 
     def _property(self, field: Field) -> dict[str, Any]:
         if field.default is NO_DEFAULT:
             return self._type(field.hint)
-        return self._type(field.hint) | {"default": json_ready(plain(field.default, avro=False))}
+        return self._type(field.hint) | {
+            "default": json_ready(Dumper(avro=False).plain(field.default))
+        }
 
     def _type(self, hint: Hint) -> dict[str, Any]:
         kind = hint.kind
         if kind is Any:
             return {}
-        if kind in _SCALARS:
-            return _SCALARS[kind][1]
+        if scalar := _scalar(hint):
+            return scalar[1]
         if kind is Union:
             return {"anyOf": [self._type(each) for each in hint.parts]}
         if kind is Literal or is_enum(kind):
-            return {"enum": plain(hint.parts or list(kind), avro=False)}
+            return {"enum": Dumper(avro=False).plain(hint.parts or list(kind))}
         if items := _items(hint):
             if kind is dict:
                 return {"type": "object", "additionalProperties": self._type(items)}

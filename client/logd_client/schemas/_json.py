@@ -7,11 +7,14 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urljoin
 
+from logd_client.schemas._decoded import Digits
 from logd_client.schemas._formats import library
 from logd_client.schemas._json_values import json_ready
 from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec
 from logd_client.schemas.values import Schema
 from logd_client.serializers import json_deserializer, json_serializer
+
+_LAZY = json.JSONDecoder(parse_float=Digits)
 
 
 class FormatCodec(Codec):
@@ -22,6 +25,13 @@ class FormatCodec(Codec):
         self._schema = json.loads(schema.text)
         self._imports = {name: json.loads(each.text) for name, each in imports.items()}
         self._validator: Any = None
+        self.field_names = sorted(_property_names([self._schema, self._imports]), key=len)
+
+    def decode_lazily(self, data: bytes) -> Any:
+        try:
+            return _loaded(data, _LAZY)
+        except Exception as problem:
+            raise self._damaged(problem) from problem
 
     def _decode(self, data: bytes) -> Any:
         value = json_deserializer(data[HEADER_BYTES:])
@@ -44,6 +54,22 @@ class FormatCodec(Codec):
             where = error.json_path.removeprefix("$").removeprefix(".")
             raise ValueError(f"{where}: {error.message}" if where else error.message)
         return json_serializer(value)
+
+
+def _loaded(data: bytes, decoder: json.JSONDecoder) -> Any:
+    payload = data[HEADER_BYTES:]
+    value = decoder.decode(payload.decode(json.detect_encoding(payload), "surrogatepass"))
+    if data.count(b"[") + data.count(b"{") > DEPTH_MAX:
+        _check_depth(value)
+    return value
+
+
+def _property_names(parts: list[Any]) -> list[set[str]]:
+    for part in parts:
+        if isinstance(part, dict | list):
+            parts.extend(part.values() if isinstance(part, dict) else part)
+    found = (part.get("properties") for part in parts if isinstance(part, dict))
+    return [set(each) for each in found if isinstance(each, dict)]
 
 
 def _validator(schema: Any, imports: Mapping[str, Any]) -> Any:

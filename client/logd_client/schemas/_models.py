@@ -1,99 +1,154 @@
-"""Pydantic models and dataclasses as plain values, and back. Pydantic is never imported."""
+"""The fields and annotations of Pydantic models and dataclasses. Pydantic is never imported."""
 
 from __future__ import annotations
 
-import base64
 import dataclasses
+import logging
 import re
 import typing
-from collections.abc import Mapping, Sequence, Set
-from contextlib import suppress
-from datetime import UTC, date, datetime, time, timedelta
-from decimal import Context, Decimal
+from collections.abc import Iterator, Mapping, Sequence, Set
+from datetime import date, datetime
 from enum import Enum
 from functools import lru_cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, Literal, NamedTuple, Union
-from uuid import UUID
 
-from logd_client.schemas._avro_values import NamedRecord
+logger = logging.getLogger("logd.client.schemas")
 
 NO_DEFAULT: Final = object()
 AVRO_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+COLLECTIONS: Final = (list, set, frozenset, tuple)
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 #: Other factories, such as uuid4, would give another schema at each start.
-_CONSTANT_FACTORIES: Final = (list, dict, set, frozenset, tuple)
-_PYDANTIC_TIMES: Final = {"AwareDatetime": datetime, "PastDatetime": datetime, "PastDate": date}
+_CONSTANT_FACTORIES: Final = (dict, *COLLECTIONS)
+_SAME: Final = {None: NoneType, UnionType: Union, Sequence: list, Mapping: dict, Set: set}
+_PYDANTIC_MARKERS: Final = {
+    **dict.fromkeys(("AwareDatetime", "NaiveDatetime", "PastDatetime", "FutureDatetime"), datetime),
+    **dict.fromkeys(("PastDate", "FutureDate"), date),
+    "EmailStr": str,
+}
 
 
 class Hint(NamedTuple):
     """An annotation, taken apart. `kind` is a class, `Union` or `Literal`."""
 
     kind: Any
-    parts: tuple[Any, ...]
-    #: Precision and scale, if it is a Decimal.
-    digits: tuple[int, int]
+    parts: tuple[Any, ...] = ()
+    #: The metadata of `Annotated` and of Pydantic's `Field`, also of the annotations around it.
+    notes: tuple[Any, ...] = ()
+    naive: bool = False
+
+    def noted(self, name: str) -> Any:
+        """The last value that a note gives to the attribute, or None."""
+        values = (getattr(note, name, None) for note in reversed(self.notes))
+        return next((value for value in values if value is not None), None)
+
+    def walk(self) -> Iterator[Hint]:
+        """This annotation and those in it, without the fields of models."""
+        yield self
+        for part in self.parts:
+            if isinstance(part, Hint):
+                yield from part.walk()
 
 
 class Field(NamedTuple):
-    #: Its name in a record, which is Pydantic's alias if there is one.
+    """A field of a model or a dataclass."""
+
+    #: Its name in a derived schema, which is Pydantic's alias if there is one.
     name: str
     attribute: str
     hint: Hint
     default: Any
+    #: Where the class looks for its value, the first choice first.
+    paths: tuple[tuple[Any, ...], ...]
+    serialization_alias: str | None = None
+    excluded: bool = False
 
 
 def hint_of(annotation: Any, notes: Sequence[Any] = ()) -> Hint:
     kind, parts = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
     if kind is Annotated:
-        inner = [each for note in parts[1:] for each in getattr(note, "metadata", [note])]
+        inner = [each for note in parts[1:] for each in (note, *getattr(note, "metadata", ()))]
         return hint_of(parts[0], [*inner, *notes])
     if hasattr(kind, "__supertype__"):
         return hint_of(kind.__supertype__, notes)
-    if getattr(kind, "__module__", "").startswith("pydantic."):
-        kind = _PYDANTIC_TIMES.get(kind.__name__, kind)
+    if isinstance(kind, list):
+        # The parameters of a Callable.
+        return Hint(object)
+    from_pydantic = getattr(kind, "__module__", "") in ("pydantic.types", "pydantic.networks")
+    if from_pydantic and kind.__name__ in _PYDANTIC_MARKERS:
+        naive = kind.__name__ == "NaiveDatetime"
+        return Hint(_PYDANTIC_MARKERS[kind.__name__], (), tuple(notes), naive)
     if kind is not Literal:
         parts = tuple(part if part is ... else hint_of(part, notes) for part in parts)
-    digits = _noted(notes, "max_digits", 38), _noted(notes, "decimal_places", 9)
-    same = {None: NoneType, UnionType: Union, Sequence: list, Mapping: dict, Set: set}
-    return Hint(same.get(kind, kind), parts, (digits[0], min(digits)))
-
-
-def _noted(notes: Sequence[Any], name: str, otherwise: int) -> int:
-    found = [value for note in notes if (value := getattr(note, name, None)) is not None]
-    return int(found[-1]) if found else otherwise
+    return Hint(_SAME.get(kind, kind), parts, tuple(notes))
 
 
 def is_model(kind: object) -> bool:
-    return isinstance(kind, type) and (dataclasses.is_dataclass(kind) or _is_pydantic(kind))
+    return isinstance(kind, type) and (dataclasses.is_dataclass(kind) or is_pydantic(kind))
 
 
-def _is_pydantic(kind: type) -> bool:
-    return hasattr(kind, "model_validate")
+def is_pydantic(kind: type) -> bool:
+    """Whether it is a model or a dataclass of Pydantic."""
+    return "__pydantic_validator__" in vars(kind) or hasattr(kind, "model_validate")
+
+
+def is_root_model(kind: type) -> bool:
+    return getattr(kind, "__pydantic_root_model__", False)
 
 
 def is_enum(kind: object) -> bool:
     return isinstance(kind, type) and issubclass(kind, Enum)
 
 
+def config_of(model: Any) -> Mapping[str, Any]:
+    return getattr(model, "model_config", None) or getattr(model, "__pydantic_config__", {})
+
+
+def infos_of(model: Any) -> Mapping[str, Any]:
+    """Pydantic's description of each field."""
+    if dataclasses.is_dataclass(model):
+        infos = vars(model)["__pydantic_fields__"]
+        return {f.name: infos[f.name] for f in dataclasses.fields(model) if f.name in infos}
+    return dict(model.model_fields)
+
+
 @lru_cache(maxsize=1024)
 def fields_of(model: Any) -> tuple[Field, ...]:
-    if _is_pydantic(model):
+    infos = infos_of(model) if is_pydantic(model) else {}
+    if not dataclasses.is_dataclass(model):
         return tuple(
-            Field(
-                each.validation_alias if isinstance(each.validation_alias, str) else name,
-                name,
-                hint_of(each.annotation, each.metadata),
-                NO_DEFAULT if each.is_required() else _default(each.default, each.default_factory),
-            )
-            for name, each in model.model_fields.items()
+            _pydantic_field(name, hint_of(info.annotation, [*info.metadata, info]), info, model)
+            for name, info in infos.items()
         )
+    assert isinstance(model, type)
     hints = typing.get_type_hints(model, localns={model.__name__: model}, include_extras=True)
-    return tuple(
-        Field(f.name, f.name, hint_of(hints[f.name]), _default(f.default, f.default_factory))
-        for f in dataclasses.fields(model)
-        if f.init
+    fields = []
+    for each in dataclasses.fields(model):
+        name, hint = each.name, hint_of(hints[each.name])
+        if each.init and (info := infos.get(name)):
+            hint = hint_of(hints[name], [*info.metadata, info])
+            fields.append(_pydantic_field(name, hint, info, model)._replace(name=name))
+        elif each.init:
+            default = _default(each.default, each.default_factory)
+            fields.append(Field(name, name, hint, default, ((name,),)))
+    return tuple(fields)
+
+
+def _pydantic_field(name: str, hint: Hint, info: Any, model: Any) -> Field:
+    alias, config, paths = info.validation_alias, config_of(model), []
+    if alias is not None and config.get("validate_by_alias", True):
+        paths = [tuple(getattr(it, "path", [it])) for it in getattr(alias, "choices", [alias])]
+    if not paths or config.get("validate_by_name", config.get("populate_by_name")):
+        paths.append((name,))
+    return Field(
+        alias if isinstance(alias, str) else name,
+        name,
+        hint,
+        NO_DEFAULT if info.is_required() else _default(info.default, info.default_factory),
+        tuple(paths),
+        info.serialization_alias,
+        bool(info.exclude),
     )
 
 
@@ -104,111 +159,19 @@ def _default(value: Any, factory: Any) -> Any:
 
 
 @lru_cache(maxsize=1024)
+def avro_name(kind: Any) -> str:
+    """The class's name; `Page_Item` for the generic model `Page[Item]`."""
+    base, _, arguments = kind.__name__.partition("[")
+    return "_".join([base, *re.findall(r"\w+", arguments, re.ASCII)])
+
+
+@lru_cache(maxsize=1024)
 def symbols_of(kind: Any) -> dict[Enum, str]:
     """Avro's symbols are the values if Avro can spell them all, and otherwise the names."""
     spelled = all(isinstance(each.value, str) and AVRO_NAME.fullmatch(each.value) for each in kind)
     return {each: each.value if spelled else each.name for each in kind}
 
 
-def plain(value: Any, *, avro: bool) -> Any:
-    """The value with dicts for its models, and with symbols or values for its enums."""
-    if isinstance(value, Enum):
-        return symbols_of(type(value))[value] if avro else value.value
-    if value is None or isinstance(value, str | int | float):
-        return value
-    if isinstance(value, Mapping):
-        return {plain(key, avro=False): plain(each, avro=avro) for key, each in value.items()}
-    if isinstance(value, list | tuple | set | frozenset):
-        return [plain(each, avro=avro) for each in value]
-    if not is_model(type(value)):
-        return value
-    record = NamedRecord(
-        (field.name, plain(getattr(value, field.attribute), avro=avro))
-        for field in fields_of(value.__class__)
-    )
-    record.name = type(value).__name__
-    return record
-
-
-def built(hint: Hint, value: Any) -> Any:
-    """A decoded value as its annotated type. Fields that a model lacks are left out."""
-    kind = hint.kind
-    if kind is Union:
-        return _member(hint, value)
-    if isinstance(value, tuple):
-        value = value[1]
-    if is_model(kind):
-        return _model(kind, _checked(value, dict))
-    if kind in (list, set, frozenset, tuple):
-        items = _checked(value, list)
-        return kind(built(hint.parts[0], each) for each in items) if hint.parts else kind(items)
-    if kind is dict and hint.parts:
-        pairs = _checked(value, dict).items()
-        return {built(hint.parts[0], key): built(hint.parts[1], each) for key, each in pairs}
-    if is_enum(kind):
-        named = [member for member, symbol in symbols_of(kind).items() if symbol == value]
-        return named[0] if named else kind(value)
-    if kind is Literal:
-        for each in hint.parts:
-            if value in (plain(each, avro=True), plain(each, avro=False)):
-                return each
-        raise ValueError(f"expected one of {hint.parts}, got {value!r}")
-    return _scalar(hint, value)
-
-
-def _model(kind: Any, record: dict[str, Any]) -> Any:
-    given = {}
-    for field in fields_of(kind):
-        if field.name in record:
-            try:
-                given[field.name] = built(field.hint, record[field.name])
-            except (TypeError, ValueError, ArithmeticError) as problem:
-                raise ValueError(f"{field.name}: {problem}") from problem
-    return kind.model_validate(given) if _is_pydantic(kind) else kind(**given)
-
-
-def _member(union: Hint, value: Any) -> Any:
-    """Avro gives a record of a union with its name. Otherwise the closest type that fits wins."""
-
-    def distance(member: Hint) -> int:
-        if isinstance(value, tuple):
-            return int(getattr(member.kind, "__name__", "") != value[0].rpartition(".")[2])
-        if isinstance(value, dict) and is_model(member.kind):
-            return len(value.keys() ^ {field.name for field in fields_of(member.kind)})
-        return member.kind is not type(value)
-
-    members = [each for each in union.parts if (each.kind is NoneType) == (value is None)]
-    closest, *others = sorted(members or union.parts, key=distance)
-    try:
-        return built(closest, value)
-    except (TypeError, ValueError, ArithmeticError):
-        for member in others:
-            with suppress(TypeError, ValueError, ArithmeticError):
-                return built(member, value)
-        raise
-
-
-def _scalar(hint: Hint, value: Any) -> Any:
-    """JSON gives these types as text, and fastavro gives a default as the schema spells it."""
-    kind = hint.kind
-    if kind in (datetime, date, time):
-        if isinstance(value, int):
-            moment = _EPOCH + (timedelta(value) if kind is date else timedelta(microseconds=value))
-            return moment if kind is datetime else moment.date() if kind is date else moment.time()
-        return kind.fromisoformat(value) if isinstance(value, str) else _checked(value, kind)
-    if kind is Decimal and isinstance(value, bytes):
-        unscaled = Decimal(int.from_bytes(value, signed=True))
-        return unscaled.scaleb(-hint.digits[1], Context(hint.digits[0]))
-    if kind in (Decimal, UUID):
-        return kind(str(value))
-    if kind is bytes and isinstance(value, str):
-        return base64.b64decode(value, validate=True)
-    if kind is float and isinstance(value, int):
-        return float(value)
-    return _checked(value, kind) if kind in (NoneType, bool, int, float, str, bytes) else value
-
-
-def _checked(value: Any, kind: type) -> Any:
-    if not isinstance(value, kind):
-        raise TypeError(f"expected {kind.__name__}, got {type(value).__name__}")
-    return value
+@lru_cache(maxsize=1024)
+def warn_once(message: str) -> None:
+    logger.warning("%s", message)

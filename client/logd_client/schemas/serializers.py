@@ -10,12 +10,22 @@ from typing import Any, Generic, TypeVar, overload
 
 from logd_wire.errors import ConfigError, SerializationError
 
-from logd_client.schemas._derived import avro_schema, json_schema
+from logd_client.schemas._decoded import REFUSALS, ModelCodec
+from logd_client.schemas._derived import avro_schema, json_schema, narrow_avro_schema
 from logd_client.schemas._formats import format_of, library
-from logd_client.schemas._models import built, hint_of, is_model, plain
+from logd_client.schemas._into import Builder
+from logd_client.schemas._models import hint_of, is_model
+from logd_client.schemas._protobuf_classes import ClassCheck
+from logd_client.schemas._writing import written
 from logd_client.schemas.codec import Codec, schema_id
 from logd_client.schemas.registry import SchemaRegistry, keep
-from logd_client.schemas.values import Reference, Schema, SchemaType
+from logd_client.schemas.values import (
+    IncompatibleSchemaError,
+    Reference,
+    Schema,
+    SchemaNotFoundError,
+    SchemaType,
+)
 
 T = TypeVar("T")
 
@@ -50,6 +60,7 @@ class SchemaSerializer:
         self._auto_register, self._normalize = auto_register, normalize
         self._use_latest = use_latest or schema is None
         self._schema = None if schema is None else self._accepted(schema)
+        self._model = schema if isinstance(schema, type) else None
         self._codec: Codec | None = None
         # A missing library is reported here, and not at the first record.
         format_of(self._type)
@@ -64,17 +75,20 @@ class SchemaSerializer:
         """The framed bytes of `value`. Raises SerializationError, and the registry's errors."""
         if value is None:
             return None
-        return (self._codec or self._prepared()).encode(self._plain(value))
+        return self._written(self._codec or self._prepared(), value)
 
     def _prepared(self) -> Codec:
         if self._codec is None:
             registry, subject = self._registry, self._subject
-            id = registry.get(subject).id if self._use_latest else self._id(subject, self._own())
+            id = registry.get(subject).id if self._use_latest else self._own_id()
             codec = registry.codec(id)
             if codec.type != self._type:
                 raise ConfigError(f"{subject} has a schema of type {codec.type}, not {self._type}")
             self._codec = codec
         return self._codec
+
+    def _own_id(self) -> int:
+        return self._id(self._subject, self._own())
 
     def _id(self, subject: str, schema: Schema) -> int:
         if self._auto_register:
@@ -92,8 +106,8 @@ class SchemaSerializer:
         assert isinstance(self._schema, Schema)
         return self._schema
 
-    def _plain(self, value: Any) -> Any:
-        return plain(value, avro=self._type == "AVRO")
+    def _written(self, codec: Any, value: Any) -> bytes:
+        return written(codec, value, derived=self._model is not None)
 
 
 class AvroSerializer(SchemaSerializer):
@@ -103,6 +117,14 @@ class AvroSerializer(SchemaSerializer):
     """
 
     _type = "AVRO"
+
+    def _own_id(self) -> int:
+        try:
+            return super()._own_id()
+        except (SchemaNotFoundError, IncompatibleSchemaError):
+            if self._model is None or (narrow := narrow_avro_schema(self._model)) == self._schema:
+                raise
+            return self._id(self._subject, narrow)
 
 
 class JsonSchemaSerializer(SchemaSerializer):
@@ -121,6 +143,7 @@ class ProtobufSerializer(SchemaSerializer):
     """
 
     _type = "PROTOBUF"
+    _class_check: ClassCheck | None = None
 
     def _accepted(self, schema: Any) -> Any:
         if not _is_message(schema):
@@ -143,19 +166,23 @@ class ProtobufSerializer(SchemaSerializer):
         references = tuple(known[each.name] for each in imported)
         return Schema(base64.b64encode(file.serialized_pb).decode(), "PROTOBUF", references)
 
-    def _plain(self, value: Any) -> Any:
+    def _written(self, codec: Any, value: Any) -> bytes:
         if self._schema is not None and not isinstance(value, self._schema):
             raise SerializationError(
                 f"expected a {self._schema.DESCRIPTOR.full_name}, got {type(value).__name__}"
             )
-        return value
+        data: bytes = codec.encode(value)
+        if self._use_latest and _is_message(type(value)):
+            self._class_check = self._class_check or ClassCheck(codec)
+            self._class_check.check(value, data, writing=True)
+        return data
 
 
 class SchemaDeserializer(Generic[T]):
     """A deserializer of all three formats, which finds each record's schema by its id.
 
     It returns what `Codec.decode` does, or an instance of `into`: a Pydantic model, a dataclass
-    or a generated Protobuf class. Avro is resolved from the writer's schema to that of the class.
+    or a generated Protobuf class. Pydantic validates its models from the values as written.
     The first record of each schema blocks for a call to the registry.
     """
 
@@ -193,22 +220,27 @@ class SchemaDeserializer(Generic[T]):
         elif _is_message(into) != (codec.type == "PROTOBUF"):
             raise SerializationError(f"schema {id} is {codec.type}, which gives no {into.__name__}")
         elif codec.type == "PROTOBUF":
-            read = partial(codec.decode_into, kind=into)
+            read = partial(_message, codec, into, ClassCheck(codec))
         else:
-            decode = codec.resolver(avro_schema(into)) if codec.type == "AVRO" else codec.decode
-            read = _building(into, decode)
+            read = _building(codec, into)
         keep(self._readers, id, read)
         return read
 
 
-def _building(into: type, decode: Callable[[bytes], Any]) -> Callable[[bytes], Any]:
+def _message(codec: Any, into: type, class_check: ClassCheck, data: bytes) -> Any:
+    message = codec.decode_into(data, into)
+    class_check.check(message, data, writing=False)
+    return message
+
+
+def _building(codec: ModelCodec, into: type) -> Callable[[bytes], Any]:
     hint = hint_of(into)
 
     def read(data: bytes) -> Any:
-        value = decode(data)
+        value = codec.decode_lazily(data)
         try:
-            return built(hint, value)
-        except (TypeError, ValueError, ArithmeticError) as problem:
+            return Builder(codec).typed(hint, value)
+        except (*REFUSALS, RecursionError) as problem:
             raise SerializationError(f"the value is no {into.__name__}: {problem}") from problem
 
     return read
