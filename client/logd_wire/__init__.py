@@ -17,6 +17,7 @@ errors          the catalogue of errors; `words` and `acl_commands` help to word
 installing      the command that installs a missing library
 limits          every limit of the protocol and the format
 names           the rule for the names of topics
+exact_json      JSON whose numbers keep their digits
 http2           the HTTP/2 of both ends
 joined          protobuf messages around batches, without further copies
 flat            compiled shortcuts for flat protobuf messages

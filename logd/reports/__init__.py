@@ -13,7 +13,6 @@ drain        the plan that empties a node
 times        the notation of times, durations and sizes
 places       the notation of places in a log
 trim         the offsets before which a trim removes records
-exact_json   JSON whose numbers keep their digits
 spellings    the ways in which stored bytes are written for people
 search       the search for a text under all those spellings
 the others   the documents of what they are named after

@@ -8,7 +8,8 @@ from dataclasses import asdict
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from logd.reports import exact_json
+from logd_wire import exact_json
+
 from logd.reports.messages import message_of, task_of
 from logd.reports.records import envelope
 

@@ -7,7 +7,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from logd.reports import exact_json
+from logd_wire import exact_json
 
 HEX_BYTES_MAX: Final = 1024
 #: Not printable to Python, but part of ordinary text.

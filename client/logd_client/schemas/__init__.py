@@ -6,6 +6,7 @@ Avro, and writing with JSON Schema, need the extra `schemas`.
 from __future__ import annotations
 
 from logd_client.schemas._derived import avro_schema, json_schema
+from logd_client.schemas._json_values import JsonView
 from logd_client.schemas.codec import Codec, is_framed, schema_id
 from logd_client.schemas.registry import SchemaRegistry
 from logd_client.schemas.serializers import (
@@ -32,6 +33,7 @@ __all__ = [
     "IncompatibleSchemaError",
     "InvalidSchemaError",
     "JsonSchemaSerializer",
+    "JsonView",
     "ProtobufSerializer",
     "Reference",
     "RegistryError",

@@ -1,66 +1,170 @@
-"""Avro payloads as JSON values."""
+"""Avro payloads as JSON values, from which the same branches and values are written again.
+
+fastavro reads with a copy of the schema that has the same encoding but no logical types, so that
+no value is rounded or out of range. In that copy each branch of a union is a record of one field,
+whose name tells which branch was read.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from io import BytesIO
+from itertools import count
 from typing import Any, Final
 
-from fastavro import schemaless_reader
+from fastavro import parse_schema, schemaless_reader
 
 from logd_client.schemas._avro_guard import Guard
-from logd_client.schemas._avro_values import Names
-from logd_client.schemas._json_values import json_float, json_ready
+from logd_client.schemas._avro_scalars import Rules, json_converter
+from logd_client.schemas._avro_values import (
+    BRANCH_PREFIX,
+    INNER,
+    AmbiguousError,
+    Fitter,
+    MisfitError,
+    Names,
+    kind_of,
+    label_of,
+)
 from logd_client.schemas.codec import HEADER_BYTES
 
-_AS_IN_JSON: Final = ("null", "boolean", "int", "long", "string", "enum")
-_FLOATS: Final = ("float", "double")
+#: Makes a decoded value ready for JSON. None stands for a value that is ready.
+_Convert = Callable[[Any, Fitter], Any] | None
+
+_RULES: Final = Rules(is_json=True, is_copy=True)
+#: So many values of one payload are tried on branches. After that, branches are simply named.
+_STEPS_MAX: Final = 200_000
+#: In a larger union, records are not compared with each other beforehand.
+_COMPARED_MAX: Final = 500
 
 
 class JsonReader:
     """The reader of one schema's framed payloads as JSON values."""
 
     def __init__(self, schema: Any, names: Names, guard: Guard) -> None:
-        self._schema, self._guard = schema, guard
-        self._to_json = _converter(schema)
+        self._names, self._guard = names, guard
+        self._new_names = (f"T{number}" for number in count())
+        self._known: dict[str, tuple[str, _Convert]] = {}
+        raw, self._convert = self._compile(schema)
+        # fastavro parses any other root than a record again for each payload.
+        self._raw = parse_schema(self._box("root", raw))
 
     def read(self, data: bytes) -> Any:
         if len(data) > self._guard.trusted_bytes:
             self._guard.check(data, HEADER_BYTES)
         stream = BytesIO(data)
         stream.seek(HEADER_BYTES)
-        value = schemaless_reader(stream, self._schema, None)
+        box: Any = schemaless_reader(
+            stream, self._raw, None, handle_unicode_errors="surrogateescape"
+        )
         if left := len(data) - stream.tell():
             raise ValueError(f"{left} bytes are left after the value")
-        return value if self._to_json is None else self._to_json(value)
+        if self._convert is None:
+            return box["root"]
+        return self._convert(box["root"], Fitter(self._names, _RULES, _STEPS_MAX))
+
+    def _box(self, field: str, raw: Any) -> dict[str, Any]:
+        fields = [{"name": field, "type": raw}]
+        return {"type": "record", "name": next(self._new_names), "fields": fields}
+
+    def _compile(self, schema: Any) -> tuple[Any, _Convert]:
+        """The type that fastavro reads, and the conversion of what it returns."""
+        kind, schema = kind_of(schema, self._names)
+        if kind == "union":
+            return self._union(schema)
+        if kind in INNER:
+            raw, inner = self._compile(schema[INNER[kind]])
+            return {"type": kind, INNER[kind]: raw}, _for_each(kind, inner)
+        if kind in ("record", "enum", "fixed") and schema["name"] in self._known:
+            return self._known[schema["name"]]
+        if kind == "record":
+            return self._record(schema)
+        scalar = json_converter(kind, schema)
+        convert: _Convert = None if scalar is None else lambda value, _: scalar(value)
+        if kind not in ("enum", "fixed"):
+            return kind, convert
+        name, detail = next(self._new_names), "size" if kind == "fixed" else "symbols"
+        self._known[schema["name"]] = name, convert
+        return {"type": kind, "name": name, detail: schema[detail]}, convert
+
+    def _record(self, schema: Any) -> tuple[Any, _Convert]:
+        converted: list[tuple[str, Any]] = []
+
+        def convert(record: dict[str, Any], fitter: Fitter) -> dict[str, Any]:
+            for field, to_json in converted:
+                record[field] = to_json(record[field], fitter)
+            return record
+
+        name, fields = next(self._new_names), []
+        self._known[schema["name"]] = name, convert
+        for field in schema["fields"]:
+            raw, inner = self._compile(field["type"])
+            fields.append({"name": field["name"], "type": raw})
+            if inner is not None:
+                converted.append((field["name"], inner))
+        return {"type": "record", "name": name, "fields": fields}, convert if converted else None
+
+    def _union(self, union: list[Any]) -> tuple[Any, _Convert]:
+        branches = [kind_of(each, self._names) for each in union]
+        compiled = [self._compile(each) for each in union]
+        if sum(kind != "null" for kind, _ in branches) < 2:
+            only = next((inner for _, inner in compiled if inner), None)
+            return [raw for raw, _ in compiled], only and (
+                lambda value, fitter: None if value is None else only(value, fitter)
+            )
+        labels = [label_of(*each) for each in branches]
+        converters = {label: inner for label, (_, inner) in zip(labels, compiled, strict=True)}
+        distinct = _distinct(branches)
+
+        def convert(box: dict[str, Any], fitter: Fitter) -> Any:
+            label, value = box.popitem()
+            if inner := converters[label]:
+                value = inner(value, fitter)
+            return value if label in distinct else _shortest(union, label, value, fitter)
+
+        boxes = [self._box(label, raw) for label, (raw, _) in zip(labels, compiled, strict=True)]
+        return boxes, convert
 
 
-def _converter(schema: Any) -> Callable[[Any], Any] | None:
-    """What makes a decoded value ready for JSON; None if it is ready. It visits few fields."""
-    if isinstance(schema, list):
-        return _union_converter(schema)
-    if isinstance(schema, str):
-        return None if schema in _AS_IN_JSON else json_float if schema in _FLOATS else json_ready
-    if schema["type"] == "array":
-        item = _converter(schema["items"])
-        return item and (lambda items: list(map(item, items)))
-    if schema["type"] == "map":
-        each = _converter(schema["values"])
-        return each and (lambda pairs: {key: each(value) for key, value in pairs.items()})
-    if schema["type"] != "record":
-        return None if schema["type"] in _AS_IN_JSON and "logicalType" not in schema else json_ready
-    fields = [(f["name"], to) for f in schema["fields"] if (to := _converter(f["type"]))]
-
-    def convert(record: dict[str, Any]) -> dict[str, Any]:
-        for name, to_json in fields:
-            record[name] = to_json(record[name])
-        return record
-
-    return convert if fields else None
+def _for_each(kind: str, inner: _Convert) -> _Convert:
+    if inner is None:
+        return None
+    if kind == "array":
+        return lambda items, fitter: [inner(each, fitter) for each in items]
+    return lambda pairs, fitter: {key: inner(each, fitter) for key, each in pairs.items()}
 
 
-def _union_converter(union: list[Any]) -> Callable[[Any], Any] | None:
-    converters = [_converter(each) for each in union if each != "null"]
-    if len(converters) == 1 and (only := converters[0]):
-        return lambda value: None if value is None else only(value)
-    return json_ready if any(converters) else None
+def _distinct(branches: list[tuple[str, Any]]) -> set[str]:
+    """Branches whose values no other branch takes, so that none of them has to be tried."""
+    distinct = {"null", "boolean", "array"}
+    if len(branches) > _COMPARED_MAX or any(kind == "map" for kind, _ in branches):
+        return distinct
+    records = {s["name"]: {f["name"] for f in s["fields"]} for k, s in branches if k == "record"}
+    # A record of one field can look like the name of a branch.
+    return distinct | {
+        name
+        for name, fields in records.items()
+        if len(fields) != 1 and sum(fields <= other for other in records.values()) == 1
+    }
+
+
+def _shortest(union: list[Any], label: str, value: Any, fitter: Fitter) -> Any:
+    """The plainest form of a branch's value that is written to the same branch."""
+
+    def branch_of(form: Any) -> str | None:
+        try:
+            return fitter.bare(union, form)[0]
+        except AmbiguousError:
+            return ""
+        except MisfitError:
+            return None
+
+    has_prefix = isinstance(value, dict) and next(iter(value), "").startswith(BRANCH_PREFIX)
+    try:
+        if not has_prefix and branch_of(value) == label:
+            return value
+        if branch_of({label: value}) is None:
+            return {label: value}
+    except RecursionError:
+        pass
+    return {BRANCH_PREFIX + label: value}

@@ -1,44 +1,93 @@
-"""Parsing the Avro schema that a record was written with."""
+"""Parsing the Avro schema that a record was written with.
+
+A registry can hold schemas that fastavro refuses although their records are sound: those with an
+invalid default, or with an invalid logical type, which Avro tells readers to ignore.
+"""
 
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from fastavro import parse_schema
 
-from logd_client.schemas._avro_values import Names
+from logd_client.schemas._avro_scalars import TIMES
+from logd_client.schemas._avro_values import DEFAULT, INNER, Names
 from logd_client.schemas.values import Schema
+
+_PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
+_NAMED: Final = ("record", "error", "enum", "fixed")
 
 
 def parsed(text: str, imports: Mapping[str, Schema], names: Names) -> Any:
     """The schema as fastavro takes it. `names` receives its named types."""
-    waiting: Names = {}
+    definitions: Names = {}
     for each in imports.values():
-        parse_schema(json.loads(each.text), waiting)
+        _collect(json.loads(each.text), "", definitions)
+    root = _collect(json.loads(text), "", definitions)
     # fastavro finds imported types only under a record, so each is defined at its first use.
-    whole = _inlined(parse_schema(json.loads(text), waiting), waiting, set())
-    return parse_schema(whole, names)
+    return parse_schema(_inlined(root, definitions), names)
 
 
-def _inlined(schema: Any, names: Names, defined: set[str]) -> Any:
+def _collect(schema: Any, namespace: str, definitions: Names) -> Any:
+    """The type with full names in place of its named types, which go into `definitions`."""
     if isinstance(schema, list):
-        return [_inlined(each, names, defined) for each in schema]
+        return [_collect(each, namespace, definitions) for each in schema]
     if isinstance(schema, str):
-        known = schema not in names or schema in defined
-        return schema if known else _inlined(names[schema], names, defined)
-    copy = {key: value for key, value in schema.items() if not key.startswith("__")}
-    if schema["type"] in ("record", "error", "enum", "fixed"):
-        if schema["name"] in defined:
-            return schema["name"]
-        defined.add(schema["name"])
-        # The name is a full one, and must not take the namespace of the record around it.
-        copy["namespace"] = ""
-    if schema["type"] in ("record", "error"):
+        full = f"{namespace}.{schema}"
+        return full if full in definitions and "." not in schema else schema
+    kind = schema["type"]
+    if kind not in (*_PRIMITIVES, *_NAMED, *INNER):
+        return _collect(kind, namespace, definitions)
+    copy = {k: v for k, v in schema.items() if k != "default" and not k.startswith("__")}
+    if "logicalType" in copy and not _is_valid_logical_type(copy):
+        del copy["logicalType"]
+    if inner := INNER.get(kind):
+        copy[inner] = _collect(schema[inner], namespace, definitions)
+    if kind not in _NAMED:
+        return copy
+    name, namespace = schema["name"], schema.get("namespace", namespace)
+    if namespace and "." not in name:
+        name = f"{namespace}.{name}"
+    # The name is a full one, and must not take the namespace of the record around it.
+    copy.update(name=name, namespace="")
+    definitions[name] = copy
+    if kind in ("record", "error"):
         copy["fields"] = [
-            field | {"type": _inlined(field["type"], names, defined)} for field in schema["fields"]
+            {DEFAULT if key == "default" else key: value for key, value in field.items()}
+            | {"type": _collect(field["type"], name.rpartition(".")[0], definitions)}
+            for field in schema["fields"]
         ]
-    elif inner := {"array": "items", "map": "values"}.get(schema["type"]):
-        copy[inner] = _inlined(schema[inner], names, defined)
-    return copy
+    return name
+
+
+def _is_valid_logical_type(schema: Any) -> bool:
+    kind, logical = schema["type"], schema["logicalType"]
+    if not isinstance(logical, str):
+        return False
+    if logical in TIMES:
+        return bool(kind == TIMES[logical].stored_as)
+    if logical == "duration":
+        return bool(kind == "fixed" and schema["size"] == 12)
+    if logical != "decimal":
+        return True
+    precision, scale = schema.get("precision"), schema.get("scale", 0)
+    if kind not in ("bytes", "fixed") or type(precision) is not int or type(scale) is not int:
+        return False
+    most = math.log10(2) * (8 * schema["size"] - 1) if kind == "fixed" else math.inf
+    return bool(0 <= scale <= precision and 0 < precision <= most)
+
+
+def _inlined(schema: Any, unused: Names) -> Any:
+    if isinstance(schema, list):
+        return [_inlined(each, unused) for each in schema]
+    if isinstance(schema, str):
+        return _inlined(unused.pop(schema), unused) if schema in unused else schema
+    if schema["type"] in ("record", "error"):
+        for field in schema["fields"]:
+            field["type"] = _inlined(field["type"], unused)
+    elif inner := INNER.get(schema["type"]):
+        schema[inner] = _inlined(schema[inner], unused)
+    return schema

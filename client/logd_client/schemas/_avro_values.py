@@ -1,32 +1,36 @@
-"""Checking a value against an Avro schema, with errors that name the field."""
+"""Checking a value against an Avro schema, and choosing the branches of its unions."""
 
 from __future__ import annotations
 
-import base64
+import math
 import reprlib
 from collections.abc import Mapping
-from contextlib import suppress
-from datetime import UTC, date, datetime, time
-from decimal import Context, Decimal, Inexact
-from typing import Any, Final
-from uuid import UUID
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, Final, NamedTuple
 
+from logd_wire.exact_json import Digits
+
+from logd_client.schemas._avro_scalars import Rules, stored, wanted
+from logd_client.schemas._json_values import JsonView
 from logd_client.schemas.codec import DEPTH_MAX
 
 #: The named types of a parsed schema, by their full names.
 Names = dict[str, Any]
+_Path = tuple[str, ...]
 
-_BITS: Final = {"int": 31, "long": 63}
-_FLOAT_MAX: Final = 3.4028235e38
-_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
-_TIMES: Final[dict[str, type[date | time]]] = {
-    "date": date,
-    "time-millis": time,
-    "time-micros": time,
-    "timestamp-millis": datetime,
-    "timestamp-micros": datetime,
-    "local-timestamp-millis": datetime,
-    "local-timestamp-micros": datetime,
+#: The key of a parsed field's default. Under "default", fastavro would refuse an invalid one.
+DEFAULT: Final = "logd.default"
+INNER: Final = {"array": "items", "map": "values"}
+#: {"avro:long": 5} names a branch even where {"long": 5} is a map or a record of the union.
+BRANCH_PREFIX: Final = "avro:"
+_PYTHON: Final = Rules()
+_OWN_KINDS: Final = {
+    str: ("string", "enum"),
+    bytes: ("bytes", "fixed"),
+    int: ("int", "long"),
+    float: ("double",),
+    Digits: ("double",),
 }
 
 
@@ -39,9 +43,21 @@ class NamedRecord(dict[str, Any]):
 class MisfitError(ValueError):
     """A value that its schema does not allow."""
 
-    def __init__(self, path: tuple[str, ...], problem: str) -> None:
+    def __init__(self, path: _Path, problem: str) -> None:
         super().__init__(f"{''.join(path).lstrip('.')}: {problem}" if path else problem)
         self.path = path
+
+
+class AmbiguousError(MisfitError):
+    """A value that fits several branches of a union equally well."""
+
+
+class _Fit(NamedTuple):
+    """A branch that takes a value, and the value as that branch stores it."""
+
+    kind: str
+    schema: Any
+    value: Any
 
 
 def kind_of(schema: Any, names: Names) -> tuple[str, Any]:
@@ -53,142 +69,195 @@ def kind_of(schema: Any, names: Names) -> tuple[str, Any]:
     return ("record" if schema["type"] == "error" else schema["type"]), schema
 
 
-def fitted(schema: Any, value: Any, names: Names, path: tuple[str, ...] = ()) -> Any:
-    """The value as fastavro writes it. It may be in Python's types or in JSON's."""
-    if len(path) > DEPTH_MAX:
-        raise RecursionError
-    kind, schema = kind_of(schema, names)
-    if kind == "union":
-        return _branch(schema, value, names, path)
-    if kind == "record" and isinstance(value, Mapping):
-        return _record(schema, value, names, path)
-    if kind == "array" and isinstance(value, list | tuple):
-        items = schema["items"]
-        return [fitted(items, each, names, (*path, f"[{at}]")) for at, each in enumerate(value)]
-    if kind == "map" and isinstance(value, Mapping) and all(isinstance(k, str) for k in value):
-        return {k: fitted(schema["values"], v, names, (*path, f".{k}")) for k, v in value.items()}
-    with suppress(ValueError, TypeError, ArithmeticError):
-        return _scalar(kind, schema, value)
-    raise MisfitError(path, f"expected {_wanted(kind, schema)}, got {reprlib.repr(value)}")
-
-
-def _record(schema: Any, value: Mapping[str, Any], names: Names, path: tuple[str, ...]) -> Any:
-    fields = {field["name"]: field for field in schema["fields"]}
-    for name in value:
-        if name not in fields:
-            raise MisfitError((*path, f".{name}"), f"{schema['name']} has no such field")
-    record = {}
-    for name, field in fields.items():
-        at = (*path, f".{name}")
-        if name in value:
-            record[name] = fitted(field["type"], value[name], names, at)
-        elif "default" in field:
-            record[name] = fitted(field["type"], _default(field, names), names, at)
-        elif isinstance(field["type"], list) and "null" in field["type"]:
-            record[name] = None
-        else:
-            raise MisfitError(at, "the field is missing, and has no default")
-    return record
-
-
-def _default(field: Any, names: Names) -> Any:
-    """A schema spells the default of bytes with one character for each byte."""
-    kind, schema = kind_of(field["type"], names)
-    if kind == "union":
-        kind, schema = kind_of(schema[0], names)
-    if kind in ("bytes", "fixed") and isinstance(field["default"], str):
-        return field["default"].encode("latin-1")
-    return field["default"]
-
-
-def _branch(union: list[Any], value: Any, names: Names, path: tuple[str, ...]) -> Any:
-    """The first branch that takes the value, as fastavro's pair of its name and the value."""
-    branches = [kind_of(each, names) for each in union]
-    # Text stays text, and a number keeps its precision, wherever the union allows it.
-    exact = {str: ("string", "enum"), float: ("double",), int: ("int", "long")}.get(type(value), ())
-    branches.sort(key=lambda branch: branch[0] not in exact)
-    if isinstance(value, NamedRecord):
-        branches.sort(key=lambda branch: _label(*branch).rpartition(".")[2] != value.name)
-    deepest: MisfitError | None = None
-    for kind, schema in branches:
-        try:
-            return _label(kind, schema), fitted(schema, value, names, path)
-        except MisfitError as misfit:
-            if len(misfit.path) > len(deepest.path if deepest else path):
-                deepest = misfit
-    # Avro's own JSON encoding wraps the value, as in {"string": "a"}.
-    if isinstance(value, dict) and len(value) == 1:
-        for kind, schema in branches:
-            if (name := _label(kind, schema)) in value:
-                return name, fitted(schema, value[name], names, path)
-    wanted = " or ".join(_wanted(*branch) for branch in branches)
-    raise deepest or MisfitError(path, f"expected {wanted}, got {reprlib.repr(value)}")
-
-
-def _label(kind: str, schema: Any) -> str:
+def label_of(kind: str, schema: Any) -> str:
+    """The name of a union's branch."""
     return str(schema["name"]) if kind in ("record", "enum", "fixed") else kind
 
 
-def _scalar(kind: str, schema: Any, value: Any) -> Any:
+def fitted(schema: Any, value: Any, names: Names) -> Any:
+    """The value as fastavro writes it. It may be in Python's types, in JSON's, or a JsonView."""
+    if not isinstance(value, JsonView):
+        return Fitter(names, _PYTHON).fit(schema, value)
+    rules = Rules(is_json=True, is_copy=value.is_stored, is_lenient=value.is_stored)
+    return Fitter(names, rules).fit(schema, value.value)
+
+
+class Fitter:
+    """The check of one value. It raises RecursionError past `steps` values or the depth limit."""
+
+    def __init__(self, names: Names, rules: Rules, steps: float = math.inf) -> None:
+        self._names, self._rules, self._steps = names, rules, steps
+        #: Every branch is tried, so nested unions would take exponential time without this.
+        #: An entry holds its value, to keep the id in use.
+        self._chosen: dict[tuple[int, int], tuple[Any, Any]] = {}
+
+    @cached_property
+    def _strict(self) -> Fitter:
+        return Fitter(self._names, self._rules._replace(is_lenient=False))
+
+    @cached_property
+    def _defaults(self) -> Fitter:
+        return Fitter(self._names, Rules(is_lenient=True, is_default=True), self._steps)
+
+    def fit(self, schema: Any, value: Any, path: _Path = ()) -> Any:
+        """The value as fastavro writes it: that of a union is a pair of branch name and value."""
+        self._steps -= 1
+        if len(path) > DEPTH_MAX or self._steps < 0:
+            raise RecursionError
+        kind, schema = kind_of(schema, self._names)
+        if kind == "union":
+            return self._union(schema, value, path)
+        if kind == "record" and isinstance(value, Mapping):
+            return self._record(schema, value, path)
+        if kind == "array" and isinstance(value, list | tuple):
+            items = schema["items"]
+            return [self.fit(items, each, (*path, f"[{at}]")) for at, each in enumerate(value)]
+        if kind == "map" and isinstance(value, Mapping):
+            return {
+                self.fit("string", key, path): self.fit(schema["values"], each, (*path, f".{key}"))
+                for key, each in value.items()
+            }
+        try:
+            return stored(kind, schema, value, self._rules)
+        except (ValueError, TypeError, ArithmeticError):
+            raise _expected([(kind, schema)], value, path) from None
+
+    def _record(self, schema: Any, value: Mapping[str, Any], path: _Path) -> Any:
+        fields = {field["name"]: field for field in schema["fields"]}
+        for name in value:
+            if name not in fields:
+                raise MisfitError((*path, f".{name}"), f"{schema['name']} has no such field")
+        record = {}
+        for name, field in fields.items():
+            at = (*path, f".{name}")
+            if name in value:
+                record[name] = self.fit(field["type"], value[name], at)
+            elif DEFAULT in field:
+                record[name] = self._default(field, at)
+            elif isinstance(field["type"], list) and "null" in field["type"]:
+                record[name] = None
+            else:
+                raise MisfitError(at, "the field is missing, and has no default")
+        return record
+
+    def _default(self, field: Any, path: _Path) -> Any:
+        fitter = self if self._rules.is_default else self._defaults
+        try:
+            return fitter.fit(field["type"], field[DEFAULT], path)
+        except MisfitError:
+            raise MisfitError(path, "the field is missing, and its default is invalid") from None
+
+    def _union(self, union: list[Any], value: Any, path: _Path) -> Any:
+        if value is None and "null" in union:
+            return "null", None
+        if not isinstance(value, Mapping | list | tuple):
+            return self._branch(union, value, path)
+        if (key := (id(union), id(value))) not in self._chosen:
+            try:
+                self._chosen[key] = value, self._branch(union, value, path)
+            except MisfitError as misfit:
+                self._chosen[key] = value, misfit
+        if isinstance(result := self._chosen[key][1], MisfitError):
+            raise result
+        return result
+
+    def _branch(self, union: list[Any], value: Any, path: _Path) -> Any:
+        branches = [kind_of(each, self._names) for each in union]
+        if value is not None and len(real := [b for b in branches if b[0] != "null"]) == 1:
+            # The usual optional field has nothing to choose from.
+            try:
+                return label_of(*real[0]), self.fit(real[0][1], value, path)
+            except MisfitError as misfit:
+                if not (named := _named(branches, value, "")):
+                    is_inside = len(misfit.path) > len(path)
+                    raise misfit if is_inside else _expected(branches, value, path) from None
+        elif not (named := _named(branches, value, BRANCH_PREFIX)):
+            # Leniency must not change the choice, so it comes last.
+            try:
+                return (self._strict if self._rules.is_lenient else self).bare(union, value, path)
+            except AmbiguousError:
+                raise
+            except MisfitError:
+                if not (named := _named(branches, value, "")):
+                    if self._rules.is_lenient:
+                        return self.bare(union, value, path)
+                    raise
+        return label_of(*named), self.fit(named[1], next(iter(value.values())), path)
+
+    def bare(self, union: list[Any], value: Any, path: _Path = ()) -> tuple[str, Any]:
+        """The branch for a value that does not name one, and the value as it is stored there."""
+        branches = [kind_of(each, self._names) for each in union]
+        if not self._rules.is_default:
+            branches.sort(key=lambda branch: _distance(*branch, value))
+        first, deepest = None, None
+        for kind, schema in branches:
+            if first and not _is_rival(first, kind, schema, value):
+                continue
+            try:
+                fit = _Fit(kind, schema, self.fit(schema, value, path))
+            except AmbiguousError:
+                raise
+            except MisfitError as misfit:
+                if len(misfit.path) > len(deepest.path if deepest else path):
+                    deepest = misfit
+                continue
+            if first:
+                one, other = label_of(first.kind, first.schema), label_of(kind, schema)
+                raise AmbiguousError(
+                    path, f'it fits both {one} and {other}; name one, as in {{"{other}": VALUE}}'
+                )
+            first = fit
+            if self._rules.is_default:
+                break
+        if first is None:
+            raise deepest or _expected(branches, value, path)
+        return label_of(first.kind, first.schema), first.value
+
+
+def _named(branches: list[tuple[str, Any]], value: Any, prefix: str) -> tuple[str, Any] | None:
+    """The branch that a value such as {"string": "a"} names. The namespace may be left out."""
+    if not isinstance(value, dict) or len(value) != 1:
+        return None
+    found = [b for b in branches if prefix + label_of(*b) in value] or [
+        b for b in branches if prefix + label_of(*b).rpartition(".")[2] in value
+    ]
+    return found[0] if len(found) == 1 else None
+
+
+def _distance(kind: str, schema: Any, value: Any) -> int:
+    """The order of branches: text stays text, and a number keeps its precision, where they can."""
     logical = schema.get("logicalType")
-    if logical in _TIMES and kind in _BITS and type(value) is not int:
-        return _time(logical, value)
-    if logical == "decimal" and kind in ("bytes", "fixed") and not isinstance(value, bytes):
-        return _decimal(schema, value)
-    if logical == "uuid" and kind == "string":
-        return str(UUID(str(value)))
-    if kind in ("bytes", "fixed"):
-        data = base64.b64decode(value, validate=True) if isinstance(value, str) else value
-        fits = isinstance(data, bytes | bytearray) and len(data) == schema.get("size", len(data))
-        return _only_if(fits, data)
-    if kind in ("float", "double"):
-        number = float(_only_if(type(value) in (int, float) or value in _NOT_FINITE, value))
-        return _only_if(kind == "double" or not _FLOAT_MAX < abs(number) < float("inf"), number)
-    if kind in _BITS:
-        fits = isinstance(value, int) and -(1 << _BITS[kind]) <= value < 1 << _BITS[kind]
-        return _only_if(fits and not isinstance(value, bool), value)
-    return _only_if(
-        (kind == "string" and isinstance(value, str))
-        or (kind == "null" and value is None)
-        or (kind == "boolean" and isinstance(value, bool))
-        or (kind == "enum" and value in schema["symbols"]),
-        value,
-    )
+    if isinstance(value, NamedRecord):
+        label = label_of(kind, schema)
+        return 0 if value.name in (label, label.rpartition(".")[2]) else 1 + (kind != "record")
+    if type(value) is Digits and logical == "decimal":
+        return 2 if Decimal(repr(float(value.text))) == Decimal(value.text) else -1
+    return int(logical is not None) if kind in _OWN_KINDS.get(type(value), ()) else 2
 
 
-def _only_if(fits: bool, value: Any) -> Any:
-    if not fits:
-        raise ValueError
-    return value
+def _is_rival(first: _Fit, kind: str, schema: Any, value: Any) -> bool:
+    """Whether the value is ambiguous if this later branch takes it too."""
+    if _distance(kind, schema, value) > _distance(first.kind, first.schema, value):
+        return False
+    if isinstance(value, Mapping):
+        return _looseness(kind, schema, value) <= _looseness(first.kind, first.schema, value)
+    if kind == first.kind:
+        return True
+    # "1234" is base64 and a decimal.
+    return isinstance(value, str) and _is_base64(kind, schema) != _is_base64(*first[:2])
 
 
-def _time(logical: str, value: Any) -> Any:
-    kind = _TIMES[logical]
-    moment = kind.fromisoformat(value) if isinstance(value, str) else value
-    _only_if(isinstance(moment, kind) and isinstance(moment, datetime) == (kind is datetime), value)
-    if logical.startswith("timestamp") and moment.tzinfo is None:  # type: ignore[union-attr]
-        # fastavro would take the zone of the machine, and the bytes would depend on it.
-        return moment.replace(tzinfo=UTC)  # type: ignore[call-arg]
-    return moment
+def _looseness(kind: str, schema: Any, value: Mapping[str, Any]) -> int:
+    """A record with just these fields fits best, then a map, then a record that needs defaults."""
+    if kind == "record":
+        return 0 if len(schema["fields"]) == len(value) else 2
+    return 1 if kind == "map" else 3
 
 
-def _decimal(schema: Any, value: Any) -> Decimal:
-    number = Decimal(str(value))
-    scale, precision = schema.get("scale", 0), schema["precision"]
-    _only_if(number.is_finite() and (not number or number.adjusted() < precision - scale), value)
-    return number.quantize(Decimal(1).scaleb(-scale), context=Context(precision, traps=[Inexact]))
+def _is_base64(kind: str, schema: Any) -> bool:
+    return kind in ("bytes", "fixed") and schema.get("logicalType") != "decimal"
 
 
-def _wanted(kind: str, schema: Any) -> str:
-    logical = schema.get("logicalType")
-    if logical == "decimal":
-        return (
-            f"a decimal of {schema['precision']} digits, {schema.get('scale', 0)} after the point"
-        )
-    if logical in _TIMES:
-        return f"{logical} (ISO 8601 or a number)"
-    if kind == "enum":
-        return f"one of {', '.join(schema['symbols'])}"
-    if kind in ("bytes", "fixed"):
-        return f"{schema.get('size', '')} bytes (base64 in JSON)".lstrip()
-    return f"record {schema['name']}" if kind == "record" else str(logical or kind)
+def _expected(branches: list[tuple[str, Any]], value: Any, path: _Path) -> MisfitError:
+    listed = " or ".join(wanted(*branch) for branch in branches)
+    return MisfitError(path, f"expected {listed}, got {reprlib.repr(value)}")

@@ -9,7 +9,7 @@ from urllib.parse import urljoin
 
 from logd_client.schemas._decoded import Digits
 from logd_client.schemas._formats import library
-from logd_client.schemas._json_values import json_ready
+from logd_client.schemas._json_values import JsonView, json_ready, text_of_view, view_of_text
 from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec
 from logd_client.schemas.values import Schema
 from logd_client.serializers import json_deserializer, json_serializer
@@ -42,18 +42,25 @@ class FormatCodec(Codec):
     def _decode_json(self, data: bytes) -> Any:
         return json_ready(self._decode(data))
 
+    def _view(self, data: bytes) -> JsonView:
+        view = view_of_text(data[HEADER_BYTES:])
+        if data.count(b"[") + data.count(b"{") > DEPTH_MAX:
+            _check_depth(view.value)
+        return view
+
     def encode(self, value: Any, *, message: str | None = None) -> bytes:
         if self._validator is None:
             self._validator = _validator(self._schema, self._imports)
         return super().encode(value, message=message)
 
     def _encode(self, value: Any, message: str | None) -> bytes:
-        value = json_ready(value)
+        exact = text_of_view(value) if isinstance(value, JsonView) else None
+        value = json.loads(exact) if exact else json_ready(value)
         if errors := list(self._validator.iter_errors(value)):
             error = library("jsonschema.exceptions").best_match(errors)
             where = error.json_path.removeprefix("$").removeprefix(".")
             raise ValueError(f"{where}: {error.message}" if where else error.message)
-        return json_serializer(value)
+        return exact or json_serializer(value)
 
 
 def _loaded(data: bytes, decoder: json.JSONDecoder) -> Any:

@@ -9,10 +9,13 @@ from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
 
-from google.protobuf import descriptor_pool, json_format, message_factory
+from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from google.protobuf.message import Message
+from google.protobuf.message import DecodeError, Message
+from google.protobuf.unknown_fields import UnknownFieldSet
 
+from logd_client.schemas._json_values import JsonView
+from logd_client.schemas._protobuf_json import fill, view_of
 from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec, read_long
 from logd_client.schemas.values import Schema
 
@@ -31,6 +34,8 @@ _CONFLUENT: Final = {
 #: may stand for this many, and `_VALUES_PER_BYTE` more for each of its bytes.
 _VALUES_MAX: Final = 1_000_000
 _VALUES_PER_BYTE: Final = 8
+#: No message begins with a lower byte: that would be a tag of field 0.
+_TAG_MIN: Final = 8
 
 
 class FormatCodec(Codec):
@@ -73,15 +78,29 @@ class FormatCodec(Codec):
             found = self._classes[indexes] = message_factory.GetMessageClass(descriptor)
         return found
 
+    def _locate(self, data: bytes) -> tuple[type[Message], int]:
+        """The message that was written, and where it begins."""
+        try:
+            indexes, at = read_indexes(data)
+            return self._class(indexes), at
+        except (ValueError, EOFError):
+            # @kafkajs/confluent-schema-registry writes the file's first message without indexes.
+            if len(data) == HEADER_BYTES or data[HEADER_BYTES] >= _TAG_MIN:
+                first = self._class((0,))
+                with suppress(DecodeError):
+                    if not len(UnknownFieldSet(first.FromString(data[HEADER_BYTES:]))):
+                        return first, HEADER_BYTES
+            raise
+
     def _decode(self, data: bytes) -> Any:
-        indexes, at = read_indexes(data)
-        return self._class(indexes).FromString(data[at:])
+        kind, at = self._locate(data)
+        return kind.FromString(data[at:])
 
     def decode_into(self, data: bytes, kind: type[Message]) -> Message:
         """The payload as a generated class, which must be the message that was written."""
         try:
-            indexes, at = read_indexes(data)
-            written, wanted = self._class(indexes).DESCRIPTOR.full_name, kind.DESCRIPTOR.full_name
+            found, at = self._locate(data)
+            written, wanted = found.DESCRIPTOR.full_name, kind.DESCRIPTOR.full_name
             if written != wanted:
                 raise ValueError(f"they hold a {written}, not a {wanted}")
             return kind.FromString(data[at:])
@@ -89,16 +108,14 @@ class FormatCodec(Codec):
             raise self._damaged(problem) from problem
 
     def _decode_json(self, data: bytes) -> Any:
+        return self._view(data).value
+
+    def _view(self, data: bytes) -> JsonView:
         message, allowed = self._decode(data), _VALUES_MAX + _VALUES_PER_BYTE * len(data)
         # A message takes two bytes at least, so most payloads need no count.
         if len(data) // 2 * self._fields_max > allowed and self._fields_in(message, 0) > allowed:
             raise ValueError(f"{len(data)} bytes stand for too many values")
-        return json_format.MessageToDict(
-            message,
-            always_print_fields_with_no_presence=True,
-            preserving_proto_field_name=True,
-            descriptor_pool=self._pool,
-        )
+        return view_of(message, self._pool)
 
     def _fields_in(self, message: Any, depth: int) -> int:
         """The declared fields of a message and of every message in it."""
@@ -106,8 +123,9 @@ class FormatCodec(Codec):
             raise RecursionError
         inner: list[Any] = []
         if message.DESCRIPTOR.full_name == "google.protobuf.Any" and message.type_url:
-            packed = self._pool.FindMessageTypeByName(message.type_url.rpartition("/")[2])
-            inner.append(message_factory.GetMessageClass(packed).FromString(message.value))
+            with suppress(KeyError, DecodeError):
+                packed = self._pool.FindMessageTypeByName(message.type_url.rpartition("/")[2])
+                inner.append(message_factory.GetMessageClass(packed).FromString(message.value))
         for field, value in message.ListFields():
             if isinstance(value, Message):
                 inner.append(value)
@@ -120,12 +138,31 @@ class FormatCodec(Codec):
     def _encode(self, value: Any, message: str | None) -> bytes:
         if isinstance(value, Message):
             indexes = indexes_of(self._file, value.DESCRIPTOR.full_name)
-        else:
-            indexes = (0,) if message is None else indexes_of(self._file, message)
-            if not isinstance(value, dict):
-                raise TypeError(f"a message is an object, not {type(value).__name__}")
-            value = json_format.ParseDict(value, self._class(indexes)(), False, self._pool)
-        return write_indexes(indexes) + bytes(value.SerializeToString())
+            return write_indexes(indexes) + value.SerializeToString()
+        is_json = isinstance(value, JsonView)
+        fields, own = (value.value, value.message) if is_json else (value, None)
+        if not isinstance(fields, dict):
+            raise TypeError(f"a message is an object, not {type(fields).__name__}")
+        indexes = self._chosen(own, message)
+        filled = self._class(indexes)()
+        fill(filled, fields, self._pool, is_json=is_json)
+        return write_indexes(indexes) + filled.SerializeToString()
+
+    def _chosen(self, own: str | None, asked: str | None) -> tuple[int, ...]:
+        """The message for a value that was read as `own`, when the caller asks for `asked`."""
+        default = (0,) if asked is None else indexes_of(self._file, asked)
+        if own is None:
+            return default
+        try:
+            indexes = indexes_of(self._file, own)
+        except ValueError:
+            # A record of another file is converted only if its target is beyond doubt.
+            if asked is None and len(self._file.message_type) > 1:
+                raise
+            return default
+        if asked is not None and indexes != default:
+            raise ValueError(f"it is a {own}, not a {asked}")
+        return indexes
 
 
 def _most_fields(messages: Iterable[Any]) -> int:

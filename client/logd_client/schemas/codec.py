@@ -8,6 +8,7 @@ from typing import Any, Final
 from logd_wire.errors import SerializationError
 from logd_wire.words import printable
 
+from logd_client.schemas._json_values import JsonView
 from logd_client.schemas.values import Schema
 
 HEADER_BYTES: Final = 5
@@ -60,12 +61,21 @@ class Codec(ABC):
         except Exception as problem:
             raise self._damaged(problem) from problem
 
+    def view(self, data: bytes) -> JsonView:
+        """What the commands and the console show: `decode_json` with exact numbers and the type."""
+        try:
+            return self._view(data)
+        except Exception as problem:
+            raise self._damaged(problem) from problem
+
     def encode(self, value: Any, *, message: str | None = None) -> bytes:
-        """The bytes of a value, given as `decode` or as `decode_json` returns it.
+        """The bytes of a value, given as `decode`, `decode_json` or `view` returns it.
 
         `message` names a Protobuf message; the default is the first one of the file.
         """
         try:
+            if isinstance(value, JsonView) and value.loss:
+                raise ValueError(value.loss)
             return self._header + self._encode(value, message)
         except Exception as problem:
             raise SerializationError(
@@ -75,6 +85,9 @@ class Codec(ABC):
     def _damaged(self, problem: Exception) -> SerializationError:
         # The libraries raise errors of many kinds on damaged bytes.
         return SerializationError(f"the bytes do not fit schema {self.id}: {_reason(problem)}")
+
+    def _view(self, data: bytes) -> JsonView:
+        return JsonView(self._decode_json(data))
 
     @abstractmethod
     def _decode(self, data: bytes) -> Any: ...

@@ -14,7 +14,7 @@ import typer
 from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.exits import ExitCode, UsageProblem
+from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_partitions
 from logd.cli.options import Format, Invocation, command, invocation_of
 from logd.cli.terminal.completion import group_ids, topic_names
@@ -168,21 +168,10 @@ def consume(
         _consume(invocation, reading, parse_partitions(partitions), group, offset)
 
 
-@contextlib.contextmanager
-def _decoder(invocation: Invocation) -> Iterator[Decoder]:
-    from logd_client.schemas import SchemaRegistry
+def _decoder(invocation: Invocation) -> contextlib.AbstractContextManager[Decoder]:
+    from logd.cli.views.decoded_view import open_decoder
 
-    from logd.cli.connection.connect import open_admin
-    from logd.cli.views.decoded_view import Decoder
-
-    with open_admin(invocation) as admin:
-        decoder = Decoder(invocation, SchemaRegistry(admin))
-        try:
-            yield decoder
-        finally:
-            is_whole = decoder.finish()
-    if not is_whole:
-        raise typer.Exit(ExitCode.FAILED)
+    return open_decoder(invocation)
 
 
 def _consume(

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.exits import NotFound
-from logd.cli.options import Format, command, invocation_of
-from logd.cli.terminal.completion import topic_names
+from logd.cli.exits import NotFound, UsageProblem
+from logd.cli.options import Format, Invocation, command, invocation_of
+from logd.cli.terminal.completion import subject_names, topic_names
 from logd.cli.terminal.output import refuse_list_formats
 
 if TYPE_CHECKING:
-    from logd_client import Consumer, Record, TopicPartition
+    from logd_client import Admin, Consumer, Record, TopicPartition
 
     from logd.cli.actions.range_reader import Range
 
@@ -34,7 +36,30 @@ Examples:
   logd get users alice
   logd get users alice -J           with offset, time and headers
   logd get users alice -p 3         only in partition 3
+  logd get users '{"id": 7}' --key-schema users-key --decode
 """
+
+_Decode = Annotated[
+    bool, typer.Option("--decode", help="Print a key and a value that have a schema as JSON.")
+]
+_KeySchema = Annotated[
+    str | None,
+    typer.Option(
+        "--key-schema",
+        metavar="SUBJECT",
+        help="KEY is JSON; find it in any version of this subject.",
+        autocompletion=subject_names,
+    ),
+]
+_KeyMessage = Annotated[
+    str | None,
+    typer.Option(
+        "--key-message",
+        metavar="NAME",
+        help="The Protobuf message of --key-schema; default: the first.",
+    ),
+]
+_Matcher = Callable[[bytes | None], bool]
 
 
 @command("get", HELP)
@@ -52,6 +77,9 @@ def get(
     json_line: Annotated[
         bool, typer.Option("--json", "-J", help="A JSON document with kcat's keys.")
     ] = False,
+    decode: _Decode = False,
+    key_schema: _KeySchema = None,
+    key_message: _KeyMessage = None,
 ) -> None:
     """Print the newest value of a key."""
     from logd_wire import partition_for_key
@@ -59,23 +87,24 @@ def get(
     from logd.cli.actions.range_reader import plan_ranges
     from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
     from logd.cli.views.held_back import name_held_back
-    from logd.cli.views.record_view import as_json, raw
     from logd.reports.places import parse_selection
     from logd.reports.records import timestamp_type
 
     invocation = invocation_of(ctx)
     refuse_list_formats(invocation, "get knows -F json")
-    wanted = key.encode("utf-8", "surrogateescape")
+    if key_message is not None and key_schema is None:
+        raise UsageProblem("--key-message needs --key-schema: it names a message of that schema")
     with open_admin(invocation) as admin:
         try:
             info = admin.describe_topic(topic)
         except UnknownTopicError as error:
             raise suggest_topic(error, topic, invocation) from None
+        wanted, matches = _wanted(admin, key, key_schema, key_message)
     places = _places(topic, len(info.partitions), partition)
     searched = f"{topic}[{places[0].partition}]" if len(places) == 1 else topic
     with open_consumer(invocation) as consumer:
         ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
-        last, looked_at = _scan(consumer, ranges, wanted)
+        last, looked_at = _scan(consumer, ranges, matches)
     invocation.say(f"looked at {looked_at} of {searched}")
     watermarks = {each: info.partitions[each.partition].end_offset for each in places}
     name_held_back(invocation, watermarks, {each: ranges[each].until for each in places})
@@ -93,9 +122,49 @@ def get(
     if found.value is None:
         raise NotFound(f"key {key!r} was deleted at offset {found.offset} of {shown}")
     as_document = json_line or invocation.format is Format.JSON
-    tstype = timestamp_type(info.config)
-    render = as_json(indent=None, with_value=True, tstype=lambda _: tstype) if as_document else raw
-    sys.stdout.buffer.write(render(found))
+    _print(invocation, found, timestamp_type(info.config), as_document=as_document, decode=decode)
+
+
+def _wanted(
+    admin: Admin, key: str, subject: str | None, message: str | None
+) -> tuple[bytes, _Matcher]:
+    """The key as a producer writes it, and the test of a record's key."""
+    text = key.encode("utf-8", "surrogateescape")
+    if subject is None:
+        return text, lambda stored: stored == text
+    from logd_client.schemas import SchemaRegistry
+
+    from logd.cli.input.json_values import key_matcher
+
+    return key_matcher(SchemaRegistry(admin), subject, text, message)
+
+
+def _print(
+    invocation: Invocation,
+    record: Record[bytes, bytes],
+    tstype: str,
+    *,
+    as_document: bool,
+    decode: bool,
+) -> None:
+    from logd.cli.views.record_view import Render, as_json, raw
+    from logd.reports.records import envelope
+
+    with contextlib.ExitStack() as stack:
+        decoder = None
+        if decode:
+            from logd.cli.views.decoded_view import open_decoder
+
+            decoder = stack.enter_context(open_decoder(invocation))
+        render: Render = decoder.value if decoder else raw
+        if as_document:
+            render = as_json(
+                indent=None,
+                with_value=True,
+                tstype=lambda _: tstype,
+                document_of=decoder.envelope if decoder else envelope,
+            )
+        sys.stdout.buffer.write(render(record))
 
 
 def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPartition]:
@@ -111,7 +180,7 @@ def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPar
 
 
 def _scan(
-    consumer: Consumer[bytes, bytes], ranges: dict[TopicPartition, Range], key: bytes
+    consumer: Consumer[bytes, bytes], ranges: dict[TopicPartition, Range], matches: _Matcher
 ) -> tuple[dict[int, Record[bytes, bytes]], str]:
     """Read the ranges: the key's last record by partition, and how much was read."""
     from logd.cli.actions.range_reader import read_ranges
@@ -123,6 +192,6 @@ def _scan(
         for record in records:
             count += 1
             size += len(record.key or b"") + len(record.value or b"")
-            if record.key == key:
+            if matches(record.key):
                 last[record.partition] = record
     return last, f"{counted(count, 'record')} ({rough_size(size)})"

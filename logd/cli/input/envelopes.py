@@ -5,11 +5,21 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
+
+from logd_wire import exact_json
 
 if TYPE_CHECKING:
     from logd_wire import Headers
 
+    from logd.cli.input.json_values import Encoder
+
+#: How JSON for a schema is parsed: no digit and no repeated field is dropped.
+EXACT: Final[dict[str, Any]] = {
+    "parse_float": exact_json.number,
+    "object_pairs_hook": exact_json.unique_members,
+}
+SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
 #: What `consume -J` and kcat write.
 _ENVELOPE_FIELDS = frozenset(
     {"topic", "partition", "offset", "tstype", "ts", "broker"}
@@ -21,16 +31,16 @@ def read_envelope(
     line: bytes,
     on_unknown: Callable[[str], None],
     *,
-    json_key: bool = False,
-    json_value: bool = False,
+    encode_key: Encoder | None = None,
+    encode_value: Encoder | None = None,
 ) -> tuple[bytes | None, bytes | None, Headers, Any]:
     """Value, key, headers and timestamp of a line that `consume -J` made. Raises ValueError.
 
     `on_unknown` is called with the name of each field that envelopes do not have. With
-    `json_key` or `json_value` that part is any JSON value, as `consume --decode -J` prints it.
+    an encoder, that part is any JSON value, as `consume --decode -J` prints it.
     """
     try:
-        document = json.loads(line)
+        document = json.loads(line, **EXACT) if encode_key or encode_value else json.loads(line)
     except (ValueError, RecursionError) as error:
         why = str(error)
         if line.strip() in (b"{", b"["):
@@ -44,10 +54,8 @@ def read_envelope(
             "it is no JSON object with a payload, as consume -J prints them; "
             f"{split}leave -J out to send each line as it is"
         )
-    if json_key:
-        _as_text(document, "key", "key")
-    if json_value:
-        _as_text(document, "payload", "value")
+    key = _part(document, "key", "key", encode_key)
+    value = _part(document, "payload", "value", encode_value)
     if not _ENVELOPE_FIELDS.issuperset(document):
         for name in sorted(document.keys() - _ENVELOPE_FIELDS):
             on_unknown(name)
@@ -55,7 +63,6 @@ def read_envelope(
     items = document.get("headers", []) if exact is None else exact
     if not isinstance(items, list) or len(items) % 2:
         raise ValueError("headers are no list of names and values")
-    key, value = _bytes_in(document, "key"), _bytes_in(document, "payload")
     headers = [
         (str(items[at]), _bytes_of(items[at + 1], is_base64=exact is not None))
         for at in range(0, len(items), 2)
@@ -63,11 +70,29 @@ def read_envelope(
     return value, key, tuple(headers), document.get("ts")
 
 
-def _as_text(document: dict[str, Any], name: str, part: str) -> None:
+def _part(document: dict[str, Any], name: str, part: str, encoder: Encoder | None) -> bytes | None:
+    """The key or the value. The fields about its schema are taken out of `document`."""
+    value, id_field = document.get(name), f"{part}_schema_id"
+    has_schema = document.get(id_field) is not None
+    if encoder is None:
+        if has_schema and not isinstance(value, str):
+            raise ValueError(f"the {part} has a schema: add {SCHEMA_OPTIONS[id_field]} SUBJECT")
+        return _bytes_in(document, name)
+    for field in (f"{part}_error", f"{part}_loss"):
+        if reason := document.pop(field, None):
+            raise ValueError(
+                f"the {part} was not decoded whole ({field}: {str(reason)[:200]!r}); "
+                "copy its bytes, without --decode and the schema options"
+            )
+    document.pop(id_field, None)
+    if not isinstance(message := document.pop(f"{part}_message", None), str | None):
+        raise ValueError(f"{part}_message is not the name of a message")
+    if (exact := _bytes_of(document.get(f"{name}_base64"), is_base64=True)) is not None:
+        return encoder(exact)
     # With the id of a schema, null is a value of that schema rather than a tombstone.
-    has_schema = document.pop(f"{part}_schema_id", None) is not None
-    if has_schema or document.get(name) is not None:
-        document[name] = json.dumps(document.get(name))
+    if value is None and not has_schema:
+        return None
+    return encoder.encode(value, message, is_stored=has_schema)
 
 
 def _bytes_in(document: dict[str, Any], name: str) -> bytes | None:

@@ -1,39 +1,94 @@
-"""Keys and values from JSON, written with a schema, for `logd produce --schema`."""
+"""Keys and values from JSON, written with a schema, for `--schema` and `--key-schema`."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from typing import Any, Final
 
-from logd_client.schemas import SchemaRegistry
+from logd_client.schemas import Codec, JsonView, SchemaRegistry, is_framed, schema_id
+from logd_wire import exact_json
 from logd_wire.errors import SerializationError
 
 from logd.cli.exits import UsageProblem
+from logd.cli.input.envelopes import EXACT
+
+_parse: Final = json.JSONDecoder(**EXACT).decode
+
+
+class Encoder:
+    """The writer of JSON with one schema. It raises ValueError.
+
+    `part` is what its errors call the JSON: "key" or "value".
+    """
+
+    def __init__(self, codec: Codec, part: str, message: str | None) -> None:
+        self._codec, self._part, self._message = codec, part, message
+
+    def __call__(self, text: bytes) -> bytes:
+        return self.encode(_parsed(text, self._part))
+
+    def encode(self, value: Any, message: str | None = None, *, is_stored: bool = False) -> bytes:
+        """The bytes of parsed JSON. The arguments are those of a JsonView."""
+        view = JsonView(value, message, is_stored=is_stored)
+        try:
+            return self._codec.encode(view, message=self._message)
+        except SerializationError as error:
+            raise ValueError(error.message.replace("the value", f"the {self._part}", 1)) from None
 
 
 def encoder(
     registry: SchemaRegistry, subject: str, part: str, message: str | None = None
-) -> Callable[[bytes], bytes]:
-    """A function from JSON to the bytes of the subject's latest schema. It raises ValueError.
-
-    `part` is what its errors call the JSON: "key" or "value".
-    """
+) -> Encoder:
+    """The encoder for the subject's latest schema."""
     codec = registry.codec(registry.get(subject).id)
     if message is not None and codec.type != "PROTOBUF":
         raise UsageProblem(f"--message is for Protobuf, and {subject} is of type {codec.type}")
+    return Encoder(codec, part, message)
 
-    def encode(text: bytes) -> bytes:
+
+def key_matcher(
+    registry: SchemaRegistry, subject: str, text: bytes, message: str | None
+) -> tuple[bytes, Callable[[bytes | None], bool]]:
+    """The key in the latest version that it fits, and a test for it in any version.
+
+    Values are compared, because producers differ in white space and in the order of a map.
+    """
+    wanted: dict[int, tuple[Codec, object]] = {}
+    latest, problem = b"", ""
+    for version in sorted(registry.versions(subject, deleted=True)):
+        codec = registry.codec(registry.get(subject, version, deleted=True).id)
+        if message is not None and codec.type != "PROTOBUF":
+            problem = f"--key-message is for Protobuf, and {subject} is of type {codec.type}"
+            continue
         try:
-            return codec.encode(_parsed(text, part), message=message)
-        except SerializationError as error:
-            raise ValueError(error.message.replace("the value", f"the {part}", 1)) from None
+            latest = Encoder(codec, "key", message)(text)
+        except ValueError as error:
+            problem = str(error)
+        else:
+            wanted[codec.id] = codec, _comparable(codec, latest)
+    if not wanted:
+        raise UsageProblem(problem)
 
-    return encode
+    def matches(key: bytes | None) -> bool:
+        if key is None or not is_framed(key) or (found := wanted.get(schema_id(key))) is None:
+            return False
+        try:
+            return _comparable(found[0], key) == found[1]
+        except SerializationError:
+            return False
+
+    return latest, matches
+
+
+def _comparable(codec: Codec, data: bytes) -> object:
+    view = codec.view(data)
+    return view.message, view.loss, exact_json.dumps(view.value, sort_keys=True)
 
 
 def _parsed(text: bytes, part: str) -> object:
     try:
-        return json.loads(text.decode())
+        return _parse(text.decode())
     except UnicodeDecodeError:
         why = "it is not UTF-8; save the input as UTF-8"
     except json.JSONDecodeError as error:

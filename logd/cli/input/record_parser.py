@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import compress
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from logd_client import ProducerRecord
 from logd_wire import job_headers
@@ -14,9 +14,12 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
-from logd.cli.input.envelopes import read_envelope
+from logd.cli.input.envelopes import SCHEMA_OPTIONS, read_envelope
 from logd.cli.input.lines import Warn, split, text_lines, unchanged_lines
 from logd.cli.input.template import InputTemplate
+
+if TYPE_CHECKING:
+    from logd.cli.input.json_values import Encoder
 
 Record = ProducerRecord[bytes, bytes]
 
@@ -44,8 +47,8 @@ class Recipe:
     #: Each line is a JSON document, as `logd consume -J` prints it.
     envelopes: bool = False
     #: What writes the JSON of a key or a value with its schema. It raises ValueError.
-    encode_key: Callable[[bytes], bytes] | None = None
-    encode_value: Callable[[bytes], bytes] | None = None
+    encode_key: Encoder | None = None
+    encode_value: Encoder | None = None
 
     @property
     def encodes(self) -> bool:
@@ -146,7 +149,8 @@ class Parser:
         problem = None
         try:
             found = self._records(lines)
-            records.extend(map(self._encoded, found) if self._recipe.encodes else found)
+            is_json = self._recipe.encodes and not self._recipe.envelopes
+            records.extend(map(self._encoded, found) if is_json else found)
         except ValueError as error:
             problem = str(error)
         if count := len(records):
@@ -195,12 +199,14 @@ class Parser:
         key, headers, partition = recipe.key, recipe.headers, recipe.partition
         empty = None if recipe.empty_is_null else b""
         if recipe.envelopes:
+            if key is not None and recipe.encode_key is not None:
+                key = recipe.encode_key(key)
             for line in lines:
                 value, own_key, own_headers, timestamp = read_envelope(
                     line,
                     self._unknown_field,
-                    json_key=recipe.encode_key is not None,
-                    json_value=recipe.encode_value is not None,
+                    encode_key=recipe.encode_key,
+                    encode_value=recipe.encode_value,
                 )
                 chosen = key if own_key is None else own_key
                 yield ProducerRecord(value, chosen, own_headers + headers, partition, timestamp)
@@ -228,7 +234,10 @@ class Parser:
     def _unknown_field(self, name: str) -> None:
         if name not in self._unknown_fields and len(self._unknown_fields) < _UNKNOWN_FIELDS_MAX:
             self._unknown_fields.add(name)
-            self._warn(f"-J ignores the field {name[:40]!r}; it reads key, payload, headers and ts")
+            detail = "it reads key, payload, headers and ts"
+            if name in SCHEMA_OPTIONS:
+                detail = f"without {SCHEMA_OPTIONS[name]}, the text is stored with no schema"
+            self._warn(f"-J ignores the field {name[:40]!r}; {detail}")
 
     def _examine(self, lines: list[bytes], numbers: Sequence[int], records: list[Record]) -> None:
         def named(at: int) -> str:

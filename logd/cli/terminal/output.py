@@ -10,12 +10,12 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from logd_wire import exact_json
 from logd_wire.words import printable
 
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Format, Invocation
 from logd.platform.streams import has_reader_left
-from logd.reports import exact_json
 from logd.reports.times import format_bytes
 
 

@@ -5,14 +5,18 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
-from logd_client.schemas import Codec, RegistryError, SchemaRegistry, is_framed, schema_id
+import typer
+from logd_client.schemas import Codec, JsonView, RegistryError, SchemaRegistry, is_framed, schema_id
+from logd_wire import exact_json
 from logd_wire.errors import AuthError, SerializationError
 from logd_wire.words import counted
 
-from logd.cli.exits import complain, one_line
+from logd.cli.connection.connect import open_admin
+from logd.cli.exits import ExitCode, complain, one_line
 from logd.cli.input.template import output_tokens
 from logd.cli.options import Invocation
 from logd.cli.views.record_view import Render, by_template
@@ -23,8 +27,21 @@ _FAILURES_SHOWN: Final = 5
 _REFUSED_SECONDS: Final = 5.0
 _REFUSED_MAX: Final = 1000
 _compact: Final = json.JSONEncoder(
-    ensure_ascii=False, check_circular=False, separators=(",", ":")
+    ensure_ascii=False, check_circular=False, separators=(",", ":"), default=exact_json.marked
 ).encode
+
+
+@contextmanager
+def open_decoder(invocation: Invocation) -> Iterator[Decoder]:
+    """A decoder, at whose end the command fails if a value could not be decoded."""
+    with open_admin(invocation) as admin:
+        decoder = Decoder(invocation, SchemaRegistry(admin))
+        try:
+            yield decoder
+        finally:
+            is_whole = decoder.finish()
+    if not is_whole:
+        raise typer.Exit(ExitCode.FAILED)
 
 
 class Decoder:
@@ -35,6 +52,7 @@ class Decoder:
         self._registry = registry
         self._refused: dict[int, tuple[float, str]] = {}
         self._failures: Counter[str] = Counter()
+        self._losses = 0
 
     def value(self, record: Any) -> bytes:
         """The value, and a newline."""
@@ -60,12 +78,17 @@ class Decoder:
                 self._note_plain(record, part, data)
                 continue
             try:
-                document[field] = self._decoded(data)
+                view = self._shown(record, part, data)
             except SerializationError as error:
                 document[f"{part}_error"] = self._report(record, part, error)
             else:
+                document[field] = view.value
                 document.pop(f"{field}_base64", None)
                 document[f"{part}_schema_id"] = schema_id(data)
+                if view.message:
+                    document[f"{part}_message"] = view.message
+                if view.loss:
+                    document[f"{part}_loss"] = view.loss
         return document
 
     def matching(self, search: Callable[[bytes], object]) -> Callable[[Any], bool]:
@@ -97,13 +120,20 @@ class Decoder:
             self._note_plain(record, part, data)
             return data
         try:
-            return _json(self._decoded(data))
+            return _json(self._shown(record, part, data))
         except SerializationError as error:
             self._report(record, part, error)
             return data
 
-    def _decoded(self, data: bytes) -> Any:
-        return self._codec(schema_id(data)).decode_json(data)
+    def _shown(self, record: Any, part: str, data: bytes) -> JsonView:
+        view = self._decoded(data)
+        if view.loss and self._losses < _FAILURES_SHOWN:
+            self._losses += 1
+            complain(f"{_place(record)}: in the {part}, {view.loss}")
+        return view
+
+    def _decoded(self, data: bytes) -> JsonView:
+        return self._codec(schema_id(data)).view(data)
 
     def _codec(self, id: int) -> Codec:
         if id in self._refused and time.monotonic() < self._refused[id][0]:
@@ -126,11 +156,14 @@ class Decoder:
         self._failures[part] += 1
         reason = one_line(error)
         if self._failures[part] <= _FAILURES_SHOWN:
-            place = f"{record.topic}[{record.partition}]@{record.offset}"
-            complain(f"{place}: cannot decode the {part}: {reason}")
+            complain(f"{_place(record)}: cannot decode the {part}: {reason}")
         return reason
 
 
-def _json(value: Any) -> bytes:
+def _place(record: Any) -> str:
+    return f"{record.topic}[{record.partition}]@{record.offset}"
+
+
+def _json(view: JsonView) -> bytes:
     # JSON may hold half of a surrogate pair, which only an escape can spell.
-    return _compact(value).encode("utf-8", "backslashreplace")
+    return exact_json.unmarked(_compact(view.value)).encode("utf-8", "backslashreplace")

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from logd_wire import exact_json
 from logd_wire.errors import LogdError
 
 from logd.cli.exits import UsageProblem
@@ -61,7 +61,7 @@ def as_json(
         document = document_of(record, with_value=with_value)
         if tstype is not None:
             document["tstype"] = tstype(record.topic)
-        text = json.dumps(document, indent=indent, ensure_ascii=False)
+        text = exact_json.dumps(document, indent=indent, ensure_ascii=False)
         return text.encode("utf-8", "backslashreplace") + b"\n"
 
     return render

@@ -7,7 +7,8 @@ import time
 from typing import Final
 
 from logd_client import Record
-from logd_client.schemas import Codec, is_framed, schema_id
+from logd_client.schemas import Codec, JsonView, is_framed, schema_id
+from logd_wire import exact_json
 from logd_wire.errors import SerializationError
 
 from logd.console.registry import Registry, sentence_of
@@ -25,7 +26,7 @@ _JSON_BYTES_PER_BYTE: Final = 32
 _SPARE_S: Final = 1.0
 _EARNED_S: Final = 1e-3
 _EARNED_PER_BYTE_S: Final = 1e-6
-_ENCODER: Final = json.JSONEncoder(ensure_ascii=False)
+_ENCODER: Final = json.JSONEncoder(ensure_ascii=False, default=exact_json.marked)
 
 
 class Framed(bytes):
@@ -35,6 +36,9 @@ class Framed(bytes):
     schema_id: int
     #: Why it is not decoded; empty if it is.
     reason: str
+    #: As in a JsonView.
+    message: str | None = None
+    loss = ""
 
     @classmethod
     def of(cls, stored: bytes, shown: bytes, reason: str = "") -> Framed:
@@ -120,20 +124,22 @@ class Decoding:
             return Framed.of(data, data, "These records take too long to decode.")
         began_s = time.thread_time()
         try:
-            shown = _json(codec, data)
+            view = codec.view(data)
+            shown = Framed.of(data, _json(view, data))
         except SerializationError as error:
             return Framed.of(data, data, sentence_of(error))
         finally:
             self._spare_s -= time.thread_time() - began_s
         self.has_decoded = True
-        return Framed.of(data, shown)
+        shown.message, shown.loss = view.message, view.loss
+        return shown
 
 
-def _json(codec: Codec, data: bytes) -> bytes:
+def _json(view: JsonView, data: bytes) -> bytes:
     """Raises SerializationError."""
     parts, room = [], _JSON_BYTES + _JSON_BYTES_PER_BYTE * len(data)
-    for part in _ENCODER.iterencode(codec.decode_json(data)):
+    for part in _ENCODER.iterencode(view.value):
         parts.append(part)
         if (room := room - len(part)) < 0:
             raise SerializationError(f"its JSON is too long for a record of {len(data):,} bytes")
-    return "".join(parts).encode(errors="backslashreplace")
+    return exact_json.unmarked("".join(parts)).encode(errors="backslashreplace")

@@ -104,13 +104,15 @@ class Framing:
     field: str
     schema_id: int
     reason: str
+    message: str | None
+    loss: str
 
 
 def framings(record: RawRecord) -> list[Framing]:
     """One for each field of `record` that names a schema."""
     fields = (("key", record.key), ("value", record.value))
     return [
-        Framing(name, data.schema_id, data.reason)
+        Framing(name, data.schema_id, data.reason, data.message, data.loss)
         for name, data in fields
         if isinstance(data, Framed)
     ]

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import pytest
 from logd_client.aio import Producer
-from logd_client.schemas import Codec, Reference, Schema, SchemaRegistry
+from logd_client.schemas import Codec, JsonView, Reference, Schema, SchemaRegistry
 from logd_client.schemas import registry as client_registry
 from logd_wire.errors import ErrorCode, LogdError
 
@@ -86,6 +86,22 @@ async def test_lists_searches_and_record_pages_show_decoded_values(console, kind
         assert numbers(await console.get("/topics/t", search=text)) == [1], text
     assert "/schemas/subjects/t-value" in links(await console.get("/topics/t"))
     assert "/schemas/subjects/t-key" not in links(await console.get("/topics/t"))
+
+
+async def test_a_page_names_the_type_and_changes_no_value(console):
+    never = {"name": "ends", "type": {"type": "long", "logicalType": "timestamp-millis"}}
+    events = Schema(f"[{avro(never, name='Placed').text}, {avro(never, name='Undone').text}]")
+    union = await add(console, "events", events)
+    text, message = [await add(console, kind, FORMATS[kind]) for kind in ("json", "protobuf")]
+    values = [
+        union.encode({"Undone": ORDER | {"ends": 2**63 - 1}}),
+        framed(text.id, b'{"n":1.123456789012345678}'),
+        message.encode(ORDER) + b"\x48\1",
+    ]
+    await fill(console, values)
+    shown = text_of(await console.get("/topics/t"))
+    for part in ("Undone", str(2**63 - 1), ": 1.123456789012345678", "message O", "field 9 of O"):
+        assert part in shown
 
 
 async def test_keys_and_the_tail_are_decoded(console):
@@ -227,9 +243,9 @@ async def test_slow_records_leave_other_pages_alone_and_use_up_their_time(consol
         began.set()
         assert may_end.wait(60)
         used[0] += 0.6
-        return "slow"
+        return JsonView("slow")
 
-    monkeypatch.setattr(Codec, "decode_json", slow)
+    monkeypatch.setattr(Codec, "view", slow)
     monkeypatch.setattr(decoding.time, "thread_time", lambda: used[0])
     loading = asyncio.create_task(console.get("/topics/t"))
     assert await asyncio.to_thread(began.wait, 60)

@@ -210,7 +210,7 @@ def test_protobuf_names_its_message_by_indexes(shop):
         shop.encode({}, message="Nope")
 
 
-@pytest.mark.parametrize("payload", [b"", HUGE, b"\1", b"\2\1", b"\2\x10", b"\0\xff"])
+@pytest.mark.parametrize("payload", [b"\x48\1", HUGE, b"\1", b"\2\1", b"\2\x10", b"\0\xff"])
 def test_a_damaged_protobuf_payload_is_refused(shop, payload):
     with pytest.raises(SerializationError, match="do not fit schema 7"):
         shop.decode_json(HEADER + payload)
