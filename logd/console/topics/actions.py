@@ -137,7 +137,12 @@ def _encoded(text: str) -> bytes:
 
 def _value(request: PageRequest) -> bytes | None:
     text, form = request.text("value"), request.text("format")
+    if form not in ("", "text", "hex", "null"):
+        raise Problem(400, f"`format` is {form[:40]!r}.", hint="Choose text, hex or null.")
     if form == "null":
+        if text.strip():
+            hint = "Empty the value, or choose another format."
+            raise Problem(400, "A tombstone has no value", hint=hint)
         return None
     if form != "hex":
         # Browsers send every line break of a form as CR LF.

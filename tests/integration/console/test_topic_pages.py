@@ -232,6 +232,8 @@ async def test_create_and_produce(console):
     await produce(value="00 ff", format="hex")
     await produce(key="k", format="null")
     assert (await produce(value="zz", format="hex")).status_code == 400
+    assert (await produce(value="zz", format="base64")).status_code == 400
+    assert (await produce(value="zz", format="null", key="k")).status_code == 400
     assert [each[:3] for each in await downloaded(console, "-t")] == [
         (b"it's", b"k", (("a", b"b"),)),
         (b"a\nb", None, ()),
