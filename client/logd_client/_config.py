@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import difflib
+import logging
 import math
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from logd_wire import BatchBuilder, Compression, deferred
@@ -413,13 +415,26 @@ def options_from(client: str, conf: Mapping[str, Any]) -> dict[str, Any]:
     """
     table = TABLES[client]
     options: dict[str, Any] = {}
+    spellings: dict[str, str] = {}
     for dotted, value in conf.items():
         name = dotted.replace(".", "_")
         name = _ALIASES.get(name, name)
         if name not in table:
             raise _unknown_option(client, dotted, table)
-        options[name] = _converted(dotted, value, table[name])
+        converted = _converted(dotted, value, table[name])
+        if name in options and options[name] != converted:
+            _warn_once(
+                f"{spellings[name]!r} has no effect, because {dotted!r} sets that option too"
+            )
+        options[name], spellings[name] = converted, dotted
+    if options.get("enable_auto_commit") and options.get("group_id") is None:
+        _warn_once("'enable.auto.commit' has no effect without 'group.id': no offset is stored")
     return options
+
+
+@lru_cache(maxsize=128)
+def _warn_once(text: str) -> None:
+    logging.getLogger("logd.client").warning("%s", text)
 
 
 def _converted(dotted: str, value: object, kind: Callable[[str], object]) -> object:

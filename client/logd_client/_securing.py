@@ -36,6 +36,8 @@ class SecurityOptions(TypedDict, total=False):
 
 
 _PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT")
+_TRUE: Final = ("true", "yes", "on", "1")
+_FALSE: Final = ("false", "no", "off", "0", "")
 _ALWAYS_VERIFIED: Final = "a node's certificate and name are always verified"
 _NO_ENCRYPTED_KEY: Final = "the client reads no encrypted key: decrypt it with `openssl pkey`"
 #: Options of Kafka's clients that cannot work, by the beginning of their name, and the reason.
@@ -58,7 +60,7 @@ def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Securit
     options = {name: value for name, value in given.items() if value is not None}
     if str(options.get("security_protocol")).upper() != "PLAINTEXT":
         inherited = {name: environ[each] for each, name in VARIABLES.items() if environ.get(each)}
-        if not options.get("inherit_credentials", True):
+        if not _inherits(options.get("inherit_credentials", True)):
             inherited = _without_credentials(inherited)
         options = inherited | options
     files = {name: _path(name, options[name]) for name in FILES if name in options}
@@ -78,6 +80,15 @@ def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Securit
             hint="choose SSL or SASL_SSL, or leave ssl_* out",
         )
     return Security(None, login)
+
+
+def _inherits(value: object) -> bool:
+    """Settings often come from variables as text, and "false" must not count as true."""
+    if not isinstance(value, str):
+        return bool(value)
+    if (word := value.strip().lower()) not in (*_TRUE, *_FALSE):
+        raise ConfigError(f"inherit_credentials is {value!r:.40}", hint="give True or False")
+    return word in _TRUE
 
 
 def _without_credentials(options: Mapping[str, str]) -> dict[str, str]:

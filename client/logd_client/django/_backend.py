@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from django.apps import apps
+from django.conf import settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
@@ -177,12 +178,24 @@ class Backend(BaseTaskBackend):
             self._shared.queue(min(self.queues, default="default"))
         except (ImproperlyConfigured, ConfigError) as problem:
             yield checks.Error(str(problem), id="logd.E001")
+        else:
+            for unused, hint in self._unused_settings():
+                text = f"TASKS[{self.alias!r}]{unused} has no effect on tasks."
+                yield checks.Warning(text, hint=hint, id="logd.W002")
         if not apps.is_installed("logd_client.django"):
             yield checks.Warning(
                 "manage.py has no command logd_worker.",
                 hint="Add 'logd_client.django' to INSTALLED_APPS.",
                 id="logd.W001",
             )
+
+    def _unused_settings(self) -> Iterator[tuple[str, str]]:
+        for key in getattr(settings, "TASKS", {}).get(self.alias, ()):
+            if key not in ("BACKEND", "QUEUES", "OPTIONS"):
+                yield f"[{key!r}]", "The backend reads only QUEUES and OPTIONS."
+        for name in self.options.get("queues", ()):
+            if self.queues and name not in ("*", *self.queues):
+                yield f"['OPTIONS']['queues'][{name!r}]", "Correct the name, or add it to QUEUES."
 
 
 class _Reader(QueueAdmin):

@@ -15,8 +15,9 @@ from logd_client import (
     UnsupportedCompressionError,
     aio,
 )
-from logd_client._config import TABLES, acks_of, addresses_of, options_from
+from logd_client._config import TABLES, _warn_once, acks_of, addresses_of, options_from
 from logd_client._core.consumer.partition_reader import Reset
+from logd_client._securing import security_of
 from logd_wire import Compression
 
 
@@ -193,3 +194,24 @@ def test_a_topic_has_at_least_one_partition() -> None:
 def test_a_url_is_refused_with_the_address_to_write(url: str) -> None:
     with pytest.raises(ConfigError, match=r"leave out \w+:// and write a:1\)"):
         Admin(url)
+
+
+def test_entries_without_effect_get_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    _warn_once.cache_clear()
+    options_from("Consumer", {"group.id": "g", "group_id": "g", "enable.auto.commit": True})
+    for _ in range(2):
+        both = {"sasl.password": "old", "sasl_plain_password": "new"}
+        assert options_from("Admin", both) == {"sasl_plain_password": "new"}
+        options_from("Consumer", {"enable.auto.commit": "true"})
+    assert caplog.messages == [
+        "'sasl.password' has no effect, because 'sasl_plain_password' sets that option too",
+        "'enable.auto.commit' has no effect without 'group.id': no offset is stored",
+    ]
+
+
+def test_inherit_credentials_as_text_means_what_it_says() -> None:
+    environ = {"LOGD_SASL_USERNAME": "admin", "LOGD_SASL_PASSWORD": "secret"}
+    assert security_of({"inherit_credentials": "False"}, environ).login is None
+    assert security_of({"inherit_credentials": "true"}, environ).login is not None
+    with pytest.raises(ConfigError, match="inherit_credentials"):
+        security_of({"inherit_credentials": "never"}, environ)

@@ -204,3 +204,12 @@ class Backend(SimpleTestCase):
                 call_command("logd_worker", *flags)
         with changed(bootstrap="x"):
             assert [each.id for each in tasks.default_task_backend.check()] == ["logd.E001"]
+        assert not list(tasks.default_task_backend.check())
+        misplaced = {"default": settings.TASKS["default"] | {"database": "default"}}
+        for unused, name in [
+            (changed(queues={"*": {}, "emials": {"rate": "1/s"}}), "emials"),
+            (override_settings(TASKS=misplaced), "database"),
+        ]:
+            with unused:
+                [warning] = tasks.default_task_backend.check()
+            assert f"[{name!r}] has no effect" in warning.msg
