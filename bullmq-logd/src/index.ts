@@ -4,6 +4,7 @@ import type { BackendFactory } from "bullmq";
 import { LogdBackend } from "./backend/backend";
 import { Connection } from "./jobs/connection";
 import { type LogdConnectionOptions, settingsOf } from "./options";
+import { warnOfUnused } from "./unused-options";
 
 export { LogdError } from "./errors";
 export type { LogdBackend, LogdConnectionOptions };
@@ -14,7 +15,9 @@ export const createLogdBackend: BackendFactory<LogdBackend, LogdConnectionOption
   opts,
   { blocking, withBlockingConnection } = {},
 ) => {
-  const connection = new Connection(settingsOf(opts.connection, process.env));
+  const settings = settingsOf(opts.connection, process.env);
+  warnOfUnused(opts.connection, settings);
+  const connection = new Connection(settings);
   const role = withBlockingConnection ? "worker" : blocking ? "events" : "queue";
   return new LogdBackend(name, opts, connection, role);
 };

@@ -46,6 +46,8 @@ const VARIABLES = {
   saslPassword: ["SASL_PLAIN_PASSWORD", "SASL_PASSWORD"],
 } as const;
 
+export const OPTION_NAMES = [...Object.keys(VARIABLES), "timeoutMs"];
+
 const PROTOCOLS = ["PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT"];
 
 function invalid(what: string, hint: string): LogdError {

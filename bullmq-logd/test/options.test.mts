@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLogdBackend } from "bullmq-logd";
+
+test("options of a connection that matter and have no effect get one warning", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  const warnedOf = async (connection: object) => {
+    mock.resetCalls();
+    await createLogdBackend("unused", { connection }).close();
+    const texts = mock.calls.map((call) => `${call.arguments[0]}`);
+    assert.doesNotMatch(texts.join(), /secret/);
+    return texts.map((text) => text.split('"')[1]);
+  };
+  const url = "rediss://:secret@localhost/2";
+  assert.deepEqual(await warnedOf({ host: "localhost", port: 6379, db: 0 }), []);
+  const secured = { securityProtocol: "SASL_SSL", saslUsername: "ann", saslPassword: "secret" };
+  assert.deepEqual(await warnedOf({ url, ...secured }), ["db"]);
+  assert.deepEqual(await warnedOf({ url }), ["tls", "password"]);
+  assert.deepEqual(await warnedOf({ url }), []);
+  assert.deepEqual(await warnedOf({ options: { keyPrefix: "a:" } }), ["keyPrefix"]);
+  assert.deepEqual(await warnedOf({ sslCaFile: "ca.pem" }), ["sslCaFile"]);
+});
