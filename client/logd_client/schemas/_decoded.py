@@ -71,11 +71,8 @@ class Stored:
             raise ValueError(f"Python cannot hold the {self.name} {shown}: {problem}") from problem
 
 
-@dataclass(slots=True)
-class Digits:
-    """The text of a JSON number that has a fraction or an exponent."""
-
-    text: str
+class LongNumber(Decimal):
+    """A JSON number that no float holds. It is written as a number again, and not as text."""
 
 
 def json_number(text: str) -> float | Decimal:
@@ -83,7 +80,7 @@ def json_number(text: str) -> float | Decimal:
     number = float(text)
     if len(text) <= _FLOAT_DIGITS and 0 < abs(number) < math.inf:
         return number
-    exact = Decimal(text)
+    exact = LongNumber(text)
     digits = len(bytes(exact.as_tuple().digits).rstrip(b"\0"))
     if not exact or (digits <= _FLOAT_DIGITS and 0 < abs(number) < math.inf):
         return number
