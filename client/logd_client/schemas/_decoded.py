@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Final, Protocol, TypeVar
 
+from logd_wire.exact_json import Digits
+
 from logd_client.schemas.values import SchemaType
 
 T = TypeVar("T")
