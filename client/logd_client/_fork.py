@@ -40,6 +40,7 @@ class Inherited(Protocol):
 
 _watched: Final[WeakValueDictionary[int, Inherited]] = WeakValueDictionary()
 #: The inode of each descriptor that `new_socket` has made. Another inode: the number was reused.
+#: On macOS every TCP socket has inode 0, so those are listed only while they are open.
 _sockets: Final[dict[int, int]] = {}
 #: A fork waits for it, so that no child has a socket that is not listed, or half a module.
 _no_fork: Final = _threads.owned_lock()
@@ -76,6 +77,30 @@ def _list(descriptor: int) -> None:
         _sockets[descriptor] = os.fstat(descriptor).st_ino
 
 
+def before_close(descriptor: int) -> None:
+    """Forget a socket that no inode tells from the next one with its number.
+
+    It takes no lock, because finalizers call it.
+    """
+    if _sockets.get(descriptor) == 0:
+        _sockets.pop(descriptor, None)
+
+
+def forget_closed() -> None:
+    """Call it after closing a pipe, whose inode a system may give to a later pipe."""
+    with _no_fork:
+        for descriptor in _sockets.copy():
+            if not _is_ours(descriptor):
+                _sockets.pop(descriptor, None)
+
+
+def _is_ours(descriptor: int) -> bool:
+    try:
+        return os.fstat(descriptor).st_ino == _sockets.get(descriptor)
+    except OSError:
+        return False
+
+
 def imported(name: str) -> ModuleType:
     """An import on the I/O thread. A child that is forked during it would wait for it for ever."""
     with _no_fork:
@@ -85,9 +110,9 @@ def imported(name: str) -> ModuleType:
 def _release_sockets() -> None:
     """Put an unconnected socket in the place of each. The numbers stay taken, because the parent's
     objects still have them."""
-    for descriptor, inode in _sockets.items():
+    for descriptor in _sockets.copy():
         with contextlib.suppress(OSError):
-            if os.fstat(descriptor).st_ino == inode:
+            if _is_ours(descriptor):
                 with contextlib.closing(_socket.socket(UNIX_FAMILY or socket.AF_INET)) as blank:
                     os.dup2(blank.fileno(), descriptor, inheritable=False)
     _sockets.clear()

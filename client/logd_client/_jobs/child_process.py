@@ -179,6 +179,7 @@ class ChildProcess:
             else:
                 self._writer.transport.abort()
             how = described(self._process.close())
+            _fork.forget_closed()
             self._resolve(self._cause or ProcessError(f"the process {how}"))
 
     async def _read(self, reader: asyncio.StreamReader) -> None:

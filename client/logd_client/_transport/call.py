@@ -13,7 +13,14 @@ from logd_wire.http2.frames import END_STREAM, Piece
 from logd_wire.http2.multiplexer import PREFIX, VIEW_BYTES_MIN, StreamState
 from logd_wire.http2.status import ERROR_TRAILER, Code, Status
 
-_BY_HTTP_STATUS: Final = {b"401": Code.UNAUTHENTICATED, b"404": Code.UNIMPLEMENTED}
+#: gRPC's mapping. Any other status is UNKNOWN.
+_BY_HTTP_STATUS: Final = {
+    b"400": Code.INTERNAL,
+    b"401": Code.UNAUTHENTICATED,
+    b"403": Code.PERMISSION_DENIED,
+    b"404": Code.UNIMPLEMENTED,
+    **dict.fromkeys((b"429", b"502", b"503", b"504"), Code.UNAVAILABLE),
+}
 _BY_NUMBER: Final = {b"%d" % code: code for code in Code}
 _OK: Final = Status(Code.OK)
 
@@ -101,8 +108,8 @@ class Call(StreamState):
             if http.startswith(b"1") and not is_last:
                 return None
             if http != b"200":
-                details = f"Received http2 header with status: {http.decode('latin-1')}"
-                return Status(_BY_HTTP_STATUS.get(http, Code.UNAVAILABLE), details)
+                code, text = _BY_HTTP_STATUS.get(http, Code.UNKNOWN), http.decode("latin-1")
+                return Status(code, f"Received http2 header with status: {text}", http_status=text)
             if not fields.get(b"content-type", b"").startswith(b"application/grpc"):
                 return Status(Code.UNKNOWN, "the response is not gRPC")
             self._has_headers = True

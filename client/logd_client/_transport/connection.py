@@ -183,6 +183,13 @@ class Connection(Wire):
         self._waiters[call] = [*(each for each in waiters if not each.done()), waiter]
         return waiter
 
+    def leave(self, details: str) -> None:
+        """Close a connection that is intact, after a GOAWAY (RFC 9113, 6.8)."""
+        if self.recall is not None:
+            self.recall()
+        self._send_goaway()
+        self.close(details)
+
     def close(self, details: str) -> None:
         if self.recall is not None:
             self.recall()
@@ -251,7 +258,7 @@ class Connection(Wire):
             return
         self._wake()
         if self.http2.refusal is not None and not self.http2.has_calls:
-            self.close(self.http2.refusal.details)
+            self.leave(self.http2.refusal.details)
         elif self._awaits_room != bool(self._backlog):
             self._awaits_room = not self._awaits_room
             if self._awaits_room:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
@@ -14,6 +15,8 @@ from logd_client._transport.diagnosis import SILENT
 from logd_client._transport.security import Certificates
 from logd_client._transport.sockets import Endpoint
 from logd_client._transport.wire import Cipher, reason_of
+
+logger = logging.getLogger("logd.client.cluster")
 
 #: The next address of a host is tried when the last one has not answered for so long (RFC 8305).
 _STAGGER_S: Final = 0.25
@@ -76,7 +79,7 @@ class Dialer:
     async def close(self) -> None:
         self._is_closed = True
         for connection in list(self._connections):
-            connection.close(_CLOSED)
+            connection.leave(_CLOSED)
         if self._attempt is not None:
             self._attempt.cancel()
             await asyncio.wait([self._attempt])
@@ -151,6 +154,12 @@ class Dialer:
         self._connections.discard(connection)
         if connection.http2.is_pinged_too_often:
             self._keepalive = self._keepalive._replace(quiet_s=2 * self._keepalive.quiet_s)
+            logger.warning(
+                "%s closed the connection with too_many_pings: the client will ping after %g s of "
+                "silence, and notice a frozen node later. Let the proxy allow a ping each second",
+                self._address,
+                self._keepalive.quiet_s,
+            )
 
 
 def _progress(error: BaseException) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from typing import Final
 
 from google.protobuf.message import DecodeError
@@ -26,6 +27,16 @@ _LATER_SERVICES: Final = {
     "/logd.v1.Admin/RouteMessage": "call that routes a message",
     "/logd.v1.Admin/PublishMessage": "call that publishes a message",
     "/logd.v1.Admin/AskRegistry": "schema registry",
+}
+#: How grpcio, and so an earlier release, words UNIMPLEMENTED. Proxies use that code for "no route".
+_NO_SUCH_METHOD: Final = "Method not found"
+#: RESOURCE_EXHAUSTED for the size of a call. Proxies use that code for rate limits.
+_TOO_LARGE: Final = re.compile("larger than max|metadata")
+_PROXY_HINTS: Final = {
+    Code.UNAUTHENTICATED: "a proxy wants a login of its own: check its access rules",
+    Code.PERMISSION_DENIED: "a proxy refuses this client: check its access rules",
+    Code.UNIMPLEMENTED: "a proxy has no route to the node, or that is not a logd port",
+    Code.UNAVAILABLE: "a proxy cannot reach the node, or limits its calls",
 }
 
 
@@ -59,6 +70,8 @@ def translate(status: Status, address: str, method: str) -> LogdError:
     details = printable(status.details) or status.code.name
     if status.code is Code.DEADLINE_EXCEEDED:
         return TimeoutError(f"no answer to {method} in time", broker=address)
+    if status.http_status or (status.code is Code.UNIMPLEMENTED and _NO_SUCH_METHOD not in details):
+        return _proxy_error(status, address, method)
     subject = _LATER_SERVICES.get(method) or _LATER_SERVICES.get(method.rpartition("/")[0])
     if status.code is Code.UNIMPLEMENTED and subject is not None:
         return LogdError(
@@ -75,5 +88,16 @@ def translate(status: Status, address: str, method: str) -> LogdError:
             retriable=False,
         )
     if status.code is Code.RESOURCE_EXHAUSTED:
-        return NetworkError(f"{method}: {details}", broker=address, retriable=False)
+        may_pass = not _TOO_LARGE.search(details)
+        return NetworkError(f"{method}: {details}", broker=address, retriable=may_pass)
     return NetworkError(f"connection lost in {method}: {details}", broker=address)
+
+
+def _proxy_error(status: Status, address: str, method: str) -> NetworkError:
+    """It is retriable, because a proxy's routes and rules change while clients run."""
+    said = f"HTTP status {status.http_status}" if status.http_status else status.details
+    return NetworkError(
+        f"{method} was answered with {status.code.name}" + (said and f" ({printable(said)})"),
+        hint=_PROXY_HINTS.get(status.code, "see the proxy's log, or that is not a logd port"),
+        broker=address,
+    )

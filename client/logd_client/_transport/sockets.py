@@ -36,15 +36,19 @@ class Socket(NativeSocket):
         """False in a child too, which must leave the loop alone: its selector is the parent's."""
         return self._generation == _fork.current.number and self.fileno() >= 0
 
+    def close(self) -> None:
+        _fork.before_close(self.fileno())
+        super().close()
+
+    def __del__(self) -> None:
+        self.close()
+
 
 class Duplicate(Socket):
     """A second descriptor of a socket. It is open for as long as anybody refers to it."""
 
     def __init__(self, first: Socket) -> None:
         super().__init__(first.family, _fork.duplicate(first.fileno()))
-
-    def __del__(self) -> None:
-        self.close()
 
 
 class Endpoint(NamedTuple):

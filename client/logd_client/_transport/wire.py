@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final, Protocol
 
+from logd_wire.http2 import frames
 from logd_wire.http2.frames import Piece, after
 from logd_wire.platform.sockets import NO_SIGNAL
 
@@ -12,6 +14,8 @@ from logd_client._transport.http2 import Http2
 from logd_client._transport.sockets import Socket
 
 _PIECES_MAX: Final = 1024
+#: No error, and no stream that the server has begun.
+_GOAWAY: Final = frames.frame(frames.GOAWAY, 0, 0, bytes(8))
 
 
 class Cipher(Protocol):
@@ -65,6 +69,13 @@ class Wire:
             except BlockingIOError:
                 sent = 0
             self._backlog = after(pieces, sent) or self._outgoing()
+
+    def _send_goaway(self) -> None:
+        """Announce the close, unless that would mean waiting or breaking into a frame."""
+        if self._socket.is_open and self.http2.is_ready and not self._backlog:
+            with suppress(OSError):
+                data = _GOAWAY if self._tls is None else b"".join(self._tls.encrypt([_GOAWAY]))
+                self._socket.send(data, NO_SIGNAL)
 
     def _outgoing(self) -> list[Piece]:
         if self._tls is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import builtins
+import logging
 import os
 import ssl
 import time
@@ -13,6 +14,8 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError, TlsError
+
+_logger = logging.getLogger("logd_client.schemas")
 
 _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _ANSWER_BYTES_MAX: Final = 64 << 20
@@ -50,6 +53,8 @@ class HttpTransport:
         self._servers = [_server(url.strip(), login) for url in split.split("\n")]
         self._timeout_s = timeout_s
         self._tls = _context(ca_file) if any(each.secure for each in self._servers) else None
+        if ca_file and self._tls is None:
+            _logger.warning("SchemaRegistry ignores ca_file: an http:// URL is not encrypted")
 
     def __call__(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
         deadline = time.monotonic() + self._timeout_s

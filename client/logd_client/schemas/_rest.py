@@ -50,7 +50,14 @@ def body_of(schema: Schema) -> dict[str, Any]:
         {"name": each.name, "subject": each.subject, "version": each.version}
         for each in schema.references
     ]
-    return {"schema": schema.text, "schemaType": schema.type, "references": references}
+    body = {"schema": schema.text, "schemaType": schema.type, "references": references}
+    more = {"ruleSet": schema.rule_set, "metadata": schema.metadata}
+    return body | {name: json.loads(text) for name, text in more.items() if text}
+
+
+def active_rules(rule_set: Any) -> list[dict[str, Any]]:
+    groups = (each for each in (rule_set or {}).values() if isinstance(each, list))
+    return [rule for each in groups for rule in each if not rule.get("disabled")]
 
 
 def schema_of(answer: Any) -> Schema:
@@ -62,7 +69,14 @@ def schema_of(answer: Any) -> Schema:
     kind: Any = answer.get("schemaType") or "AVRO"
     if not isinstance(text, str) or kind not in ("AVRO", "JSON", "PROTOBUF"):
         raise ValueError(kind)
-    return Schema(text, kind, references)
+    rule_set, metadata = answer.get("ruleSet"), answer.get("metadata") or {}
+    return Schema(
+        text,
+        kind,
+        references,
+        json.dumps(rule_set) if active_rules(rule_set) else "",
+        json.dumps(metadata) if any(metadata.values()) else "",
+    )
 
 
 def version_of(answer: Any) -> SchemaVersion:
@@ -113,6 +127,8 @@ def _refusal(request: str, status: int, body: bytes) -> LogdError:
     if 300 <= status < 400:
         hint = "redirects are not followed: use the URL that it leads to"
     kind, hint = _REFUSALS.get(code, (RegistryError, hint))
+    if code == 42205 and "is not supported" in message:
+        hint = ""
     error = kind(message, hint=hint)
     error.registry_code = code
     return error

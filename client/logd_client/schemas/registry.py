@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -27,6 +28,8 @@ from logd_client.schemas.values import (
 if TYPE_CHECKING:
     from logd_client import aio
     from logd_client.admin import Admin
+
+_logger = logging.getLogger("logd_client.schemas")
 
 T = TypeVar("T")
 
@@ -58,9 +61,16 @@ class SchemaRegistry:
         if isinstance(source, Sequence):
             if not request_timeout_ms > 0:
                 raise ConfigError(f"request_timeout_ms is {request_timeout_ms}, not above 0")
+            if username is None and password is not None:
+                _logger.warning("SchemaRegistry ignores a password without a username")
             login = None if username is None else (username, password or "")
             self._send = HttpTransport(source, login, ca_file, request_timeout_ms / 1000)
         elif hasattr(source, "_life"):
+            if username or password or ca_file:
+                _logger.warning(
+                    "SchemaRegistry ignores username, password and ca_file: "
+                    "it uses the connection and the login of its Admin"
+                )
             self._send = _through(source)
         else:
             raise ConfigError(f"SchemaRegistry takes a URL or an Admin, not {type(source)}")
@@ -68,6 +78,7 @@ class SchemaRegistry:
         # held: threads that miss at the same time each ask the registry.
         self._schemas: dict[int, Schema] = {}
         self._codecs: dict[int, Codec] = {}
+        self._rule_sets: dict[int, str] = {}
 
     def subjects(self, *, deleted: bool = False) -> list[str]:
         """The subjects by name; with `deleted`, also those that are softly deleted."""
@@ -151,6 +162,22 @@ class SchemaRegistry:
         else:
             self._call("PUT", target("config", subject), str, {"compatibility": level})
 
+    def config(self, subject: str | None = None) -> dict[str, Any]:
+        """The settings of a subject or of the registry, by their names in the REST API.
+
+        A subject without settings of its own gives an empty dict.
+        """
+        try:
+            return self._call("GET", target("config", subject), dict)
+        except RegistryError as error:
+            if subject is None or error.registry_code not in (40401, 40408):
+                raise
+            return {}
+
+    def set_normalize(self, normalize: bool, subject: str | None = None) -> None:
+        """Set whether a subject or the registry normalizes every schema that it is sent."""
+        self._call("PUT", target("config", subject), str, {"normalize": normalize})
+
     def mode(self, subject: str | None = None, *, inherited: bool = True) -> str | None:
         """The mode of a subject or of the registry: "READWRITE", "READONLY" or "IMPORT".
 
@@ -177,7 +204,27 @@ class SchemaRegistry:
             path = target("schemas", "ids", id, format="serialized")
             schema = self._call("GET", path, _rest.schema_of)
             codec = new_codec(id, schema, self.imports(schema.references))
+            if schema.rule_set:
+                _logger.warning(
+                    "schema %d has rules, which this client does not run: "
+                    "it neither checks, migrates nor decrypts values",
+                    id,
+                )
+                self._rule_sets[id] = schema.rule_set
             keep(self._codecs, id, codec)
+        return codec
+
+    def codec_for_writing(self, id: int) -> Codec:
+        """As `codec`. Raises ConfigError if a rule would have to change what is written."""
+        codec = self.codec(id)
+        for rule in _rest.active_rules(json.loads(self._rule_sets.get(id, "{}"))):
+            is_for_readers = rule.get("mode") in ("READ", "UPGRADE", "DOWNGRADE", "UPDOWN")
+            if rule.get("kind") != "CONDITION" and not is_for_readers:
+                raise ConfigError(
+                    f"schema {id} has the rule {rule.get('name')!a} of type {rule.get('type')!a}, "
+                    "which this client cannot run",
+                    hint="write these records with a serializer that runs rules",
+                )
         return codec
 
     def decode_json(self, data: bytes) -> Any:

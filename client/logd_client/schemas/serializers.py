@@ -81,7 +81,7 @@ class SchemaSerializer:
         if self._codec is None:
             registry, subject = self._registry, self._subject
             id = registry.get(subject).id if self._use_latest else self._own_id()
-            codec = registry.codec(id)
+            codec = registry.codec_for_writing(id)
             if codec.type != self._type:
                 raise ConfigError(f"{subject} has a schema of type {codec.type}, not {self._type}")
             self._codec = codec

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from logd_wire.errors import InvalidRequestError
@@ -26,6 +26,9 @@ class Schema:
     text: str
     type: SchemaType = "AVRO"
     references: tuple[Reference, ...] = ()
+    #: The `ruleSet` and the `metadata` that another registry holds with it, as JSON, or "".
+    rule_set: str = field(default="", compare=False, repr=False)
+    metadata: str = field(default="", compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,6 +44,7 @@ OWN_CLIENT: Final = 0xF10D
 OWN_CLIENT_ALPN: Final = "logd/h2"
 
 # Error codes.
+NO_ERROR: Final = 0
 REFUSED_STREAM: Final = 7
 CANCEL: Final = 8
 ENHANCE_YOUR_CALM: Final = 11

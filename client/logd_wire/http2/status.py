@@ -40,3 +40,5 @@ class Status(NamedTuple):
     error: bytes | None = None
     #: Whether the peer is known to have done nothing for the call.
     is_unseen: bool = False
+    #: The HTTP status of a response that is not gRPC's. No node sends such a response.
+    http_status: str = ""

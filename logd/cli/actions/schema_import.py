@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Iterator
-from dataclasses import field
+from dataclasses import field, replace
 from graphlib import CycleError, TopologicalSorter
+from typing import Final
 
 from logd_client.schemas import RegistryError, SchemaNotFoundError, SchemaRegistry, SchemaVersion
 from logd_wire.deferred import dataclass
-from logd_wire.errors import LogdError
+from logd_wire.errors import ErrorCode, LogdError
 
 from logd.cli.exits import complain
 from logd.cli.process.signals import deferred, ended_in_order
@@ -17,6 +19,10 @@ from logd.cli.process.signals import deferred, ended_in_order
 #: A subject and a version.
 Place = tuple[str, int]
 Progress = Callable[[str], None]
+
+_CONTEXT: Final = re.compile(r":\.[^:]*:")
+_RULES: Final = "rules, such as for encryption, which logd does not serve to serializers"
+_RULE_SETTINGS: Final = ("defaultRuleSet", "overrideRuleSet")
 
 
 @dataclass()
@@ -36,9 +42,15 @@ class Imported:
     deleted: int = 0
     levels: int = 0
     conflicts: dict[Place, tuple[int, str]] = field(default_factory=dict)
+    #: The subjects that lose something, by the name of what they lose. "" is the registry.
+    dropped: dict[str, set[str]] = field(default_factory=dict)
+    #: The source adds rules to new schemas, and the user has not agreed to lose them.
+    lacks_default_rules: bool = False
 
 
-def import_registry(source: SchemaRegistry, target: SchemaRegistry, tell: Progress) -> Imported:
+def import_registry(
+    source: SchemaRegistry, target: SchemaRegistry, tell: Progress, *, drop_rules: bool = False
+) -> Imported:
     """Give `target` what it lacks of `source`. Each step looks first, so a second run resumes."""
     here = set(target.subjects(deleted=True))
     subjects = source.subjects(deleted=True)
@@ -46,8 +58,11 @@ def import_registry(source: SchemaRegistry, target: SchemaRegistry, tell: Progre
     shared = [subject for subject in subjects if subject in here]
     ours = _read(target, shared, lambda text: tell(f"comparing: {text}"))
     order = _in_order_of_use(theirs)
+    done = Imported()
+    _strip_rules(theirs, done, drop_rules=drop_rules)
+    order = [place for place in order if place not in done.conflicts]
     missing = [place for place in order if ours.versions.get(place) != theirs.versions[place]]
-    done = Imported(present=len(order) - len(missing))
+    done.present = len(order) - len(missing)
     if missing:
         with _import_mode(target):
             for count, place in enumerate(missing):
@@ -63,22 +78,70 @@ def import_registry(source: SchemaRegistry, target: SchemaRegistry, tell: Progre
     disputed = {subject for subject, _ in done.conflicts}
     for count, subject in enumerate([None, *subjects]):
         tell(f"copying levels: {count} of {len(subjects)} subjects")
-        level = None if subject in disputed else source.compatibility(subject, inherited=False)
-        if level is not None and level != target.compatibility(subject, inherited=False):
-            target.set_compatibility(level, subject)
-            done.levels += 1
+        if subject not in disputed:
+            _copy_settings(source, target, subject, done)
+    done.lacks_default_rules = not drop_rules and any(it in done.dropped for it in _RULE_SETTINGS)
     return done
 
 
+def _strip_rules(theirs: Contents, done: Imported, *, drop_rules: bool) -> None:
+    for place, version in theirs.versions.items():
+        schema = version.schema
+        if schema.rule_set and not drop_rules:
+            reason = f"it has {_RULES}; --drop-rules copies it without them"
+            done.conflicts[place] = (version.id, reason)
+            continue
+        for name, text in (("ruleSet", schema.rule_set), ("metadata", schema.metadata)):
+            if text:
+                done.dropped.setdefault(name, set()).add(version.subject)
+        theirs.versions[place] = replace(version, schema=replace(schema, rule_set="", metadata=""))
+
+
+def _copy_settings(
+    source: SchemaRegistry, target: SchemaRegistry, subject: str | None, done: Imported
+) -> None:
+    if not (theirs := source.config(subject)):
+        return
+    ours = target.config(subject)
+    level, normalize = theirs.pop("compatibilityLevel", None), theirs.get("normalize")
+    if level is not None and level != ours.get("compatibilityLevel"):
+        target.set_compatibility(level, subject)
+        done.levels += 1
+    if normalize is not None:
+        try:
+            if normalize != (ours or target.config()).get("normalize", False):
+                target.set_normalize(normalize, subject)
+            del theirs["normalize"]
+        except LogdError as error:
+            # A cluster with an older node lacks the setting, which is then named as not copied.
+            if not isinstance(error, RegistryError) and error.code != ErrorCode.UNSUPPORTED_VERSION:
+                raise
+    for name, value in theirs.items():
+        if any(value.values()) if isinstance(value, dict) else value:
+            done.dropped.setdefault(name, set()).add(subject or "")
+
+
+def _qualified(version: SchemaVersion, subjects: set[str]) -> SchemaVersion:
+    """In a context, a reference to a plain name means that context's subject."""
+    if (context := _CONTEXT.match(version.subject)) is None:
+        return version
+    references = tuple(
+        replace(each, subject=full) if (full := context[0] + each.subject) in subjects else each
+        for each in version.schema.references
+    )
+    return replace(version, schema=replace(version.schema, references=references))
+
+
 def _read(registry: SchemaRegistry, subjects: list[str], tell: Progress) -> Contents:
-    found = Contents()
+    found, names = Contents(), set(subjects)
     for count, subject in enumerate(subjects):
         tell(f"{count} of {len(subjects)} subjects")
         # In this order, a version that is added meanwhile is not taken for a deleted one.
         every = _versions(registry, subject, deleted=True)
         live = set(_versions(registry, subject, deleted=False))
         for version in every:
-            found.versions[subject, version] = registry.get(subject, version, deleted=True)
+            held = registry.get(subject, version, deleted=True)
+            found.versions[subject, version] = _qualified(held, names)
             if version not in live:
                 found.deleted.add((subject, version))
     return found
@@ -99,12 +162,18 @@ def _in_order_of_use(contents: Contents) -> list[Place]:
     """Each version after those that it refers to. Ids need not be in that order."""
     graph = {place: _references(version) for place, version in contents.versions.items()}
     try:
-        return [place for place in TopologicalSorter(graph).static_order() if place in graph]
+        order = [place for place in TopologicalSorter(graph).static_order() if place in graph]
     except CycleError as error:
         circle = ", ".join(f"{subject} version {version}" for subject, version in error.args[1])
         raise RegistryError(
             f"the source's references form a circle: {circle}", hint="delete one of them there"
         ) from None
+    # Each context counts its own ids. The default context goes first, and so keeps its ids.
+    later: set[Place] = set()
+    for place in order:
+        if _CONTEXT.match(place[0]) or later.intersection(graph[place]):
+            later.add(place)
+    return sorted(order, key=later.__contains__)
 
 
 def _copy(

@@ -21,6 +21,7 @@ from logd.metadata import ClusterImage
 from logd.platform.files import sync
 from logd.platform.folders import LOCK_FILE, NO_FOLLOW, forget_pages, locked, sync_names
 from logd.runtime.quorum.image_codec import decode_image, encode_image
+from logd.storage.system_files import is_system_file
 
 FORMAT: Final = 1
 _IDENTITY: Final = "logd-backup.json"
@@ -159,8 +160,11 @@ class Folder:
     def begin(self, cluster_id: str) -> None:
         """Take an empty directory for this cluster, and note that a backup is under way."""
         if not (self.path / _IDENTITY).exists():
-            if {each.name for each in self.path.iterdir()} - {_PARTIAL, LOCK_FILE, "lost+found"}:
-                raise UsageProblem(f"{self.path} has other files: name a new or empty directory")
+            if others := _names_in(self.path) - {_PARTIAL, LOCK_FILE}:
+                raise UsageProblem(
+                    f"{self.path} has other files, such as {min(others)!r}: "
+                    "name a new or empty directory"
+                )
             with contextlib.suppress(PermissionError):
                 self.path.chmod(0o700)
             _write(self.path / _IDENTITY, {"format": FORMAT, "cluster_id": cluster_id})
@@ -232,9 +236,8 @@ class Folder:
             if directory.name not in needed:
                 shutil.rmtree(directory)
                 continue
-            for file in directory.iterdir():
-                if file.name not in needed[directory.name]:
-                    file.unlink()
+            for name in _names_in(directory) - needed[directory.name]:
+                (directory / name).unlink()
 
     # --- logs --------------------------------------------------------------------------------
 
@@ -263,6 +266,10 @@ class Folder:
                 while head := file.read(BATCH_HEADER_BYTES):
                     header = read_header(head)
                     yield header, head + file.read(header.size - len(head))
+
+
+def _names_in(directory: Path) -> set[str]:
+    return {each.name for each in directory.iterdir() if not is_system_file(each.name)}
 
 
 def _check_chunk(directory: Path, chunk: Chunk) -> None:

@@ -345,7 +345,8 @@ IMPORT_HELP = """Copy another registry with its ids, so that records copied from
 It copies versions, references, soft deletes and compatibility levels, and only reads the source.
 Run it again to resume, or to fetch what is new. While it copies, this registry is in the mode
 IMPORT and takes no other new schema. A version whose id or number means something else here is
-named on stderr and left out, and the exit code is 1.
+named on stderr and left out, and the exit code is 1. So is a version with rules, such as for
+encryption: logd stores none.
 
 \b
 Examples:
@@ -375,6 +376,12 @@ def import_schemas(
             "--ca-file", metavar="FILE", help="The authority of the source's certificate."
         ),
     ] = None,
+    drop_rules: Annotated[
+        bool,
+        typer.Option(
+            "--drop-rules", help="Copy schemas without their rules. Nothing is encrypted then."
+        ),
+    ] = False,
     local: Local = None,
 ) -> None:
     from logd_client.schemas import SchemaRegistry
@@ -388,7 +395,7 @@ def import_schemas(
     status = StatusLine(invocation, tells=True)
     with _registry(invocation, local) as target:
         try:
-            done = import_registry(source, target, status.write)
+            done = import_registry(source, target, status.write, drop_rules=drop_rules)
         finally:
             status.clear()
         emit_imported(invocation, done)
@@ -397,7 +404,7 @@ def import_schemas(
                 "the registry was in the mode IMPORT before, and stays in it; producers can add "
                 "schemas after `logd schema mode --set READWRITE`"
             )
-    if done.conflicts:
+    if done.conflicts or done.lacks_default_rules:
         raise typer.Exit(ExitCode.FAILED)
 
 

@@ -15,6 +15,7 @@ from logd_wire.errors import ConfigError, LogdError
 
 from logd.cli.local import layout, processes
 from logd.cli.local.layout import LocalCluster, LocalNode
+from logd.platform.ports import check_not_served
 
 if TYPE_CHECKING:
     from logd_client import Admin
@@ -216,6 +217,7 @@ def _can_be_bound(port: int) -> bool:
         # As a server would bind it: connections that have ended are no obstacle.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
+            check_not_served(probe.family, (layout.HOST, port))
             probe.bind((layout.HOST, port))
         except OSError:
             return False

@@ -14,6 +14,8 @@ import sys
 import threading
 from collections.abc import Callable
 
+from logd.platform.ports import check_not_served
+
 MODULE = ("-m", "logd.cli.console_process")
 _HOST = "127.0.0.1"
 _STARTS_MAX = 5
@@ -26,6 +28,7 @@ def listen(host: str, port: int) -> socket.socket:
     if host == "::" and not socket.has_dualstack_ipv6():
         host = "0.0.0.0"
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    check_not_served(family, (host, port))
     listener = socket.create_server((host, port), family=family, dualstack_ipv6=host == "::")
     # Connections inherit it. Without it the body of each answer waits for an acknowledgement.
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -60,6 +60,14 @@ def emit_imported(invocation: Invocation, done: Imported) -> None:
     ]
     for each in conflicts:
         complain(printable("{subject} version {version} with id {id}: {reason}".format(**each)))
+    for name, subjects in sorted(done.dropped.items()):
+        listed = ", ".join(each or "the registry" for each in sorted(subjects))
+        complain(printable(f"not copied: {name} of {listed}"))
+    if done.lacks_default_rules:
+        complain(
+            "the source adds rules, such as for encryption, to new schemas, and logd does not: "
+            "serializers would write those fields as they are (--drop-rules accepts that)"
+        )
     counts = {name: getattr(done, name) for name in ("copied", "present", "deleted", "levels")}
     emit_result(invocation, counts | {"conflicts": conflicts})
     invocation.say(
@@ -69,6 +77,6 @@ def emit_imported(invocation: Invocation, done: Imported) -> None:
     if conflicts:
         complain(
             f"{counted(len(conflicts), 'version')} of the source could not be copied; records "
-            "with these ids fail to decode, or decode wrongly (import into a cluster whose "
-            "registry has not given out these ids)"
+            "with these ids fail to decode, or decode wrongly (where an id is taken, import into "
+            "a cluster whose registry has not given out these ids)"
         )
