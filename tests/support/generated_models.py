@@ -66,7 +66,7 @@ class Models:
             return scalar, lambda: SCALARS[scalar](r)
         if r.random() < 0.2:
             (one, make_one), (other, make_other) = self.model(depth), self.model(depth)
-            return one | other, lambda: r.choice([make_one, make_other])()
+            return one | other, lambda: make_one() if r.random() < 0.5 else make_other()
         kind, make = self.model(depth) if r.random() < 0.4 else self._annotation(depth - 1)
         return r.choice(
             [

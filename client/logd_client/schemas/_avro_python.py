@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from decimal import Decimal
 from functools import cached_property, partial
 from io import BytesIO
 from typing import Any, Final
@@ -13,6 +12,7 @@ from fastavro import parse_schema, schemaless_reader
 from fastavro.read import LOGICAL_READERS
 
 from logd_client.schemas._avro_guard import Guard
+from logd_client.schemas._avro_scalars import decimal_of
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import Stored, untyped
 from logd_client.schemas.codec import HEADER_BYTES
@@ -124,7 +124,7 @@ def _converter(schema: Any, logical: str) -> Convert | None:
     if read is None:
         return None
     if logical == "decimal":
-        return partial(_decimal, schema.get("scale", 0))
+        return partial(decimal_of, schema)
 
     def convert(raw: Any) -> Any:
         if logical.startswith("time-") and raw < 0:
@@ -138,9 +138,3 @@ def _converter(schema: Any, logical: str) -> Convert | None:
         return read(raw, schema, None)
 
     return convert
-
-
-def _decimal(scale: int, raw: bytes) -> Decimal:
-    """Every digit, also beyond the schema's precision."""
-    sign, digits, _ = Decimal(int.from_bytes(raw, signed=True)).as_tuple()
-    return Decimal((sign, digits, -scale))

@@ -5,14 +5,16 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable
 from contextlib import suppress
+from decimal import Decimal
 from functools import lru_cache
 from types import NoneType
 from typing import Any, Final, Literal, Union
 
+from logd_wire.exact_json import Digits
+
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import (
     REFUSALS,
-    Digits,
     FieldError,
     ModelCodec,
     Stored,
@@ -256,7 +258,7 @@ def _distance(kind: Any, value: Any) -> int:
     if isinstance(value, dict) and is_model(kind):
         found = [_source(kind, field, value) for field in fields_of(kind) if not field.excluded]
         return found.count(None) + len(value.keys() - {each[0] for each in found if each})
-    return kind is not type(value)
+    return kind is not (Decimal if isinstance(value, Decimal) else type(value))
 
 
 def _items(hint: Hint, items: list[Any], convert: Convert) -> list[Any]:

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
+from decimal import Decimal
 from typing import Any
 from urllib.parse import urljoin
 
-from logd_client.schemas._decoded import Digits
+from logd_wire.exact_json import Digits
+
+from logd_client.schemas._decoded import LongNumber, json_number
 from logd_client.schemas._formats import library
 from logd_client.schemas._json_values import JsonView, json_ready, text_of_view, view_of_text
 from logd_client.schemas.codec import DEPTH_MAX, HEADER_BYTES, Codec
 from logd_client.schemas.values import Schema
-from logd_client.serializers import json_deserializer, json_serializer
 
 _LAZY = json.JSONDecoder(parse_float=Digits)
+_EXACT = json.JSONDecoder(parse_float=json_number)
+_FLOATS = json.JSONDecoder()
 
 
 class FormatCodec(Codec):
@@ -34,13 +38,10 @@ class FormatCodec(Codec):
             raise self._damaged(problem) from problem
 
     def _decode(self, data: bytes) -> Any:
-        value = json_deserializer(data[HEADER_BYTES:])
-        if data.count(b"[") + data.count(b"{") > DEPTH_MAX:
-            _check_depth(value)
-        return value
+        return _loaded(data, _EXACT)
 
     def _decode_json(self, data: bytes) -> Any:
-        return json_ready(self._decode(data))
+        return json_ready(_loaded(data, _FLOATS))
 
     def _view(self, data: bytes) -> JsonView:
         view = view_of_text(data[HEADER_BYTES:])
@@ -54,13 +55,40 @@ class FormatCodec(Codec):
         return super().encode(value, message=message)
 
     def _encode(self, value: Any, message: str | None) -> bytes:
-        exact = text_of_view(value) if isinstance(value, JsonView) else None
-        value = json.loads(exact) if exact else json_ready(value)
-        if errors := list(self._validator.iter_errors(value)):
+        is_view = isinstance(value, JsonView)
+        text, errors = self._checked(value if is_view else JsonView(_ready(value, set())))
+        if errors and not is_view:
+            text, errors = self._checked(JsonView(_ready(value, _wanted_numbers(errors))))
+        if errors:
             error = library("jsonschema.exceptions").best_match(errors)
             where = error.json_path.removeprefix("$").removeprefix(".")
             raise ValueError(f"{where}: {error.message}" if where else error.message)
-        return exact or json_serializer(value)
+        return text
+
+    def _checked(self, view: JsonView) -> tuple[bytes, list[Any]]:
+        text = text_of_view(view)
+        return text, list(self._validator.iter_errors(json.loads(text)))
+
+
+def _ready(value: Any, numbers: Set[tuple[Any, ...]], path: tuple[Any, ...] = ()) -> Any:
+    """Like `json_ready`, but a Decimal at one of the paths `numbers` is a number."""
+    if isinstance(value, dict):
+        return {key: _ready(each, numbers, (*path, key)) for key, each in value.items()}
+    if isinstance(value, list | tuple):
+        return [_ready(each, numbers, (*path, at)) for at, each in enumerate(value)]
+    if isinstance(value, Decimal if path in numbers else LongNumber) and value.is_finite():
+        return Digits(str(value))
+    return json_ready(value)
+
+
+def _wanted_numbers(errors: list[Any]) -> set[tuple[Any, ...]]:
+    """The paths at which the schema has asked for a number and got none."""
+    paths = set()
+    for error in errors:
+        paths |= _wanted_numbers(error.context)
+        if error.validator == "type" and "number" in error.validator_value:
+            paths.add(tuple(error.absolute_path))
+    return paths
 
 
 def _loaded(data: bytes, decoder: json.JSONDecoder) -> Any:

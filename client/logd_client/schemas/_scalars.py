@@ -13,13 +13,15 @@ from types import NoneType
 from typing import Any, Final, Literal
 from uuid import UUID
 
-from logd_client.schemas._decoded import Digits, Stored, untyped
+from logd_wire.exact_json import Digits
+
+from logd_client.schemas._decoded import Stored, untyped
 from logd_client.schemas._json_values import json_ready
 from logd_client.schemas._models import Hint, is_enum, symbols_of
 
 #: `fromisoformat` alone would also find a year or an hour in the digits of a Unix time.
 _ISO: Final[dict[Any, re.Pattern[str]]] = {
-    datetime: re.compile(r"\d{4}[-W]|\d{8}($|[T ])"),
+    datetime: re.compile(r"\d{4}-?(\d\d-?\d\d|W[\d-]+)($|[Tt _])"),
     date: re.compile(r"\d{4}[-W]|\d{8}$"),
     time: re.compile(r"T|\d\d:|(\d\d){1,3}($|\D)"),
 }

@@ -67,7 +67,10 @@ def test_values_of_generated_models_come_back(serializer, seed):
 def test_pydantics_types_come_back(serializer, kind, value):
     row = as_model(kind)(f=value)
     assert passed(serializer, row) == row
-    assert avro.schema.parse(avro_schema(type(row)).text).name == "Row"
+
+
+def test_a_generic_model_has_a_valid_avro_name():
+    assert avro.schema.parse(avro_schema(Page[list[Line]]).text).name == "Page_list_Line"
 
 
 @BOTH
@@ -155,7 +158,9 @@ def test_a_secret_is_neither_written_nor_replaced_by_stars():
 def test_a_decimal_is_a_json_number_where_the_schema_wants_one():
     schema = {"properties": {"f": {"type": "number"}, "g": {"type": "string"}}}
     value = dict.fromkeys("fg", Decimal(LONG))
-    assert stored(JsonSchemaSerializer, value, schema) == {"f": Decimal(LONG), "g": LONG}
+    read = stored(JsonSchemaSerializer, value, schema)
+    assert read == {"f": Decimal(LONG), "g": LONG}
+    assert stored(JsonSchemaSerializer, read, {"type": "object"}) == read
 
 
 @STYLES

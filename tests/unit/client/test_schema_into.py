@@ -76,7 +76,7 @@ def from_json(text, into=None):
         (["null", COLOUR], "RED", Literal["RED"] | None, "RED"),
         (logical("string", "uuid"), KEY, str, str(KEY)),
         (logical("fixed", "decimal", name="D", size=2, precision=3), b"\0\7", Decimal, Decimal(7)),
-        (logical("bytes", "decimal", precision=1, scale=2), b"\x7f", Decimal, Decimal("1.27")),
+        (logical("bytes", "decimal", precision=2, scale=2), b"\x7f", Decimal, Decimal("1.27")),
         (logical("long", "timestamp-millis"), 2**62, int, 2**62),
         (logical("long", "timestamp-nanos"), 0, datetime, datetime(1970, 1, 1, tzinfo=UTC)),
         ({"type": "int", "connect.name": "io.debezium.time.Date"}, 1, date, date(1970, 1, 2)),
@@ -138,7 +138,7 @@ def test_a_json_number_keeps_its_digits(style, text, kind, read):
 def test_dicts_keep_digits_too():
     read = from_json(f"[{LONG}, 1e999, 1e-999, 0.10000000000000001, {0.1:.25}, 0.0]")
     assert read == [Decimal(LONG), Decimal("1e999"), Decimal("1e-999"), 0.1, 0.1, 0.0]
-    schema = logical("bytes", "decimal", precision=1, scale=2)
+    schema = logical("bytes", "decimal", precision=2, scale=2)
     assert from_avro(schema, b"\x7f") == Decimal("1.27")
 
 

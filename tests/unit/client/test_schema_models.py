@@ -39,6 +39,8 @@ class Shelf(SchemaRegistry):
     def codec(self, id):
         return new_codec(id, self.schemas[id], {})
 
+    codec_for_writing = codec
+
 
 def passed(serializer, value, into=None):
     shelf = Shelf()
