@@ -144,9 +144,10 @@ def _map_type(entry: Statement) -> list[str]:
             ["option", "map_entry", "=", "true"],
         ]:
             options = {option.words[1] for each in entry.body for option in each.brackets}
-            if key in _MAP_KEYS and options <= {"json_name"}:
-                return ["map", "<", key, ",", value, ">"]
-    return []
+            is_regular = key in _MAP_KEYS and options <= {"json_name"}
+            return ["map", "<", key, ",", value, ">"] if is_regular else []
+        case _:
+            return []
 
 
 def _rename_oneofs(message: Statement) -> None:
@@ -211,7 +212,8 @@ def _is_spare(statement: Statement, problem: str) -> bool:
             )
         case ["option", *_]:
             return bool(_UNKNOWN_OPTION.match(problem))
-    return False
+        case _:
+            return False
 
 
 def _remove(tree: Statement, spare: set[Statement]) -> Iterator[str]:
