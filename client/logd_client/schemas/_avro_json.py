@@ -32,8 +32,9 @@ from logd_client.schemas.codec import HEADER_BYTES
 _Convert = Callable[[Any, Fitter], Any] | None
 
 _RULES: Final = Rules(is_json=True, is_copy=True)
-#: So many values of one payload are tried on branches. After that, branches are simply named.
+#: The limit on trying one payload's values on branches. After it, branches are simply named.
 _STEPS_MAX: Final = 200_000
+_STEPS_PER_BYTE: Final = 2
 #: In a larger union, records are not compared with each other beforehand.
 _COMPARED_MAX: Final = 500
 
@@ -61,7 +62,8 @@ class JsonReader:
             raise ValueError(f"{left} bytes are left after the value")
         if self._convert is None:
             return box["root"]
-        return self._convert(box["root"], Fitter(self._names, _RULES, _STEPS_MAX))
+        steps = _STEPS_MAX + _STEPS_PER_BYTE * len(data)
+        return self._convert(box["root"], Fitter(self._names, _RULES, steps))
 
     def _box(self, field: str, raw: Any) -> dict[str, Any]:
         fields = [{"name": field, "type": raw}]
@@ -135,8 +137,12 @@ def _for_each(kind: str, inner: _Convert) -> _Convert:
 
 
 def _distinct(branches: list[tuple[str, Any]]) -> set[str]:
-    """Branches whose values no other branch takes, so that none of them has to be tried."""
+    """Branches whose values never go to another one, so that none of them has to be tried."""
     distinct = {"null", "boolean", "array"}
+    plain = [kind for kind, schema in branches if "logicalType" not in schema]
+    distinct.update([kind for kind in plain if kind in ("int", "long")][:1])
+    if "string" in plain and "enum" not in plain:
+        distinct.add("string")
     if len(branches) > _COMPARED_MAX or any(kind == "map" for kind, _ in branches):
         return distinct
     records = {s["name"]: {f["name"] for f in s["fields"]} for k, s in branches if k == "record"}

@@ -99,10 +99,15 @@ class Fitter:
     def _defaults(self) -> Fitter:
         return Fitter(self._names, Rules(is_lenient=True, is_default=True), self._steps)
 
+    def _spend(self, steps: int) -> None:
+        self._steps -= steps
+        if self._steps < 0:
+            raise RecursionError
+
     def fit(self, schema: Any, value: Any, path: _Path = ()) -> Any:
         """The value as fastavro writes it: that of a union is a pair of branch name and value."""
-        self._steps -= 1
-        if len(path) > DEPTH_MAX or self._steps < 0:
+        self._spend(1)
+        if len(path) > DEPTH_MAX:
             raise RecursionError
         kind, schema = kind_of(schema, self._names)
         if kind == "union":
@@ -168,7 +173,8 @@ class Fitter:
             try:
                 return label_of(*real[0]), self.fit(real[0][1], value, path)
             except MisfitError as misfit:
-                if not (named := _named(branches, value, "")):
+                named = _named(branches, value, "") or _named(branches, value, BRANCH_PREFIX)
+                if not named:
                     is_inside = len(misfit.path) > len(path)
                     raise misfit if is_inside else _expected(branches, value, path) from None
         elif not (named := _named(branches, value, BRANCH_PREFIX)):
@@ -186,6 +192,7 @@ class Fitter:
 
     def bare(self, union: list[Any], value: Any, path: _Path = ()) -> tuple[str, Any]:
         """The branch for a value that does not name one, and the value as it is stored there."""
+        self._spend(len(union))
         branches = [kind_of(each, self._names) for each in union]
         if not self._rules.is_default:
             branches.sort(key=lambda branch: _distance(*branch, value))

@@ -32,7 +32,7 @@ def array(items):
     return {"type": "array", "items": items}
 
 
-def logical(kind, name, **more):
+def logical(kind, name, /, **more):
     return {"type": kind, "logicalType": name, **more}
 
 
