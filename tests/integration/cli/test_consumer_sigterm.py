@@ -19,7 +19,7 @@ from logd_client import Consumer, Producer, aio
 
 address, topic = sys.argv[1:]
 options = dict(bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest")
-consumer, producer = Consumer(topic, **options), Producer(address, linger_ms=20_000)
+consumer, producer = Consumer(topic, **options), Producer(address)
 
 def handle(record):
     if record.offset == 2:
@@ -27,7 +27,8 @@ def handle(record):
         os.kill(os.getpid(), signal.SIGTERM)
         while threading.current_thread().daemon and signal.getsignal(signal.SIGTERM) == before:
             pass
-    producer.send(topic + ".out", record.value)
+    # Delivering so much takes longer than leaving the group.
+    producer.send_many(topic + ".out", [os.urandom(500_000)] * (40 if record.offset == 2 else 1))
     print(record.offset)
 """
 IN_ASYNCIO = """
@@ -77,7 +78,7 @@ def test_a_run_finishes_commits_and_leaves_before_the_process_ends(
         assert admin.group_offsets(topic)[topic, 0] == 3
         assert not admin.describe_group(topic).members
     with Consumer(f"{topic}.out", bootstrap_servers=address, auto_offset_reset="earliest") as out:
-        assert len(list(out.read_to_end())) == 3
+        assert len(list(out.read_to_end())) == 42
 
 
 @pytest.mark.parametrize("when", ["install()", "consumer.subscribe([topic], on_assign=install)"])
