@@ -296,3 +296,18 @@ def test_what_cannot_work_is_refused(logd, options):
         pytest.raises(ConfigError, match="concurrency"),
     ):
         consumer.run(**{"each_record": print, "concurrency": 4, **options})
+
+
+def test_a_commit_that_is_overtaken_does_not_move_the_group_back(logd, group):
+    fill(logd, "aaa")
+    handler, consumer = Gated(1), logd.Consumer("one", **DEFAULTS, enable_auto_commit=False)
+    with running(consumer, handler):
+        assert comes_true(lambda: 1 in handler.begun)
+        engine = consumer._life.engine
+        early = consumer._membership.offsets_of(engine, None)
+        assert early == {ONE: 1}
+        handler.gate.set()
+        assert comes_true(lambda: engine.reading.finished() == {ONE: 3})
+        consumer.commit()
+        consumer._life.run(engine.commit(early), "commit")
+    assert group.committed == {ONE: 3}
