@@ -84,6 +84,7 @@ from logd.metadata.schemas import (
     DeleteSchemas,
     RegisterSchema,
     SchemaCommand,
+    SetNormalize,
     change_schemas,
 )
 from logd.metadata.settings import MetadataSettings
@@ -213,7 +214,7 @@ class MetadataMachine:
                 outcome = restore(image, settings, command)
             case SetUser() | RemoveUser() | ChangeAcls() | SetMode():
                 outcome = change_access(image, command)
-            case RegisterSchema() | DeleteSchemas() | ConfigureSubject():
+            case RegisterSchema() | DeleteSchemas() | ConfigureSubject() | SetNormalize():
                 outcome = change_schemas(image, command)
             case _:
                 outcome = change_topology(image, settings, command)

@@ -32,6 +32,8 @@ METADATA_VERSION: Final = 17
 VACANCY_VERSION: Final = 17
 #: Adds the eviction of sick nodes.
 EVICTION_VERSION: Final = 17
+#: Adds `SubjectConfigured.normalize`.
+NORMALIZE_VERSION: Final = 17
 #: Adds the schema registry.
 SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
@@ -509,12 +511,16 @@ class SchemaVersionsDeleted:
 class SubjectConfigured:
     """The settings of a subject, or with an empty name those of the registry, were replaced."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
-
     subject: str
     #: A `Compatibility` and a `RegistryMode`; empty: not set.
     compatibility: str = ""
     mode: str = ""
+    #: "true" or "false"; empty: not set.
+    normalize: str = ""
+
+    @property
+    def version(self) -> int:
+        return NORMALIZE_VERSION if self.normalize else SCHEMA_VERSION
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,6 +63,8 @@ class SchemaImage:
     holders: Mapping[int, tuple[Place, ...]] = field(default_factory=_empty)
     #: An index of the ids that refer to each version.
     referrers: Mapping[Place, tuple[int, ...]] = field(default_factory=_empty)
+    #: An index of the ids by GUID.
+    guids: Mapping[bytes, tuple[int, ...]] = field(default_factory=_empty)
 
     def own_level(self, subject: str) -> Compatibility | None:
         found = self.settings.get(subject)
@@ -71,6 +73,17 @@ class SchemaImage:
     def own_mode(self, subject: str) -> RegistryMode | None:
         found = self.settings.get(subject)
         return RegistryMode(found.mode) if found and found.mode else None
+
+    def own_normalize(self, subject: str) -> bool | None:
+        found = self.settings.get(subject)
+        return found.normalize == "true" if found and found.normalize else None
+
+    def has_config(self, subject: str) -> bool:
+        return self.own_level(subject) is not None or self.own_normalize(subject) is not None
+
+    def normalize(self, subject: str) -> bool | None:
+        own = self.own_normalize(subject)
+        return self.own_normalize(GLOBAL) if own is None else own
 
     def level(self, subject: str) -> Compatibility:
         return self.own_level(subject) or self.own_level(GLOBAL) or Compatibility.BACKWARD

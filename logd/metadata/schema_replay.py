@@ -56,6 +56,7 @@ class SchemaDraft:
         self._ids = Table(image.ids)
         self._holders = Table(image.holders)
         self._referrers = Table(image.referrers)
+        self._guids = Table(image.guids)
 
     def freeze(self) -> SchemaImage:
         return SchemaImage(
@@ -68,6 +69,7 @@ class SchemaDraft:
             self._ids.now,
             self._holders.now,
             self._referrers.now,
+            self._guids.now,
         )
 
     def apply(self, record: SchemaRecord) -> None:
@@ -99,6 +101,7 @@ class SchemaDraft:
         self._size += ITEM_BYTES + schema.size
         self._last_id = max(self._last_id, schema_id)
         _enter(self._ids, schema.fingerprint, schema_id)
+        _enter(self._guids, schema.guid, schema_id)
         for place in {(each.subject, each.version) for each in schema.references}:
             _enter(self._referrers, place, schema_id)
 
@@ -134,6 +137,7 @@ class SchemaDraft:
         schema = self._schemas.own.pop(schema_id)
         self._size -= ITEM_BYTES + schema.size
         _leave(self._ids, schema.fingerprint, schema_id)
+        _leave(self._guids, schema.guid, schema_id)
         for place in {(each.subject, each.version) for each in schema.references}:
             _leave(self._referrers, place, schema_id)
         self._retire(schema_id, schema.fingerprint)
@@ -147,7 +151,7 @@ class SchemaDraft:
     def _configure(self, record: SubjectConfigured) -> None:
         if self._settings.own.pop(record.subject, None):
             self._size -= named_size(record.subject)
-        if record.compatibility or record.mode:
+        if record.compatibility or record.mode or record.normalize:
             self._settings.own[record.subject] = record
             self._size += named_size(record.subject)
 

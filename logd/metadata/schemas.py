@@ -96,7 +96,19 @@ class ConfigureSubject(Command[SchemaChange]):
     repeatable = True
 
 
-SchemaCommand = RegisterSchema | DeleteSchemas | ConfigureSubject
+@dataclass(frozen=True, slots=True)
+class SetNormalize(Command[SchemaChange]):
+    """Set whether the schemas of a subject, or of `GLOBAL`, are normalized."""
+
+    subject: str
+    #: "true" or "false"; empty: delete the setting.
+    value: str
+    request_id: bytes
+
+    repeatable = True
+
+
+SchemaCommand = RegisterSchema | DeleteSchemas | ConfigureSubject | SetNormalize
 
 
 def change_schemas(image: ClusterImage, command: SchemaCommand) -> Outcome[SchemaChange]:
@@ -260,12 +272,17 @@ def _delete(image: SchemaImage, command: DeleteSchemas) -> Outcome[SchemaChange]
     return Outcome(tuple(records), SchemaChange(changed=True, numbers=numbers))
 
 
-def _configure(image: SchemaImage, command: ConfigureSubject) -> Outcome[SchemaChange]:
+def _configure(
+    image: SchemaImage, command: ConfigureSubject | SetNormalize
+) -> Outcome[SchemaChange]:
     subject, value = command.subject, command.value
     if subject != GLOBAL:
         check_subject_name(subject)
     before = image.settings.get(subject, SubjectConfigured(subject))
-    if command.is_mode:
+    if isinstance(command, SetNormalize):
+        _check_writable(image, subject)
+        after = replace(before, normalize=value)
+    elif command.is_mode:
         after = replace(before, mode=value and RegistryMode(value).value)
         begins = value == RegistryMode.IMPORT and image.mode(subject) is not RegistryMode.IMPORT
         affected = image.subjects if subject == GLOBAL else [subject]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from enum import IntEnum, StrEnum
 from typing import Final, NamedTuple
 
@@ -113,6 +114,23 @@ class Schema:
         names = sum(len((each.name + each.subject).encode()) for each in self.references)
         references = names + _REFERENCE_BYTES * len(self.references)
         return len(self.text.encode()) + len(self.serialized) + references
+
+    @property
+    def guid(self) -> bytes:
+        """The 16 bytes that name the schema in a record's header, as Confluent derives them."""
+        digest = hashlib.md5(self.text.encode(), usedforsecurity=False)
+        for each in self.references:
+            digest.update((each.name + each.subject).encode())
+            digest.update(each.version.to_bytes(4, signed=True))
+        return digest.digest()
+
+
+class Flaw(NamedTuple):
+    """A breach of Avro's specification that does not keep records from being decoded."""
+
+    text: str
+    #: False: a new schema may have it too, with a warning.
+    is_refused: bool = True
 
 
 class SubjectSchema(NamedTuple):

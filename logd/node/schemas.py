@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
-from importlib import import_module
-from typing import TYPE_CHECKING, Final
+import logging
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
 from weakref import WeakValueDictionary
 
 from logd_wire.errors import LogdError
@@ -13,13 +14,14 @@ from logd_wire.errors import TimeoutError as CallTimeoutError
 
 from logd.metadata import RaiseLevel
 from logd.metadata.commands import SchemaChange
-from logd.metadata.schema_image import IMPORTS_MAX, SchemaImage, Version
+from logd.metadata.schema_image import SchemaImage, Version
 from logd.metadata.schemas import (
     ALL_VERSIONS,
     ConfigureSubject,
     DeleteSchemas,
     RegisterSchema,
     SchemaCommand,
+    SetNormalize,
     doomed,
     registered_as,
 )
@@ -33,11 +35,9 @@ from logd.model.schemas import (
     GivenSchema,
     RegistryCode,
     RegistryMode,
-    Resolved,
     Schema,
     SchemaError,
     SubjectSchema,
-    check_reference,
     check_subject_name,
     check_version,
 )
@@ -45,10 +45,12 @@ from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
+from logd.node.client_warnings import Warnings
+from logd.node.schema_intake import SchemaIntake
 from logd.node.schema_rights import SchemaRights
+from logd.runtime.ports import Clock
 
-if TYPE_CHECKING:
-    from logd.schemas.checker import Checker
+_logger = logging.getLogger(__name__)
 
 #: A registration is checked again whenever another node has changed its subject meanwhile.
 ATTEMPTS_MAX: Final = 100
@@ -61,19 +63,23 @@ class SchemaService:
     soft-deleted versions count too.
     """
 
-    def __init__(self, broker: Broker, access: Access, audit: Audit, *, has_threads: bool) -> None:
+    def __init__(
+        self, broker: Broker, access: Access, audit: Audit, clock: Clock, *, has_threads: bool
+    ) -> None:
         self._broker = broker
         self._access = access
         self._audit = audit
-        self._has_threads = has_threads
-        self._rights = SchemaRights(access)
-        self._started: Checker | None = None
+        self._rights = SchemaRights(access, lambda name: name in broker.image.topic_ids)
+        self._intake = SchemaIntake(broker, self._rights, self.warn_once, has_threads=has_threads)
+        self._warnings = Warnings(_logger, clock)
         #: One node's registrations of a subject take turns, or each would outdate the others.
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def close(self) -> None:
-        if self._started is not None:
-            await self._started.close()
+        await self._intake.close()
+
+    def warn_once(self, text: str) -> None:
+        self._warnings.once(f"schema registry: {text}")
 
     # --- reading -----------------------------------------------------------------------------
 
@@ -85,6 +91,27 @@ class SchemaService:
             image = await self._with_id(caller, schema_id)
         return image.schemas[schema_id]
 
+    async def ids_of_guid(self, caller: Caller, guid: bytes) -> list[int]:
+        """The ids that the caller may read. Like a known id, a known GUID needs no controller."""
+        self._access.check_login(caller)
+
+        def within(image: SchemaImage) -> list[int]:
+            ids = image.guids.get(guid, ())
+            return [each for each in ids if self._rights.may_read_id(caller, image, each)]
+
+        if found := within(self._broker.image.schemas) or within(await self._newest()):
+            return found
+        raise SchemaError(RegistryCode.SCHEMA_NOT_FOUND, f"Schema {guid.hex()} not found")
+
+    async def last_id(self, caller: Caller) -> int:
+        self._access.check_login(caller)
+        return (await self._newest()).last_id
+
+    async def written_out(self, caller: Caller, schema_id: int) -> Schema:
+        """An Avro schema with the types of its references in its text; any other as it is."""
+        schema = await self.by_id(caller, schema_id)
+        return await self._intake.written_out(self._broker.image.schemas, schema)
+
     async def versions_of_id(
         self, caller: Caller, schema_id: int, *, deleted: bool = False
     ) -> list[tuple[str, int]]:
@@ -94,23 +121,37 @@ class SchemaService:
         return [(it.subject, it.number) for it in found if self._rights.may_see(caller, it.subject)]
 
     async def subjects(
-        self, caller: Caller, *, prefix: str = "", deleted: bool = False
+        self, caller: Caller, *, prefix: str = "", deleted: bool = False, live: bool = True
     ) -> list[str]:
+        """A subject is deleted when all its versions are."""
         self._access.check_login(caller)
         image = await self._newest()
         return sorted(
             subject
             for subject in image.subjects
             if subject.startswith(prefix)
-            and image.has(subject, deleted=deleted)
+            and (live if image.has(subject) else deleted)
             and self._rights.may_see(caller, subject)
         )
 
-    async def versions(self, caller: Caller, subject: str, *, deleted: bool = False) -> list[int]:
+    async def all_versions(
+        self, caller: Caller, *, prefix: str, deleted: bool, latest_only: bool
+    ) -> Iterator[SubjectSchema]:
+        """By subject, oldest first."""
+        subjects = await self.subjects(caller, prefix=prefix, deleted=deleted)
+        image, count = self._broker.image.schemas, 1 if latest_only else None
+        kept = (list(islice(image.newest_first(it, deleted=deleted), count)) for it in subjects)
+        return (_with_schema(image, each) for versions in kept for each in reversed(versions))
+
+    async def versions(
+        self, caller: Caller, subject: str, *, deleted: bool = False, signed: bool = False
+    ) -> list[int]:
+        """Oldest first. With `signed`, the numbers of soft-deleted versions are negative."""
         self._rights.check(caller, Operation.DESCRIBE, subject)
         image = await self._newest()
         image.check_subject(subject, deleted=deleted)
-        return sorted(each.number for each in image.newest_first(subject, deleted=deleted))
+        found = image.newest_first(subject, deleted=deleted)
+        return [-each.number if signed and each.deleted else each.number for each in found][::-1]
 
     async def get(
         self, caller: Caller, subject: str, version: int = LATEST, *, deleted: bool = False
@@ -124,15 +165,17 @@ class SchemaService:
             image = self._broker.image.schemas
             if image.find(subject, version) is None:
                 raise
-        self._check_version(caller, image, subject, version)
+        self._rights.check_version(caller, image, subject, version)
         return _with_schema(image, image.version(subject, version, deleted=deleted))
 
-    async def referenced_by(self, caller: Caller, subject: str, version: int) -> list[int]:
-        """The ids of the live schemas that refer to a version."""
+    async def referenced_by(
+        self, caller: Caller, subject: str, version: int, *, deleted: bool = False
+    ) -> list[int]:
+        """The ids of the schemas that refer to a version."""
         self._rights.check(caller, Operation.DESCRIBE, subject)
         check_version(version)
         image = await self._newest()
-        users = image.referring(image.version(subject, version, deleted=True))
+        users = image.referring(image.version(subject, version, deleted=True), deleted=deleted)
         return sorted({it.schema_id for it in users if self._rights.may_see(caller, it.subject)})
 
     async def lookup(
@@ -148,8 +191,10 @@ class SchemaService:
         self._rights.check(caller, Operation.DESCRIBE, subject)
         image = await self._newest()
         image.check_subject(subject, deleted=deleted)
-        new = await self._parse(caller, image, given, normalize=normalize, deleted=True)
-        found = image.holding(subject, new.schema.fingerprint, deleted=deleted)
+        given = self._intake.pinned(caller, image, given, deleted=True)
+        _, found = await self._intake.find(
+            image, subject, given, normalize=normalize, deleted=deleted
+        )
         if found is None:
             raise SchemaError(RegistryCode.SCHEMA_NOT_FOUND, "Schema not found")
         return _with_schema(image, found)
@@ -172,10 +217,11 @@ class SchemaService:
             earlier = image.compared(subject)
         else:
             earlier = [image.version(subject, version)]
-        new = await self._parse(caller, image, given, normalize=normalize)
-        if version is None and image.holding(subject, new.schema.fingerprint):
+        given = self._intake.pinned(caller, image, given)
+        new, found = await self._intake.find(image, subject, given, normalize=normalize)
+        if version is None and found:
             return []
-        return await self._problems(image, new, earlier, image.level(subject))
+        return await self._intake.problems(image, subject, new, earlier)
 
     # --- writing -----------------------------------------------------------------------------
 
@@ -217,7 +263,13 @@ class SchemaService:
     ) -> SubjectSchema | None:
         """Check against this node's image and submit; None if that image was outdated."""
         image, is_import = self._broker.image.schemas, bool(kept[0])
-        new = await self._parse(caller, image, given, normalize=normalize, deleted=is_import)
+        given = self._intake.pinned(caller, image, given, deleted=is_import)
+        if is_import:
+            new = await self._intake.parse(image, given, normalize=normalize, is_import=True)
+        else:
+            new, found = await self._intake.find(image, subject, given, normalize=normalize)
+            if found:
+                return _with_schema(image, found)
         level, earlier = image.level(subject), [] if is_import else image.compared(subject)
         referenced = (image.referenced(each, deleted=True) for each in new.schema.references)
         command = RegisterSchema(
@@ -230,7 +282,8 @@ class SchemaService:
         )
         if found := registered_as(image, command):
             return _with_schema(image, found)
-        if problems := await self._problems(image, new, earlier, level):
+        problems = [] if is_import else await self._intake.problems(image, subject, new, earlier)
+        if problems:
             raise SchemaError(
                 RegistryCode.INCOMPATIBLE,
                 "Schema being registered is incompatible with an earlier schema for subject "
@@ -282,23 +335,44 @@ class SchemaService:
         self, caller: Caller, subject: str | None = None, *, default_to_global: bool = False
     ) -> Compatibility:
         image = await self._settings(caller, subject)
-        if subject is not None and not default_to_global and not image.own_level(subject):
+        if subject is not None and not default_to_global and not image.has_config(subject):
             raise _no_level(subject)
         return image.level(subject or GLOBAL)
 
     async def set_compatibility(
         self, caller: Caller, subject: str | None, level: Compatibility | None
     ) -> Compatibility:
-        """None deletes the setting. Returns the level that was set, or the one that was deleted."""
-        if subject is None:
-            self._access.check_cluster(caller, Operation.ALTER_CONFIGS)
-        else:
-            self._rights.check(caller, Operation.ALTER_CONFIGS, subject)
+        """None deletes the level and `normalize`. Returns the level that was set, or deleted."""
+        if subject is not None and await self._is_producers_echo(caller, subject, level):
+            return self._broker.image.schemas.level(subject)
+        self._rights.check_config(caller, subject)
         image = await self._newest()
-        if level is None and subject is not None and not image.own_level(subject):
+        if level is None and subject is not None and not image.has_config(subject):
             raise _no_level(subject)
         await self._configure(caller, subject, level, is_mode=False)
+        if level is None and image.own_normalize(subject or GLOBAL) is not None:
+            await self.set_normalize(caller, subject, None)
         return level or image.level(subject or GLOBAL)
+
+    async def _is_producers_echo(self, caller: Caller, subject: str, level: str | None) -> bool:
+        """KafkaJS sets the level after it registers. A producer may repeat the one in force."""
+        check_subject_name(subject)
+        may = self._rights.may
+        return (
+            not may(caller, Operation.ALTER_CONFIGS, subject)
+            and may(caller, Operation.WRITE, subject)
+            and level == (await self._newest()).level(subject)
+        )
+
+    async def normalize(self, caller: Caller, subject: str | None) -> bool | None:
+        """None: neither the subject nor the registry has the setting."""
+        return (await self._settings(caller, subject)).normalize(subject or GLOBAL)
+
+    async def set_normalize(self, caller: Caller, subject: str | None, on: bool | None) -> None:
+        self._rights.check_config(caller, subject)
+        value = "" if on is None else str(on).lower()
+        command = SetNormalize(subject or GLOBAL, value, self._broker.random_bytes(ID_BYTES))
+        await self._set(caller, "setting normalize", command)
 
     async def mode(
         self, caller: Caller, subject: str | None = None, *, default_to_global: bool = False
@@ -339,23 +413,18 @@ class SchemaService:
     ) -> None:
         request_id = self._broker.random_bytes(ID_BYTES)
         command = ConfigureSubject(subject or GLOBAL, is_mode, str(value or ""), force, request_id)
-        setting = "mode" if is_mode else "compatibility level"
-        whose = "the schema registry" if subject is None else f"subject {subject!a}"
-        what = f"set the {setting} of {whose} to {value or 'its default'}"
+        await self._set(caller, "mode" if is_mode else "compatibility level", command)
+
+    async def _set(
+        self, caller: Caller, name: str, command: ConfigureSubject | SetNormalize
+    ) -> None:
+        whose = f"subject {command.subject!a}" if command.subject else "the schema registry"
+        what = f"set the {name} of {whose} to {command.value or 'its default'}"
         with self._audit.changing(caller, what) as change:
             if not (await self._submit(command)).changed:
                 change.what = ""
 
     # --- steps -------------------------------------------------------------------------------
-
-    @property
-    def _checker(self) -> Checker:
-        self._broker.check_running()
-        if self._started is None:
-            # Most nodes never check a schema, and start faster without the module.
-            module = import_module("logd.schemas.checker")
-            self._started = module.Checker(blocking=not self._has_threads)
-        return self._started
 
     async def _newest(self) -> SchemaImage:
         """The image with every change that any node has answered."""
@@ -374,43 +443,6 @@ class SchemaService:
         if reply.refusal:
             raise SchemaError(RegistryCode(reply.refusal), reply.message, hint=reply.hint)
         return reply
-
-    def _check_version(self, caller: Caller, image: SchemaImage, subject: str, number: int) -> None:
-        """Whoever may read a schema may read the versions that it refers to."""
-        found = image.find(subject, number)
-        if found is None or not self._rights.may_read(caller, image, [found]):
-            self._rights.check(caller, Operation.DESCRIBE, subject)
-
-    async def _parse(
-        self,
-        caller: Caller,
-        image: SchemaImage,
-        given: GivenSchema,
-        *,
-        normalize: bool,
-        deleted: bool = False,
-    ) -> Resolved:
-        """A reference to `LATEST` is stored with the number that it has today."""
-        if len(given.references) > IMPORTS_MAX:
-            message = f"Invalid schema: it has more than {IMPORTS_MAX} references"
-            raise SchemaError(RegistryCode.INVALID_SCHEMA, message)
-        references = []
-        for each in given.references:
-            check_reference(each)
-            self._check_version(caller, image, each.subject, each.version)
-            found = image.referenced(each, deleted=deleted and each.version != LATEST)
-            references.append(replace(each, version=found.number))
-        given = replace(given, references=tuple(references))
-        imports = image.imports(given.references)
-        return Resolved(await self._checker.parse(given, imports, normalize=normalize), imports)
-
-    async def _problems(
-        self, image: SchemaImage, new: Resolved, earlier: list[Version], level: Compatibility
-    ) -> list[str]:
-        if not earlier or level is Compatibility.NONE:
-            return []
-        resolved = [(each.number, image.resolved(each.schema_id)) for each in earlier]
-        return await self._checker.problems(new, resolved, level)
 
 
 def _with_schema(image: SchemaImage, version: Version) -> SubjectSchema:

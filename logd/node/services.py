@@ -50,7 +50,7 @@ class Services:
         self.queues = QueueService(broker, access, audit)
         self.topology = TopologyService(broker, access, audit, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
-        self.schemas = SchemaService(broker, access, audit, has_threads=hashing is not None)
+        self.schemas = SchemaService(broker, access, audit, clock, has_threads=hashing is not None)
         self.backups = BackupService(broker, access, audit)
         self.cluster = ClusterService(
             broker, access, audit, clock, shares or Shares(), connections=self.connections

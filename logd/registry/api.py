@@ -14,6 +14,8 @@ from logd.registry.requests import Call, MalformedError
 from logd.registry.routes import ROUTES, Route
 
 _TARGET_CHARACTERS_MAX: Final = 8 * 1024
+#: The warnings that one request can cause.
+_IGNORED_MAX: Final = 10
 
 
 def _pattern(path: str) -> re.Pattern[str]:
@@ -39,15 +41,20 @@ class RegistryApi:
         if (found := next(_matches(path, method), None)) is None:
             if methods := [route.method for route, _ in _matches(path)]:
                 return refusal(405, f"this route takes {' or '.join(methods)}")
-            return refusal(404, "HTTP 404 Not Found (write a / in a subject as %2F)")
+            has_subject = re.match("/*(subjects|compatibility|config|mode)/", path)
+            hint = " (write a / in a subject as %2F)" if has_subject else ""
+            return refusal(404, f"HTTP 404 Not Found: logd's registry has no such route{hint}")
         route, match = found
         try:
             call = Call(caller, match.groupdict(), query, body)
-            return success(await route.handler(self._services.schemas, call))
+            document = await route.handler(self._services.schemas, call)
         except SchemaError as error:
             return refusal(error.registry_code.value, error.text)
         except MalformedError as error:
             return refusal(400, str(error))
+        for what in call.ignored()[:_IGNORED_MAX]:
+            self._services.schemas.warn_once(f"{what} of {method} {route.path} is ignored")
+        return success(document)
 
     def name_of(self, method: str, path: str) -> str:
         """The name under which metrics count a request."""

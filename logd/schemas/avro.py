@@ -1,123 +1,140 @@
-"""Avro schemas: fastavro validates them, and Apache's library says which can read which."""
+"""Avro schemas: Apache's library validates them, and says which can read which.
+
+`parse` takes whatever describes records unambiguously, as other registries hold such schemas.
+`flaws` has the further demands on a new schema.
+"""
 
 from __future__ import annotations
 
 import json
+import re
 import warnings
 from collections.abc import Iterator
 from typing import Any, Final
 
-import fastavro
 from avro import compatibility
 from avro.compatibility import SchemaCompatibilityResult, SchemaCompatibilityType
-from avro.constants import NAMED_TYPES, PRIMITIVE_TYPES
+from avro.constants import NAMED_TYPES
 from avro.errors import AvroException
 from avro.name import Names
-from avro.schema import RecordSchema, UnionSchema
-from fastavro.schema import SchemaParseException, UnknownType
+from avro.schema import RecordSchema, UnionSchema, make_avsc_object
 
-from logd.model.schemas import Imports, Parsed, Resolved
-from logd.schemas.documents import dump, invalid, load
+from logd.model.schemas import Flaw, Imports, Parsed, Resolved
+from logd.schemas.avro_forms import (
+    INNER,
+    definitions,
+    is_definition,
+    plain_form,
+    with_inner,
+    written_out,
+)
+from logd.schemas.documents import dump, invalid, load, without_comments
 
-_INNER: Final = {"array": "items", "map": "values"}
 _INCOMPATIBLE: Final = SchemaCompatibilityResult(SchemaCompatibilityType.incompatible)
+_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_NOT_IN_NAME: Final = re.compile(r"[^A-Za-z0-9_]|^[0-9]|^$")
+_DEFAULT_TYPES: Final[dict[str, type]] = {
+    "null": type(None),
+    "boolean": bool,
+    "array": list,
+    **dict.fromkeys(("int", "long"), int),
+    **dict.fromkeys(("string", "bytes", "enum", "fixed"), str),
+    **dict.fromkeys(("map", "record"), dict),
+}
 
 
 def parse(text: str, imports: Imports, *, normalize: bool) -> Parsed:
-    document = load(text)
-    names = Names()
+    document = load(without_comments(text))
     try:
-        plain = _plain(document, "")
-        known: dict[str, Any] = {}
-        for each in (*_imported(imports), plain):
-            fastavro.parse_schema(each, known)
-        _build(plain, imports, names)
-    except UnknownType as error:
-        hint = "define it before its first use, or add a reference"
-        raise invalid(f"the type {error.name} is unknown", hint) from None
+        plain = plain_form(document, "")
+        _build(plain, imports, Names())
     except KeyError as error:
         raise invalid(f"a type or a field lacks {error}") from None
-    except (SchemaParseException, AvroException) as error:
+    except AvroException as error:
         raise invalid(str(error)) from None
-    _refuse_endless([each for each in names.names.values() if isinstance(each, RecordSchema)])
     canonical = dump(plain, sort=True)
     stored = canonical if normalize or isinstance(plain, str) else dump(document)
     return Parsed(stored, b"", canonical.encode())
 
 
+def write_out(schema: Resolved) -> Parsed:
+    """The same schema without references, as Java's serializer sends it."""
+    whole = written_out(_plain(schema), schema.imports)
+    return Parsed(dump(whole), b"", dump(whole, sort=True).encode())
+
+
+def flaws(schema: Resolved) -> Iterator[Flaw]:
+    plain, names = _plain(schema), Names()
+    for each in definitions(plain):
+        name = each["name"]
+        if not all(map(_NAME.fullmatch, name.split("."))):
+            # Libraries differ in whether they check the namespace.
+            is_refused = not _NAME.fullmatch(name.rpartition(".")[2])
+            yield Flaw(f"{name} is not a valid Avro name", is_refused)
+        for symbol in each["symbols"] if each["type"] == "enum" else ():
+            if not _NAME.fullmatch(symbol):
+                yield Flaw(f"the symbol '{symbol}' of {name} is not a valid Avro name")
+        for field in each["fields"] if each["type"] == "record" else ():
+            where = f"record {name}, field '{field['name']}'"
+            if not _NAME.fullmatch(field["name"]):
+                yield Flaw(f"{where}: that is not a valid Avro name", is_refused=False)
+            if "default" in field and not _is_default(field["default"], field["type"]):
+                yield Flaw(f"{where}: Default value {dump(field['default'])} is not of its type")
+    _build(plain, schema.imports, names)
+    yield from _endless([each for each in names.names.values() if isinstance(each, RecordSchema)])
+
+
 def problems(reader: Resolved, writer: Resolved) -> list[str]:
-    ours, theirs = (
-        _build(_plain(json.loads(each.schema.text), ""), each.imports, Names())
-        for each in (reader, writer)
-    )
+    ours, theirs = (_build(_plain(each), each.imports, Names()) for each in (reader, writer))
     return list(_Resolution().explain(ours, theirs, ""))
 
 
-def _plain(schema: Any, namespace: str) -> Any:
-    """Return the same schema with full names, and with "int" for {"type": "int"}."""
-    if isinstance(schema, list):
-        return [_plain(each, namespace) for each in schema]
-    if isinstance(schema, str):
-        return schema if schema in PRIMITIVE_TYPES else _full(schema, namespace)
-    if not isinstance(schema, dict) or not isinstance(kind := schema["type"], str):
-        raise invalid(f"{dump(schema)} is not a type")
-    # fastavro takes a schema with its own marks for one that it has validated.
-    plain = {key: value for key, value in schema.items() if key != "__fastavro_parsed"}
-    if kind in _INNER:
-        return plain | {_INNER[kind]: _plain(schema[_INNER[kind]], namespace)}
-    if kind not in NAMED_TYPES:
-        return plain if kind in PRIMITIVE_TYPES and len(plain) > 1 else _plain(kind, namespace)
-    plain["name"] = _full(schema["name"], plain.pop("namespace", namespace) or "")
-    namespace = plain["name"].rpartition(".")[0]
-    if not namespace:
-        plain["namespace"] = ""
-    if "aliases" in schema:
-        plain["aliases"] = sorted(_full(each, namespace) for each in schema["aliases"])
-    if kind in ("record", "error"):
-        plain["type"] = "record"
-        plain["fields"] = [_plain_field(each, namespace) for each in schema["fields"]]
-    return plain
+def _plain(stored: Resolved) -> Any:
+    return plain_form(json.loads(stored.schema.text), "")
 
 
-def _plain_field(field: Any, namespace: str) -> dict[str, Any]:
-    if not isinstance(field, dict):
-        raise invalid(f"{dump(field)} is not a field")
-    kind = _plain(field["type"], namespace)
-    plain = field | {"type": kind}
+def _is_default(value: Any, kind: Any) -> bool:
+    """A type that is given by name takes any default, and so does a union's complex branch."""
+    if isinstance(kind, list):
+        return any(isinstance(each, dict) or _is_default(value, each) for each in kind)
     name = kind["type"] if isinstance(kind, dict) else kind
-    if name in ("float", "double") and type(field.get("default")) is int:
-        plain["default"] = float(field["default"])
-    if name in PRIMITIVE_TYPES and "default" in field:
-        # Checked one by one, since fastavro's message does not name the field.
-        try:
-            fastavro.parse_schema({"type": "record", "name": "R", "fields": [plain]})
-        except SchemaParseException as error:
-            raise invalid(f"field '{field['name']}': {error}") from None
-    return plain
-
-
-def _full(name: Any, namespace: str) -> str:
-    if not isinstance(name, str):
-        raise invalid(f"{dump(name)} is not a name")
-    return f"{namespace}.{name}" if namespace and "." not in name else name
-
-
-def _imported(imports: Imports) -> list[Any]:
-    # Two names may refer to one schema, whose types must be defined only once.
-    return [_plain(json.loads(text), "") for text in dict.fromkeys(s.text for _, s in imports)]
+    if name not in ("float", "double"):
+        return isinstance(value, _DEFAULT_TYPES.get(name, object))
+    try:
+        # Java writes NaN and the infinities as text.
+        float(value)
+    except (TypeError, ValueError):
+        return False
+    return True
 
 
 def _build(plain: Any, imports: Imports, names: Names) -> Any:
     with warnings.catch_warnings(action="ignore"):
-        # As a field's type, a schema may also be the bare name of an imported one.
-        fields = [
-            RecordSchema.make_field_objects([{"name": "schema", "type": each}], names)[0]
-            for each in (*_imported(imports), plain)
-        ]
-    return fields[-1].type
+        return make_avsc_object(_with_valid_names(written_out(plain, imports)), names)
 
 
-def _refuse_endless(records: list[RecordSchema]) -> None:
+def _with_valid_names(plain: Any) -> Any:
+    """Escape what the library refuses in the names of types and symbols."""
+    if isinstance(plain, str):
+        return ".".join(map(_escaped, plain.split(".")))
+    if is_definition(plain):
+        names = {key: plain[key] for key in ("name", "aliases") if key in plain}
+        plain = plain | {key: _with_valid_names(each) for key, each in names.items()}
+        if plain["type"] == "enum":
+            symbols = plain["symbols"]
+            if not isinstance(symbols, list) or not all(isinstance(it, str) for it in symbols):
+                raise invalid(f"the symbols of {names['name']} are not a list of names")
+            plain["symbols"] = list(map(_escaped, symbols))
+            if isinstance(plain.get("default"), str):
+                plain["default"] = _escaped(plain["default"])
+    return with_inner(plain, _with_valid_names)
+
+
+def _escaped(name: str) -> str:
+    return _NOT_IN_NAME.sub(lambda found: f"_x{found[0].encode().hex()}_", name)
+
+
+def _endless(records: list[RecordSchema]) -> Iterator[Flaw]:
     endless = {id(each): each for each in records}
 
     def ends(schema: Any) -> bool:
@@ -134,10 +151,11 @@ def _refuse_endless(records: list[RecordSchema]) -> None:
         if len(endless) == before:
             record = next(reversed(endless.values()))
             field = next(field for field in record.fields if not ends(field.type))
-            raise invalid(
-                f"record {record.fullname} contains records without end, by field '{field.name}'",
-                'make the field a union with "null", or an array',
+            yield Flaw(
+                f"record {record.fullname} contains records without end, by field '{field.name}' "
+                '(make the field a union with "null", or an array)'
             )
+            return
 
 
 class _Resolution(compatibility.ReaderWriterCompatibilityChecker):
@@ -180,7 +198,7 @@ class _Resolution(compatibility.ReaderWriterCompatibilityChecker):
                 yield from self.explain(reader, branch, path)
         elif reader.type == "union" and (alike := _alike(reader, writer)):
             yield from self.explain(alike[0], writer, path)
-        elif reader.type == writer.type and (inner := _INNER.get(reader.type)):
+        elif reader.type == writer.type and (inner := INNER.get(reader.type)):
             yield from self.explain(getattr(reader, inner), getattr(writer, inner), f"{path}[]")
         elif reader.type == writer.type == "record" and not _is_renamed(reader, writer):
             for ours, theirs in _paired_fields(reader, writer):
@@ -217,7 +235,8 @@ def _decimal_problem(reader: Any, writer: Any) -> str:
         return ""
     if (scale := ours.get("scale", 0)) != (written := theirs.get("scale", 0)):
         return f"a decimal's scale must stay: the writer has {written}, the reader {scale}"
-    if (digits := ours.get("precision") or 0) < (written := theirs.get("precision") or 0):
+    digits, written = ours.get("precision") or 0, theirs.get("precision") or 0
+    if isinstance(digits, int) and isinstance(written, int) and digits < written:
         return f"a decimal's precision may only grow: the writer has {written}, the reader {digits}"
     return ""
 

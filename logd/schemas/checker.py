@@ -23,12 +23,14 @@ from logd_wire.shield import shield
 from logd.model.schemas import (
     SCHEMA_BYTES_MAX,
     Compatibility,
+    Flaw,
     GivenSchema,
     Imports,
     RegistryCode,
     Resolved,
     Schema,
     SchemaError,
+    SchemaType,
 )
 from logd.platform.children import child_environ
 
@@ -174,6 +176,22 @@ class Checker:
         size = len(schema.text.encode()) + len(schema.serialized)
         _bound("its stored form", size, SCHEMA_BYTES_MAX)
         return schema
+
+    async def unchecked(self, given: GivenSchema) -> Schema:
+        """Return a JSON Schema as it is stored, without checking it against its draft."""
+        _bound("its text", len(given.text.encode(errors="replace")), TEXT_BYTES_MAX)
+        schema: Schema = await self._ask("unchecked", given.type, given)
+        _bound("its stored form", len(schema.text.encode()), SCHEMA_BYTES_MAX)
+        return schema
+
+    async def written_out(self, avro: Resolved) -> Schema:
+        """Return an Avro schema with the types of its references defined in its own text."""
+        schema: Schema = await self._ask("write_out", SchemaType.AVRO, avro)
+        return schema
+
+    async def flaws(self, avro: Resolved, latest: Resolved | None) -> list[Flaw]:
+        """Return the flaws of an Avro schema that `latest` lacks, the refused ones first."""
+        return list(await self._ask("flaws", SchemaType.AVRO, avro, latest))
 
     async def problems(
         self, new: Resolved, earlier: Sequence[tuple[int, Resolved]], level: Compatibility

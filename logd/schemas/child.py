@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 import warnings
+from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Final
 
@@ -19,9 +20,20 @@ from logd_wire.installing import install_command
 from logd_wire.limits import MIB
 from logd_wire.platform.processes import lifeline_watch
 
-from logd.model.schemas import GivenSchema, Imports, Parsed, Schema, SchemaError, SchemaType
+from logd.model.schemas import (
+    Flaw,
+    GivenSchema,
+    Imports,
+    Parsed,
+    Reference,
+    Resolved,
+    Schema,
+    SchemaError,
+    SchemaType,
+)
 from logd.platform.children import cap_memory
 from logd.schemas.checker import LIBRARIES, PROBLEMS_MAX, Answer
+from logd.schemas.documents import dump, invalid, load
 
 _MODULES: Final = {
     SchemaType.AVRO: "logd.schemas.avro",
@@ -40,9 +52,45 @@ def parse(module: Any, given: GivenSchema, imports: Imports, normalize: bool) ->
     references = given.references
     if normalize:
         references = tuple(sorted(references, key=lambda each: each.name))
+    return _stored(given.type, parsed, references)
+
+
+def _unchecked(_module: Any, given: GivenSchema) -> Schema:
+    document = load(given.text.removeprefix("\ufeff"))
+    if not isinstance(document, dict):
+        raise invalid("it is not a JSON object")
+    text = dump(document)
+    return _stored(given.type, Parsed(text, b"", text.encode()), given.references)
+
+
+def _write_out(module: Any, schema: Resolved) -> Schema:
+    return _stored(schema.schema.type, module.write_out(schema), ())
+
+
+def _flaws(module: Any, new: Resolved, latest: Resolved | None) -> list[Flaw]:
+    found = list(module.flaws(new))
+    inherited = set(module.flaws(latest)) if found and latest else set()
+    added = sorted(set(found) - inherited, key=lambda each: (not each.is_refused, each.text))
+    return [each._replace(text=_short(each.text)) for each in added[:PROBLEMS_MAX]]
+
+
+def _problems(module: Any, reader: Resolved, writer: Resolved) -> list[str]:
+    return [_short(each) for each in module.problems(reader, writer)[:PROBLEMS_MAX]]
+
+
+def _stored(kind: SchemaType, parsed: Parsed, references: tuple[Reference, ...]) -> Schema:
     named = sorted((each.name, each.subject, each.version) for each in references)
-    digest = hashlib.sha256(json.dumps([given.type, named]).encode() + parsed.canonical).digest()
-    return Schema(given.type, parsed.text, references, parsed.serialized, digest)
+    digest = hashlib.sha256(json.dumps([kind, named]).encode() + parsed.canonical).digest()
+    return Schema(kind, parsed.text, references, parsed.serialized, digest)
+
+
+_VERBS: Final[dict[str, Callable[..., object]]] = {
+    "parse": parse,
+    "unchecked": _unchecked,
+    "write_out": _write_out,
+    "flaws": _flaws,
+    "problems": _problems,
+}
 
 
 def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> Answer:
@@ -51,9 +99,7 @@ def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> Answe
         module = import_module(_MODULES[kind])
         # SIGPROF ends the process, also in the middle of a library's C code.
         signal.setitimer(signal.ITIMER_PROF, cpu_s)
-        if verb == "parse":
-            return Answer(parse(module, *arguments))
-        return Answer([_short(each) for each in module.problems(*arguments)[:PROBLEMS_MAX]])
+        return Answer(_VERBS[verb](module, *arguments))
     except ImportError as error:
         hint = f"on the node: {install_command(*LIBRARIES.values())}"
         return Answer(refusal=f"this node lacks {error.name}", hint=hint)

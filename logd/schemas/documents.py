@@ -12,11 +12,21 @@ from logd.model.schemas import RegistryCode, SchemaError
 DEPTH_MAX: Final = 100
 #: A string that is not closed runs to the end, so that no character is looked at twice.
 _TOKEN: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
+_STRING_OR_COMMENT: Final = re.compile(
+    r'"(?:[^"\\]++|\\.)*+"?|(?P<comment>//[^\r\n]*|/\*.*?\*/)|/\*.*', re.DOTALL
+)
 _STEPS: Final = {"[": 1, "{": 1, "]": -1, "}": -1}
 
 
 def invalid(reason: str, hint: str = "") -> SchemaError:
     return SchemaError(RegistryCode.INVALID_SCHEMA, reason, hint=hint)
+
+
+def without_comments(text: str) -> str:
+    """Replace comments with blanks, so that an error still has its line and column."""
+    return _STRING_OR_COMMENT.sub(
+        lambda found: re.sub(".", " ", found[0]) if found["comment"] else found[0], text
+    )
 
 
 def load(text: str) -> Any:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from asyncio import to_thread
+from hashlib import md5
+from uuid import UUID
 
 from logd.model.access import Permission
 from logd.registry.api import RegistryApi
@@ -15,17 +17,22 @@ from tests.support.rights import rule
 EVERYTHING = [rule("ALL topic *"), rule("ALL cluster")]
 LOGIN, DESCRIBE = None, "DESCRIBE topic t"
 FIRST, LEVEL, MODE = record("a"), {"compatibility": "FULL"}, {"mode": "IMPORT"}
+GUID = UUID(md5(FIRST["schema"].replace(" ", "").encode()).hexdigest())
 #: The request, its body and its right, in an order in which all succeed.
 ROWS = [
     ("GET /", None, LOGIN),
     ("GET /schemas/types", None, LOGIN),
     ("GET /associations/resources/-/t", None, LOGIN),
     ("GET /subjects", None, LOGIN),
+    ("GET /schemas", None, LOGIN),
+    ("GET /contexts", None, LOGIN),
     ("GET /config", None, LOGIN),
     ("GET /mode", None, LOGIN),
     ("POST /subjects/t-value/versions", FIRST, "WRITE topic t"),
     ("POST /subjects/t-value/versions", record("a", b=""), "WRITE topic t"),
     ("GET /schemas/ids/1", None, DESCRIBE),
+    (f"GET /schemas/guids/{GUID}", None, DESCRIBE),
+    (f"GET /schemas/guids/{GUID}/ids", None, DESCRIBE),
     ("GET /schemas/ids/1/schema", None, DESCRIBE),
     ("GET /schemas/ids/1/versions", None, DESCRIBE),
     ("GET /schemas/ids/1/subjects", None, DESCRIBE),
@@ -36,6 +43,7 @@ ROWS = [
     ("GET /subjects/t-value/versions/1/referencedby", None, DESCRIBE),
     ("POST /compatibility/subjects/t-value/versions", FIRST, DESCRIBE),
     ("PUT /config/t-value", LEVEL, "ALTER_CONFIGS topic t"),
+    ("PUT /config/t-value", {"normalize": True}, "ALTER_CONFIGS topic t"),
     ("GET /config/t-value", None, DESCRIBE),
     ("DELETE /config/t-value", None, "ALTER_CONFIGS topic t"),
     ("PUT /config", LEVEL, "ALTER_CONFIGS cluster"),
@@ -69,7 +77,7 @@ async def test_a_route_needs_its_right_and_no_other(tmp_path):
             assert await to_thread(rest, request, body) == "401", request
             if right is not LOGIN:
                 # An id that the caller may not read looks like one that does not exist.
-                code = 40403 if "/ids/" in request else 40301
+                code = 40403 if "/schemas/" in request else 40301
                 denied = [*EVERYTHING, rule(right, "ann", Permission.DENY)]
                 if right == DESCRIBE:
                     denied = [rule("ALL topic other"), rule("ALL cluster")]
@@ -79,3 +87,4 @@ async def test_a_route_needs_its_right_and_no_other(tmp_path):
             assert status == 200, f"{request}: {json.dumps(document)}"
         assert await as_ann([rule(DESCRIBE)], "GET /subjects", None) == (200, ["t-key"])
         assert await as_ann([rule("ALL topic other")], "GET /subjects", None) == (200, [])
+        assert await as_ann([rule("ALL topic other")], "GET /schemas", None) == (200, [])

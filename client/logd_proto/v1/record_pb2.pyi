@@ -649,14 +649,16 @@ class SchemaVersionsDeleted(_message.Message):
     def __init__(self, subject: _Optional[str] = ..., numbers: _Optional[_Iterable[int]] = ..., permanent: bool = ...) -> None: ...
 
 class SubjectConfigured(_message.Message):
-    __slots__ = ("subject", "compatibility", "mode")
+    __slots__ = ("subject", "compatibility", "mode", "normalize")
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    NORMALIZE_FIELD_NUMBER: _ClassVar[int]
     subject: str
     compatibility: str
     mode: str
-    def __init__(self, subject: _Optional[str] = ..., compatibility: _Optional[str] = ..., mode: _Optional[str] = ...) -> None: ...
+    normalize: str
+    def __init__(self, subject: _Optional[str] = ..., compatibility: _Optional[str] = ..., mode: _Optional[str] = ..., normalize: _Optional[str] = ...) -> None: ...
 
 class SchemaIdRetired(_message.Message):
     __slots__ = ("schema_id", "fingerprint")

@@ -253,7 +253,8 @@ def _schema_versions_deleted(record: SchemaVersionsDeleted) -> str:
 
 def _subject_configured(record: SubjectConfigured) -> str:
     whose = f"subject {record.subject!a}" if record.subject else "the schema registry"
-    return f"{whose} has level {record.compatibility or 'unset'}, mode {record.mode or 'unset'}"
+    text = f"{whose} has level {record.compatibility or 'unset'}, mode {record.mode or 'unset'}"
+    return f"{text}, normalize {record.normalize}" if record.normalize else text
 
 
 def _schema_id_retired(record: SchemaIdRetired) -> str:

@@ -8,6 +8,7 @@ import logging
 import pytest
 from logd_wire.errors import AuthError, LogdError
 
+from logd.metadata.records import SubjectConfigured
 from logd.model.access import Permission
 from logd.model.schemas import LATEST, Compatibility, Reference, RegistryMode, SchemaError
 from logd.testing import run
@@ -182,3 +183,43 @@ def test_every_producer_registers_protobufs_imports_unless_a_rule_denies_it():
         assert (await registry.subjects(ANN), await registry.subjects(BOB)) == ([path], [])
 
     run(scenario)
+
+
+def test_a_subject_of_topic_and_record_follows_the_topic():
+    async def scenario(cluster):
+        registry = at(cluster)
+        for subject in ("t-archive", "t-eu-value", "t-eu-shop.Order", "t-shop.Denied", "u-Own"):
+            await registry.register(ROOT, subject, avro("Other"))
+        denied = rule("ALL topic t-shop.Denied", permission=Permission.DENY)
+        await secure(cluster, "WRITE topic t", "READ topic u-Own", denied)
+        for subject in ("t-Order", "t-shop.Order"):
+            added = await registry.register(ANN, subject, avro())
+        assert await registry.by_id(ANN, added.schema_id) == added.schema
+        assert await registry.subjects(ANN) == ["t-Order", "t-shop.Order", "u-Own"]
+
+    run(scenario)
+
+
+def test_a_producer_may_repeat_the_level_in_force_and_pins_nothing():
+    async def scenario(cluster):
+        registry, backward = at(cluster), Compatibility.BACKWARD
+        await secure(cluster, "WRITE topic t")
+        assert await registry.set_compatibility(ANN, "t-value", backward) is backward
+        await registry.set_compatibility(ROOT, None, Compatibility.FULL)
+        for subject, level in (("t-value", backward), ("u-value", Compatibility.FULL)):
+            with pytest.raises(AuthError, match="may not ALTER_CONFIGS"):
+                await registry.set_compatibility(ANN, subject, level)
+
+    run(scenario)
+
+
+def test_normalize_reaches_every_node_and_alone_needs_level_17():
+    async def scenario(cluster):
+        await formed(cluster, 1, 2, 3)
+        for node, value in ((1, True), (2, False), (3, None)):
+            await at(cluster, node).set_normalize(ROOT, "s", value)
+            assert await at(cluster, node % 3 + 1).normalize(ROOT, "s") is value
+
+    run(scenario, nodes=3)
+    records = SubjectConfigured("s", "FULL"), SubjectConfigured("s", normalize="true")
+    assert [each.version for each in records] == [16, 17]

@@ -104,7 +104,6 @@ async def test_bad_schemas_are_refused_and_the_next_one_works(make):
         (AVRO, {"type": "int", "doc": "x" * 300_000}, "too large: its stored form"),
         (AVRO, "[" * 500_000, "too deep"),
         (JSON, '{"not":' * 101 + "{}" + "}" * 101, "too deep"),
-        (AVRO, itself, "without end"),
         (JSON, {"$ref": "#"}, "without end"),
         (AVRO, '"int"'.encode("utf-16-le").decode(), "UTF-16"),
         (JSON, '{"const": NaN}', "not JSON"),
@@ -114,6 +113,8 @@ async def test_bad_schemas_are_refused_and_the_next_one_works(make):
         with pytest.raises(SchemaError, match=reason) as refused:
             await parse(checker, text, kind)
         assert refused.value.registry_code == 42201
+    (flaw,) = await checker.flaws(Resolved(await parse(checker, itself), ()), None)
+    assert flaw.is_refused and "without end" in flaw.text
     assert await parse(checker, '{"not":' * 99 + "{}" + "}" * 99, JSON)
     assert len(children()) == 1
 
@@ -196,9 +197,9 @@ async def test_a_missing_library_names_the_extra(make, monkeypatch, tmp_path):
     assert missing_libraries() == []
     monkeypatch.setitem(sys.modules, "fastavro", None)
     assert missing_libraries() == ["fastavro"]
-    (tmp_path / "fastavro.py").write_text("raise ImportError(name='fastavro')")
+    (tmp_path / "avro.py").write_text("raise ImportError(name='avro')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    with pytest.raises(SchemaError, match=r"lacks fastavro.*install .*avro fastavro"):
+    with pytest.raises(SchemaError, match=r"lacks avro.*install .*avro fastavro"):
         await parse(make(), '"int"')
 
 

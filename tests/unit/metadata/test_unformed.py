@@ -39,7 +39,7 @@ from logd.metadata import (
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic, EvictNode
 from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.restore import Restore, RestoreStep
-from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema
+from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema, SetNormalize
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
 from logd.model.schemas import Compatibility
@@ -81,6 +81,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         ConfigureGroup("g", {}, (), id_of("r")),
         RegisterSchema("s", stored("a"), Compatibility.NONE, (), ()),
         DeleteSchemas("s", 1, False, id_of("r")),
+        SetNormalize("s", "true", id_of("r")),
         ConfigureSubject("s", True, "", False, id_of("r")),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),

@@ -94,16 +94,13 @@ def test_a_problem_names_the_field_and_the_rule(reader, writer, problem):
 @pytest.mark.parametrize(
     ("document", "reason"),
     [
-        (record(a=field("int", default="1")), "field 'a': Default value"),
-        (record(a=field(["null", "int"], default="1")), "Default value"),
-        (record(a=field(array("int"), default=1)), "Default value"),
         (record(a="Other"), "x.Other is unknown"),
         (record(a=["int", "int"]), "already in Union"),
-        (record("no name"), "not a valid Avro name"),
         ({"type": "record", "name": "R"}, "lacks 'fields'"),
         (7, "7 is not a type"),
-        (record(a="R"), "without end, by field 'a'"),
-        (record(a=record("I", b=["R", "I"])), "without end"),
+        (record(a=fixed(1), b=fixed(1)), "redefined named type: x.F"),
+        (record(a=field("int", aliases="b")), "a list as aliases"),
+        (enum("A", "A"), "Duplicate"),
     ],
 )
 def test_a_refusal_gives_its_reason(document, reason):
@@ -135,3 +132,53 @@ def test_types_that_are_used_twice_are_compared_once():
         return resolved(record(first=record("T0", v=kind), **fields))
 
     assert len(avro.problems(doubling("int"), doubling("long"))) == 1
+
+
+@pytest.mark.parametrize(
+    ("document", "reason"),
+    [
+        (record(a=field("int", default="1")), "field 'a': Default value"),
+        (record(a=field(["null", "int"], default="1")), "Default value"),
+        (record(a=field(array("int"), default=1)), "Default value"),
+        (record("no name"), "not a valid Avro name"),
+        (record(a="R"), "without end, by field 'a'"),
+        (record(a=record("I", b=["R", "I"])), "without end"),
+        (enum("in-use", "1", default="1"), "the symbol 'in-use'"),
+    ],
+)
+def test_a_flawed_schema_parses_and_compares_and_its_flaw_is_named(document, reason):
+    schema = resolved(document)
+    flaw = next(avro.flaws(schema))
+    assert flaw.is_refused and reason in flaw.text
+    assert avro.problems(schema, schema) == []
+
+
+@pytest.mark.parametrize(
+    "kind", [decimal(64, 127), decimal(5, -2), decimal("9", 2), decimal(99, 0, **fixed(2))]
+)
+def test_an_invalid_logical_type_is_no_flaw(kind):
+    schema = resolved(record(a=kind, b=field("double", default="NaN")))
+    assert list(avro.flaws(schema)) == avro.problems(schema, schema) == []
+
+
+def test_comments_are_dropped_but_not_from_strings():
+    plain = '{"type":"int","doc":"a // b /* c */"}'
+    text = f'/* "one"\n */ {plain} // two'
+    assert avro.parse(text, (), normalize=False).text == plain
+
+
+def test_references_may_define_one_type_if_they_agree():
+    one, two = record("A", f=fixed(4)), record("B", f=fixed(4) | {"doc": "other"})
+    whole = avro.write_out(resolved(["x.A", "x.B"], one, two))
+    assert whole.canonical == resolved([one, record("B", f="F")]).schema.fingerprint
+    with pytest.raises(SchemaError, match=r"x\.F in two different ways"):
+        resolved(["x.A", "x.B"], one, record("B", f=fixed(8)))
+
+
+def test_the_canonical_form_is_that_of_stored_fingerprints():
+    assert resolved(
+        record(a=field("float", default=1), b="F"), fixed(1) | {"name": "x.F"}
+    ).schema.fingerprint == (
+        b'{"fields":[{"default":1.0,"name":"a","type":"float"},{"name":"b","type":"x.F"}],'
+        b'"name":"x.R","type":"record"}'
+    )
