@@ -21,8 +21,14 @@ Convert = Callable[[Any], Any]
 
 #: A private logical type, by which fastavro passes a value to the function in its schema.
 _HOOK: Final = "logd-python"
+
+
+def _call_hook(value: Any, schema: Any, _reader: Any) -> Any:
+    return schema[_HOOK](value)
+
+
 for _kind in ("int", "long", "string", "bytes", "fixed", "enum", "record", "error"):
-    LOGICAL_READERS[f"{_kind}-{_HOOK}"] = lambda value, schema, _: schema[_HOOK](value)
+    LOGICAL_READERS[f"{_kind}-{_HOOK}"] = _call_hook
 
 #: Debezium states the unit of a plain number in the property `connect.name`.
 _DEBEZIUM: Final = {

@@ -12,6 +12,7 @@ from uuid import UUID
 
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import at
+from logd_client.schemas._json_values import json_ready
 from logd_client.schemas._models import (
     COLLECTIONS,
     Field,
@@ -24,6 +25,7 @@ from logd_client.schemas._models import (
     is_pydantic,
     is_root_model,
     symbols_of,
+    warn_once,
 )
 from logd_client.schemas._scalars import duration_text, is_text
 
@@ -112,6 +114,10 @@ class Dumper:
             or (kind, type(dumped)) == (float, int)
         ):
             return self.plain(dumped)
+        if (kind, type(dumped)) == (bytes, str) and not self._avro:
+            # A reader would take any other spelling for base64 too.
+            warn_once(f"bytes are base64 in JSON, so {where} is written without its serializer")
+            return value
         self.retyped.append(where)
         return self.plain(dumped if self._retype else value)
 
@@ -184,7 +190,8 @@ def _are(kind: Any, *values: Any) -> bool:
 
 
 def _key(key: Any) -> Any:
-    return key.value if isinstance(key, Enum) else key
+    key = key.value if isinstance(key, Enum) else key
+    return json_ready(key) if isinstance(key, UUID | Decimal | date | time) else key
 
 
 def _as_text(encoded: Any) -> Any:

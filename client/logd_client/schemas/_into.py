@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import dataclasses
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache
@@ -28,10 +28,12 @@ from logd_client.schemas._models import (
     avro_name,
     config_of,
     fields_of,
+    hint_of,
     is_enum,
     is_model,
     is_pydantic,
     is_root_model,
+    member_hints,
     warn_once,
 )
 from logd_client.schemas._scalars import converted, restored
@@ -63,6 +65,8 @@ class Builder:
             return kind(_items(hint, _checked(value, list), self.typed))
         if kind is dict:
             return _pairs(hint, _checked(value, dict), self.typed)
+        if hasattr(kind, "__value__"):
+            return self.typed(hint_of(kind.__value__, hint.notes), value)
         return converted(hint, value, self._avro)
 
     def _as_written(self, hint: Hint, value: Any) -> Any:
@@ -75,9 +79,11 @@ class Builder:
         value = _branch(hint, value)
         if is_model(kind) and (isinstance(value, dict) or is_root_model(kind)):
             return self._input(kind, value, self._as_written)
-        if kind in COLLECTIONS and isinstance(value, list):
+        if hasattr(kind, "__value__"):
+            return self._as_written(hint_of(kind.__value__, hint.notes), value)
+        if isinstance(value, list) and _is_a(kind, (*COLLECTIONS, deque)):
             return _items(hint, value, self._as_written)
-        if kind is dict and isinstance(value, dict):
+        if isinstance(value, dict) and _is_a(kind, Mapping):
             return _pairs(hint, value, self._as_written)
         return restored(hint, value, self._avro)
 
@@ -160,7 +166,7 @@ class Builder:
 
 def _validated(kind: Any, given: Any) -> Any:
     try:
-        return kind(**given) if dataclasses.is_dataclass(kind) else kind.model_validate(given)
+        return kind.model_validate(given) if hasattr(kind, "model_validate") else kind(**given)
     except ValueError as problem:
         if not hasattr(problem, "errors"):
             raise
@@ -263,7 +269,9 @@ def _distance(kind: Any, value: Any) -> int:
 
 def _items(hint: Hint, items: list[Any], convert: Convert) -> list[Any]:
     parts = hint.parts
-    if not (hint.kind is tuple and parts and ... not in parts):
+    if members := member_hints(hint.kind):
+        parts = (*members.values(), *[_ANY] * len(items))
+    elif not (hint.kind is tuple and parts and ... not in parts):
         parts = (parts[:1] or (_ANY,)) * len(items)
     elif len(parts) != len(items):
         raise ValueError(f"expected {len(parts)} items, got {len(items)}")
@@ -271,8 +279,14 @@ def _items(hint: Hint, items: list[Any], convert: Convert) -> list[Any]:
 
 
 def _pairs(hint: Hint, pairs: dict[str, Any], convert: Convert) -> dict[Any, Any]:
-    keys, values = hint.parts or (_ANY, _ANY)
+    if members := member_hints(hint.kind):
+        return {k: at(k, convert, members.get(k, _ANY), each) for k, each in pairs.items()}
+    keys, values, *_ = (*hint.parts, _ANY, _ANY)
     return {at(k, convert, keys, k): at(k, convert, values, each) for k, each in pairs.items()}
+
+
+def _is_a(kind: object, base: Any) -> bool:
+    return isinstance(kind, type) and issubclass(kind, base)
 
 
 def _checked(value: Any, kind: type) -> Any:

@@ -84,6 +84,19 @@ def hint_of(annotation: Any, notes: Sequence[Any] = ()) -> Hint:
     return Hint(_SAME.get(kind, kind), parts, tuple(notes))
 
 
+@lru_cache(maxsize=1024)
+def member_hints(kind: Any) -> dict[str, Hint]:
+    """The annotations of a TypedDict or a NamedTuple; empty for any other kind."""
+    if not (hasattr(kind, "__total__") or hasattr(kind, "_field_defaults")):
+        return {}
+    try:
+        hints = typing.get_type_hints(kind, localns={kind.__name__: kind})
+    except NameError:
+        # Pydantic also finds the names in a function's scope.
+        hints = kind.__annotations__
+    return {name: hint_of(each) for name, each in hints.items()}
+
+
 def is_model(kind: object) -> bool:
     return isinstance(kind, type) and (dataclasses.is_dataclass(kind) or is_pydantic(kind))
 
@@ -110,6 +123,8 @@ def infos_of(model: Any) -> Mapping[str, Any]:
     if dataclasses.is_dataclass(model):
         infos = vars(model)["__pydantic_fields__"]
         return {f.name: infos[f.name] for f in dataclasses.fields(model) if f.name in infos}
+    # This resolves the names of classes that were defined after the model.
+    model.model_rebuild(raise_errors=False)
     return dict(model.model_fields)
 
 

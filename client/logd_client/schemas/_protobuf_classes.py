@@ -42,11 +42,16 @@ def _differ(one: Any, other: Any, seen: set[tuple[str, str]]) -> bool:
         return False
     seen.add(pair)
     return any(
-        (field.type, field.is_repeated) != (twin.type, twin.is_repeated)
+        _type(field) != _type(twin)
         or (field.message_type is not None and _differ(field.message_type, twin.message_type, seen))
         for field in one.fields
         if (twin := other.fields_by_number.get(field.number))
     )
+
+
+def _type(field: Any) -> tuple[int, int]:
+    # Newer releases of protobuf have `is_repeated` in place of `label`.
+    return field.type, field.is_repeated if hasattr(field, "is_repeated") else field.label
 
 
 def _compare(written: Any, read: Any) -> None:

@@ -3,7 +3,8 @@
 import json
 from datetime import datetime, timedelta
 from decimal import Decimal
-from typing import Annotated, Generic, TypeVar
+from typing import Annotated, Generic, NamedTuple, TypeVar
+from uuid import UUID
 
 import avro.schema
 import pydantic
@@ -19,6 +20,7 @@ from logd_client.schemas import (
     json_schema,
 )
 from pydantic import AliasChoices, AliasPath, BaseModel, Field, PlainSerializer, create_model
+from typing_extensions import TypeAliasType, TypedDict
 
 from tests.support.generated_models import Models
 from tests.unit.client.test_schema_into import LONG, STYLES, as_model, logical, record
@@ -181,3 +183,32 @@ def test_a_subject_with_max_digits_as_its_precision_is_found():
 
     row = as_model(Annotated[Decimal, Field(max_digits=20)])
     assert AvroSerializer(Registered(), "t-value", row, auto_register=False).prepare() == 0
+
+
+class Early(BaseModel):
+    later: "Pair"
+
+
+class Pair(NamedTuple):
+    count: int
+    raw: bytes
+
+
+class Keyed(TypedDict):
+    raw: bytes
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (Early, {"later": (1, b"abc")}),
+        (Keyed, {"raw": b"abc"}),
+        (TypeAliasType("Blobs", list[bytes]), [b"abc"]),
+        (dict[UUID, bytes], {UUID(int=1): b"abc"}),
+        (Annotated[bytes, PlainSerializer(lambda it: it.hex())], b"ab"),
+    ],
+)
+def test_bytes_come_back_from_any_place_in_a_given_json_schema(kind, value):
+    row, shelf = as_model(kind)(f=value), Shelf()
+    data = JsonSchemaSerializer(shelf, "t-value", {"type": "object"})(row)
+    assert SchemaDeserializer(shelf, into=type(row))(data) == row
