@@ -111,6 +111,7 @@ nav:
       - reference/settings.md
       - reference/metrics.md
       - reference/limits.md
+      - reference/unused-options.md
       - reference/security.md
       - reference/schema-registry.md
       - reference/input-files.md
