@@ -114,6 +114,7 @@ nav:
       - reference/unused-options.md
       - reference/security.md
       - reference/schema-registry.md
+      - reference/values-as-json.md
       - reference/input-files.md
       - reference/on-disk-format.md
   - Internals:
