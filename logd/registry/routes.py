@@ -69,7 +69,8 @@ async def list_schemas(schemas: SchemaService, call: Call) -> object:
     is_empty = call.text("ruleType") or (
         call.text("lifecycle") != "NONE" and any(map(call.text, _ASSOCIATION_FILTERS))
     )
-    listed, size = [], 0
+    listed: list[object] = []
+    size = 0
     for each in call.page(() if is_empty else found):
         size += _LISTED_VERSION_BYTES + len(each.subject) + each.schema.size
         if size > LISTED_BYTES_MAX:
