@@ -16,8 +16,11 @@ from typing import Any, Protocol
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
+from logd_client._core import conflicts
 from logd_client._user_functions import NotRunError, check_function
 from logd_client.read_errors import ReadSerializationError
+
+_CONFLICT_PAUSE_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +174,8 @@ def _action_for(policy: OnError, failures: int, error: Exception | None) -> Acti
     if NotRunError in _classes_of(error):
         # The program is at fault and not the record, so every record would be dropped.
         return Stop()
+    if error is not None and conflicts.is_marked(error):
+        return Retry(_CONFLICT_PAUSE_S)
     named = {"error": error} if "error" in inspect.signature(policy.decide).parameters else {}
     action = policy.decide(failures, **named)
     if not isinstance(action, Action):

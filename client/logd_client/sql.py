@@ -136,11 +136,12 @@ class Database(BaseDatabase[Cursor]):
 
         Raises DatabaseUnavailableError, which is a CommitUnknownError if it may have committed.
         """
-        connection = finish(self._pool.begin())
+        connection = finish(self._pool.begin(for_application=True))
         cursor = Cursor(connection)
         try:
             yield cursor
-        except BaseException:
+        except BaseException as error:
+            connection.mark_if_conflict(error)
             finish(self._pool.abort(connection))
             raise
         finally:

@@ -14,6 +14,7 @@ from logd_wire.errors import ClosedError, LogdError
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
 from logd_client._consumer.run import Failure, Run
 from logd_client._consumer.sigterm import WAIT_SECONDS_MAX
+from logd_client._core import conflicts
 from logd_client._core.consumer.key_scheduler import Backlog, Call, KeyScheduler
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -198,8 +199,10 @@ class ConcurrentRun(Run):
 
     def _apply_policy(self, call: Call, error: Exception, now_s: float) -> None:
         call.failures += 1
+        call.conflicts += conflicts.is_marked(error)
+        failures = call.failures - call.conflicts
         try:
-            failure = Failure(self._decide(call.failures, error), call.record, call.failures)
+            failure = Failure(self._decide(failures, error), call.record, failures)
         except Exception as problem:
             self._stop_at(call, problem)
             return

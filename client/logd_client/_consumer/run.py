@@ -14,6 +14,7 @@ from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, Unkn
 
 from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
+from logd_client._core import conflicts
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.dead_letters import send_dead_letter
@@ -334,7 +335,7 @@ class Run:
             logger.warning("a batch of %s[%d] failed, trying smaller ones: %r", *reader.tp, error)
             self._searching[reader] = suspects_end
             return self._try_alone(work, record)
-        self._failed[reader.tp] = (record.offset, failures)
+        self._failed[reader.tp] = (record.offset, failures - conflicts.is_marked(error))
         failure.log(error)
         match failure.action:
             case Retry(seconds):

@@ -6,6 +6,7 @@ jobs        the format of a job, and a worker's sessions
 metadata    what the client believes about the cluster
 candidates  which node to ask next, for calls that any node answers
 backoff     how long to wait before trying again
+conflicts   the mark on an error whose SQL transaction can be repeated
 refusals    the errors about who the client is, which no retry cures
 ports       what the core is handed by whoever runs it
 

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ConfigError
 
+from logd_client._core import conflicts
 from logd_client._core.jobs.job_format import DURATION_MS_MAX
 from logd_client._core.jobs.work_session import Failed, Retried, Run
 from logd_client._core.ports import Rng
@@ -15,6 +16,7 @@ from logd_client._core.ports import Rng
 #: Seconds, or a timedelta.
 Duration = float | timedelta
 
+_CONFLICT_DELAY_MS_MAX: Final = 500
 _ERROR_BYTES: Final = 1024
 _TRACEBACK_BYTES: Final = 7 * 1024
 
@@ -112,7 +114,7 @@ def exponential(delay: Duration, *, max: Duration | None = None, jitter: float =
 class Policy(NamedTuple):
     """A task's rules for running a job again.
 
-    Without `attempts`, a job runs again only if its handler raises Retry.
+    Without `attempts`, a job runs again only if its handler raises Retry, or after an SQL conflict.
     """
 
     attempts: int | None = None
@@ -127,6 +129,9 @@ class Policy(NamedTuple):
         if isinstance(error, TimeLimitError) and error.is_final:
             return _failed("time_limit", error)
         asked = error if isinstance(error, Retry) else None
+        # A queue that allows one delivery holds jobs that must not start twice.
+        if asked is None and self.deliveries_max != 1 and conflicts.is_marked(error):
+            return Retried(int(_CONFLICT_DELAY_MS_MAX * rng.random()), False, _summary(error))
         counts = asked is None or asked.counts
         is_last = asked is None if self.attempts is None else run.failures + 1 >= self.attempts
         if counts and (is_last or 0 < self.deliveries_max <= run.failures + run.losses + 1):

@@ -43,13 +43,13 @@ class BaseDatabase(Generic[C]):
         seconds = min(number("timeout", timeout, 0.001), 86_400)
         if not isinstance(create_tables, bool):
             raise ConfigError(f"create_tables is {create_tables!r:.80}", hint="True or False")
-        source = source_of(url, seconds, is_async=mode.is_async)
+        source = source_of(url, seconds)
         source = source._replace(schema=named_schema(schema), creates_tables=create_tables)
         self._pool = Pool(source, mode, size, seconds)
 
     @contextlib.asynccontextmanager
     async def _transaction(self) -> AsyncIterator[C]:
-        async with self._pool.transaction() as connection:
+        async with self._pool.transaction(for_application=True) as connection:
             cursor = self._cursor_type(connection)
             try:
                 yield cursor

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import functools
+import logging
 import sqlite3
 from typing import Final
 
 from logd_wire.errors import LogdError, NetworkError, OutcomeUnknownError
+
+from logd_client._core import conflicts
+
+logger = logging.getLogger("logd.client.outbox")
 
 _SQLITE_UNAVAILABLE: Final = frozenset(
     {
@@ -60,11 +66,25 @@ def is_outage(error: BaseException) -> bool:
 def ends_connection(error: BaseException) -> bool:
     """Whether only a new connection to PostgreSQL can do better."""
     severity = _diagnostic(error, "severity_nonlocalized") or _diagnostic(error, "severity")
-    return severity in ("FATAL", "PANIC") or _state_of(error) == _READ_ONLY
+    return severity in ("FATAL", "PANIC") or is_read_only(error)
+
+
+def is_read_only(error: BaseException) -> bool:
+    """Whether PostgreSQL has refused a write because the transaction is read-only."""
+    return _state_of(error) == _READ_ONLY
+
+
+def is_locked(error: BaseException) -> bool:
+    """Whether another connection to SQLite is in the way."""
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
 
 
 def is_conflict(error: BaseException) -> bool:
     """Whether the transaction has lost against another one, and may be done again."""
+    return conflicts.is_marked(error) or any(map(_reports_conflict, conflicts.with_causes(error)))
+
+
+def _reports_conflict(error: BaseException) -> bool:
     # A migration has changed the columns of a prepared statement. The rollback drops that.
     is_outdated = _diagnostic(error, "source_function") == "RevalidateCachedQuery"
     return is_outdated or _state_of(error) in _CONFLICTS
@@ -84,8 +104,21 @@ def refused(where: str, error: BaseException) -> DatabaseError:
     )
 
 
+def read_only(where: str) -> DatabaseError:
+    return DatabaseError(
+        f"database {where} is read-only, so logd cannot store offsets, keys or outbox rows",
+        hint="use a Database whose function does not set read_only",
+    )
+
+
+@functools.cache
+def warn_once(message: str) -> None:
+    """For a setting that has no effect, but with which a program may be correct."""
+    logger.warning("%s", message)
+
+
 def _state_of(error: BaseException) -> str:
-    return str(getattr(error, "sqlstate", None) or "")
+    return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
 
 
 def _diagnostic(error: BaseException, field: str) -> object:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import sqlite3
 import sys
 from collections.abc import AsyncIterator, Callable
 from typing import Any, Final
@@ -14,7 +15,7 @@ from logd_client._sql.alchemy import AlchemyLink, connection_of
 from logd_client._sql.connection import IN_ERROR, IN_TRANSACTION
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.joined_tables import find_tables
-from logd_client._sql.link import Link, Parameters, Result, driver_of, numbered
+from logd_client._sql.link import Link, Parameters, Result, driver_of, numbered, sqlite_begin
 from logd_client._sql.modes import BLOCKING, Call, Mode
 from logd_client._sql.pool import Pool
 
@@ -196,11 +197,20 @@ async def _of_sqlalchemy(tx: Any, mode: Mode, pool: Pool | None) -> Link:
         if proxy.dbapi_connection.autocommit:
             raise _none_open("SQLAlchemy")
     elif not proxy.driver_connection.in_transaction:
-        if proxy.dbapi_connection.isolation_level is None:
+        if _commits_each_statement(proxy.driver_connection):
             raise _none_open("SQLAlchemy")
         # sqlite3 would begin it only at the first change of a row.
-        await link.run("BEGIN IMMEDIATE")
+        await link.run(sqlite_begin(proxy.driver_connection))
     return link
+
+
+def _commits_each_statement(native: Any) -> bool:
+    """With sqlite3's `autocommit`, its `commit()` would not end a transaction that logd began."""
+    # aiosqlite does not pass the attribute on, and its connection may be tied to its thread.
+    with contextlib.suppress(AttributeError, sqlite3.ProgrammingError):
+        if getattr(native, "_conn", native).autocommit is True:
+            return True
+    return native.isolation_level is None
 
 
 def _in_greenlet_of(owner: Any) -> Call:

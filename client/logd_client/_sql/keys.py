@@ -6,13 +6,16 @@ import functools
 import hashlib
 import inspect
 import itertools
+import random
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, Final
 
 from logd_wire.errors import ConfigError
 
+from logd_client._core import conflicts
+from logd_client._core.backoff import Backoff
 from logd_client._core.job_policy import Duration, positive_ms
 from logd_client._sql.connection import Connection
 from logd_client._sql.cursor import BaseCursor
@@ -26,6 +29,8 @@ from logd_client.values import Record
 
 Key = str | bytes | int | uuid.UUID
 KEEP_S: Final = 30 * 86_400
+_STREAMS: Final = (Iterator, AsyncIterator)
+_CONFLICT_BACKOFF: Final = Backoff(base_ms=5.0, ceiling_ms=500.0)
 _FOR_EVER_MS: Final = 2**62
 #: Longer keys are stored as their beginning and a hash, which is longer than any plain key.
 _PLAIN_BYTES_MAX: Final = 255
@@ -87,10 +92,14 @@ class Once:
             named["tx"], arguments = arguments[0], arguments[1:]
         joins, tx = "tx" in named, named.pop("tx", None)
         key = _stored(self._key(*arguments, **named))
+        can_repeat = True
 
         async def once(link: Link, tx: object) -> Any:
+            nonlocal can_repeat
             if not await self._claim(link, key):
                 return None
+            # A second call would get only what the first has left of a generator or a file.
+            can_repeat = not any(isinstance(it, _STREAMS) for it in (*arguments, *named.values()))
             result = await self._mode.call(self._function, tx, *arguments, **named)
             if self._mode.is_async:
                 result = await awaited(result)
@@ -99,8 +108,7 @@ class Once:
             return result
 
         if not joins:
-            async with self._database._transaction() as cursor:
-                return await once(cursor._link(), cursor)
+            return await self._in_transaction(once, lambda: can_repeat)
         link = await join(tx, self._mode, self._database._pool)
         # The caller may catch an error and commit. The key must not stay without its effect then.
         async with link.savepoint():
@@ -108,6 +116,23 @@ class Once:
             if isinstance(link, Connection):
                 link.check_transaction()
         return result
+
+    async def _in_transaction(
+        self, work: Callable[[Link, object], Awaitable[Any]], can_repeat: Callable[[], bool]
+    ) -> Any:
+        """Repeat `work` after a conflict, for the database's timeout from the first one."""
+        failures, deadline_s = 0, None
+        while True:
+            try:
+                async with self._database._transaction() as cursor:
+                    return await work(cursor._link(), cursor)
+            except Exception as error:
+                now_s = time.monotonic()
+                deadline_s = deadline_s or now_s + self._database._pool.timeout_s
+                if not (conflicts.is_marked(error) and can_repeat() and now_s < deadline_s):
+                    raise
+            failures += 1
+            await self._mode.sleep(_CONFLICT_BACKOFF.delay_ms(failures, random.Random()) / 1000)
 
     async def _claim(self, link: Link, key: bytes) -> bool:
         """A second caller waits here until the transaction of the first has ended."""

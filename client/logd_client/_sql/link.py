@@ -111,6 +111,12 @@ def driver_of(value: object) -> str:
     return ""
 
 
+def sqlite_begin(native: Any) -> str:
+    """The statement that begins a transaction in the mode that the connection names."""
+    # A reader of SQLite that starts to write later would fail at once if another has written.
+    return f"BEGIN {native.isolation_level or 'IMMEDIATE'}"
+
+
 def numbered(statement: str, prefix: str) -> str:
     """A statement of logd with placeholders such as `$1` and `$2`."""
     numbers = itertools.count(1)

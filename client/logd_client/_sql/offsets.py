@@ -123,7 +123,7 @@ class Offsets:
         known.reader.metadata = Receipt(known.first, known.stamp.next).text()
 
     async def begin(self) -> None:
-        connection = await self._pool.begin()
+        connection = await self._pool.begin(for_application=True)
         self._open = connection, self._cursor_type(connection)
 
     async def claim(self, partition: Held) -> bool:
@@ -156,6 +156,9 @@ class Offsets:
             # A database that has never answered is more likely misspelled than restarting.
             return Fault.FATAL if self._pool.is_sqlite is None else Fault.PASSING
         is_fatal = isinstance(error, DatabaseError | ClosedError | ForkError | NotRunError)
+        if self._open is not None and self._open[0].has_conflict:
+            # The handler has caught the conflict, and this error follows from it.
+            return Fault.PASSING
         if not is_fatal and self._open is not None and self._open[0].is_broken:
             # A handler that uses `tx.connection` gets the driver's own error for an outage.
             return Fault.PASSING

@@ -40,7 +40,7 @@ class Pool:
         self.source, self.mode, self.timeout_s = source, mode, timeout_s
         # SQLite has one writer at a time, and its own waiting is not fair.
         self._size = 1 if source.path else size
-        self._settings, self._channel = settings, channel
+        self.settings, self._channel = settings, channel
         self._room = mode.semaphore(self._size)
         self._idle: list[Connection] = []
         #: The connections that are lent, and to whom.
@@ -60,11 +60,12 @@ class Pool:
         self._room = self.mode.semaphore(self._size)
 
     @contextlib.asynccontextmanager
-    async def transaction(self) -> AsyncIterator[Connection]:
-        connection = await self.begin()
+    async def transaction(self, *, for_application: bool = False) -> AsyncIterator[Connection]:
+        connection = await self.begin(for_application=for_application)
         try:
             yield connection
-        except BaseException:
+        except BaseException as error:
+            connection.mark_if_conflict(error)
             await self.abort(connection)
             raise
         await self.commit(connection)
@@ -80,13 +81,13 @@ class Pool:
             raise
         self._give_back(connection)
 
-    async def begin(self) -> Connection:
+    async def begin(self, *, for_application: bool = False) -> Connection:
         """A connection in a new transaction, until `commit` or `abort`."""
         while True:
             was_idle = bool(self._idle)
             connection = await self._borrow()
             try:
-                await connection.begin()
+                await connection.begin(for_application=for_application)
             except BaseException as error:
                 # The server may have restarted since the connection was used.
                 is_stale = isinstance(error, DatabaseUnavailableError) and connection.is_broken
@@ -101,7 +102,8 @@ class Pool:
             raise _fork.outcome_error()
         try:
             await connection.commit()
-        except BaseException:
+        except BaseException as error:
+            connection.mark_if_conflict(error)
             await self.abort(connection)
             raise
         self._give_back(connection)
@@ -154,7 +156,7 @@ class Pool:
                 await connection.begin()
                 await tables.create(connection, is_allowed=self.source.creates_tables)
                 await connection.commit()
-            await connection.configure(self._settings, self._channel)
+            await connection.configure(self.settings, self._channel)
         except BaseException:
             connection.close()
             raise

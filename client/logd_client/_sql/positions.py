@@ -14,7 +14,7 @@ from logd_client._sql.link import Link
 from logd_client._sql.pool import Pool
 
 _STAMPS: Final = "logd-history:"
-_ROW: Final = "group_id = %s AND topic_id = %s AND partition = %s"
+_OR_UPDATE: Final = "ON CONFLICT (group_id, topic_id, partition) DO UPDATE SET"
 _INSERT: Final = "INSERT INTO logd_offsets (group_id, topic_id, partition, topic, next) VALUES"
 _VALUES: Final = "(%s, %s, %s, %s, %s)"
 
@@ -48,20 +48,18 @@ async def read(link: Link, group_id: str) -> tuple[dict[RowKey, Stored], dict[st
 
 
 async def lock(link: Link, key: RowKey, topic: str, expected: int) -> bool:
-    """Lock a position if it is the expected one; -1 expects none."""
-    if expected < 0:
-        await link.run(f"{_INSERT} {_VALUES} ON CONFLICT DO NOTHING", *key, topic, expected)
+    """Lock a position, and return whether it is the expected one; -1 stands for none."""
+    # Under SERIALIZABLE the scan of an UPDATE would conflict with the members of other partitions.
     locked = await link.run(
-        f"UPDATE logd_offsets SET next = next WHERE {_ROW} AND next = %s", *key, expected
+        f"{_INSERT} {_VALUES} {_OR_UPDATE} next = logd_offsets.next RETURNING next", *key, topic, -1
     )
-    return locked.rowcount == 1
+    return bool(locked.rows[0][0] == expected)
 
 
 async def write(link: Link, key: RowKey, topic: str, stamp: Stamp) -> None:
     """Set a locked position and its stamp, in one statement."""
     await link.run(
-        f"{_INSERT} {_VALUES}, {_VALUES} ON CONFLICT (group_id, topic_id, partition) "
-        "DO UPDATE SET topic = excluded.topic, next = excluded.next",
+        f"{_INSERT} {_VALUES}, {_VALUES} {_OR_UPDATE} topic = excluded.topic, next = excluded.next",
         *(*key, topic, stamp.next),
         *(_STAMPS + key.group_id, key.topic_id, ~key.partition, stamp.text(), 0),
     )

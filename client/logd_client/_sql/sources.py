@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import re
@@ -14,7 +15,9 @@ from typing import Any, Final, NamedTuple
 from logd_wire.errors import ConfigError
 from logd_wire.installing import install_command
 
-_URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+\w+)?://(.*)", re.DOTALL)
+from logd_client._sql.errors import warn_once
+
+_URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+(\w+))?://(.*)", re.DOTALL)
 _FORMS: Final = "write postgresql://user:password@host:5432/name, or sqlite:///path/to/file.db"
 #: With these a server that is cut off is noticed within about 30 s.
 _POSTGRES_DEFAULTS: Final = {
@@ -38,6 +41,8 @@ class Source(NamedTuple):
     #: Of logd's tables in PostgreSQL; None: the search path decides.
     schema: str | None = None
     creates_tables: bool = True
+    #: Of a URL of PostgreSQL: connects for asyncio, where `connect` blocks.
+    connect_async: Callable[[], Any] | None = None
 
     def is_at(self, host: str | None, port: int | None, name: str | None) -> bool:
         """Whether its URL names this database. With SQLite, `name` is a path."""
@@ -47,7 +52,12 @@ class Source(NamedTuple):
         return any(self.where == f"postgresql://{host or ''}{each}/{name}" for each in ports)
 
 
-def source_of(target: object, timeout_s: float, *, is_async: bool) -> Source:
+def is_proactor_loop() -> bool:
+    """Whether the running loop is Windows' default one, which psycopg cannot use."""
+    return isinstance(asyncio.get_running_loop(), getattr(asyncio, "ProactorEventLoop", ()))
+
+
+def source_of(target: object, timeout_s: float) -> Source:
     """Raises ConfigError."""
     if callable(target):
         name = getattr(target, "__name__", type(target).__name__)
@@ -59,7 +69,16 @@ def source_of(target: object, timeout_s: float, *, is_async: bool) -> Source:
         )
     if (url := _URL.fullmatch(target)) is None or "\0" in target:
         raise ConfigError("the database's URL is not one of PostgreSQL or SQLite", hint=_FORMS)
-    return _sqlite(url[2], timeout_s) if url[1] == "sqlite" else _postgres(url[2], is_async)
+    scheme, driver, rest = url.groups()
+    if scheme != "sqlite":
+        return _postgres(rest)
+    source = _sqlite(rest, timeout_s)
+    if driver not in (None, "pysqlite", "aiosqlite"):
+        warn_once(
+            f"the driver {driver!r} of the URL is not used: sqlite3 opens {source.where} "
+            "as a plain, unencrypted file"
+        )
+    return source
 
 
 def _sqlite(rest: str, timeout_s: float) -> Source:
@@ -78,7 +97,7 @@ def _sqlite(rest: str, timeout_s: float) -> Source:
     return Source(connect, f"sqlite:///{path}", path)
 
 
-def _postgres(rest: str, is_async: bool) -> Source:
+def _postgres(rest: str) -> Source:
     try:
         psycopg = import_module("psycopg")
     except ImportError as error:
@@ -99,9 +118,8 @@ def _postgres(rest: str, is_async: bool) -> Source:
         )
     port = f":{options['port']}" if "port" in options else ""
     where = f"postgresql://{options.get('host', '')}{port}/{options.get('dbname', '')}"
-    kind = psycopg.AsyncConnection if is_async else psycopg.Connection
 
-    def connect() -> Any:
+    def connect(kind: Any = psycopg.Connection) -> Any:
         return kind.connect(autocommit=True, **_POSTGRES_DEFAULTS | options)
 
-    return Source(connect, where)
+    return Source(connect, where, connect_async=partial(connect, psycopg.AsyncConnection))

@@ -31,6 +31,8 @@ _RELAY_SETTINGS: Final = (
     "enable_bitmapscan = off",
     "enable_sort = off",
     "jit = off",
+    # A SERIALIZABLE read of the outbox can fail, or make the application's transactions fail.
+    "default_transaction_isolation = 'read committed'",
 )
 #: A relay looks so often behind a pooler, which passes no notifications, or if writers send none.
 _POLL_S: Final = 0.05
@@ -150,9 +152,11 @@ class Store:
         )
 
     async def _read(self, statement: str, *parameters: Any) -> Sequence[Any]:
-        # Behind a pooler only transactions have the relay's settings.
-        borrow = self.pool.transaction if self.pool.is_pooled else self.pool.connection
-        async with borrow() as connection:
+        async with self.pool.connection() as connection:
+            if connection.is_sqlite or (self.pool.settings and not connection.is_pooled):
+                return (await connection.run(statement, *parameters)).rows
+        # The session is shared, so only a transaction has logd's isolation level and settings.
+        async with self.pool.transaction() as connection:
             return (await connection.run(statement, *parameters)).rows
 
     # ---- for relays --------------------------------------------------------------------------

@@ -73,6 +73,8 @@ class Call:
     size_bytes: int
     failures: int = 0
     runs: bool = False
+    #: The failures that were SQL conflicts, which use no attempt.
+    conflicts: int = 0
     is_dead_letter: bool = False
     #: When to warn that it holds up its partition's commits; None: it has not started.
     overdue_s: float | None = None
