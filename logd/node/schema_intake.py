@@ -115,7 +115,20 @@ class SchemaIntake:
                     whole = await self.written_out(image, image.schemas[each.schema_id])
                     if whole.fingerprint == fingerprint:
                         return new, each
+        if given.type is SchemaType.PROTOBUF:
+            for each in image.newest_first(subject, deleted=deleted):
+                if await self._is_reordered(new, image.schemas[each.schema_id]):
+                    return new, each
         return new, None
+
+    async def _is_reordered(self, new: Resolved, stored: Schema) -> bool:
+        """Java prints the oneofs and imports of a `.proto` file in an order of its own."""
+        sent, form = new.schema, self._checker.written_out
+        return (
+            len(sent.serialized) == len(stored.serialized)
+            and set(sent.references) == set(stored.references)
+            and await form(new) == await form(Resolved(stored, new.imports))
+        )
 
     async def written_out(self, image: SchemaImage, schema: Schema) -> Schema:
         if schema.type is not SchemaType.AVRO or not schema.references:

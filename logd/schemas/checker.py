@@ -184,9 +184,9 @@ class Checker:
         _bound("its stored form", len(schema.text.encode()), SCHEMA_BYTES_MAX)
         return schema
 
-    async def written_out(self, avro: Resolved) -> Schema:
-        """Return an Avro schema with the types of its references defined in its own text."""
-        schema: Schema = await self._ask("write_out", SchemaType.AVRO, avro)
+    async def written_out(self, resolved: Resolved) -> Schema:
+        """Return Avro with the types of its references in its text, or Protobuf in Java's order."""
+        schema: Schema = await self._ask("write_out", resolved.schema.type, resolved)
         return schema
 
     async def flaws(self, avro: Resolved, latest: Resolved | None) -> list[Flaw]:

@@ -40,6 +40,23 @@ def parse(text: str, imports: Imports, *, normalize: bool) -> Parsed:
     return Parsed(stored, file.SerializeToString(), canonical)
 
 
+def write_out(schema: Resolved) -> Parsed:
+    """A form that is equal for a file and for Java's text of it, which has another order."""
+    file, left_out = compile_dialect(schema.schema.text, schema.imports)
+    pool = link(file, schema.imports).pool
+    for indexes in (file.public_dependency, file.weak_dependency):
+        indexes[:] = [sorted(file.dependency).index(file.dependency[each]) for each in indexes]
+    file.dependency.sort()
+    file.extension.sort(key=lambda each: each.extendee)
+    messages = list(file.message_type)
+    for message in messages:
+        messages += message.nested_type
+        message.extension.sort(key=lambda each: each.extendee)
+        message.field.sort(key=lambda it: it.HasField("oneof_index") and not it.proto3_optional)
+    text = print_file(file, pool)
+    return Parsed(text, b"", "\n".join([text, *sorted(left_out)]).encode(errors="replace"))
+
+
 def problems(reader: Resolved, writer: Resolved) -> list[str]:
     """Why `reader` cannot read what was written with `writer`; empty if it can."""
     reading, writing = (

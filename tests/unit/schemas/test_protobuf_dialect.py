@@ -7,7 +7,7 @@ from logd_client.schemas import Schema as ClientSchema
 from logd_client.schemas._protobuf import FormatCodec
 
 from logd.model.schemas import Resolved, Schema, SchemaError, SchemaType
-from logd.schemas.protobuf import parse, problems
+from logd.schemas.protobuf import parse, problems, write_out
 from logd.schemas.protobuf.compiler import compile_text
 
 P3 = 'syntax = "proto3";'
@@ -101,6 +101,15 @@ def test_its_records_are_read_and_written_and_it_can_be_imported(body, payload, 
     assert codec.decode_json(record) == value
     assert codec.encode(value) == record
     parsed(P3 + 'import "m.proto"; message N { M m = 1; }', (("m.proto", schema),))
+
+
+def test_the_order_in_which_java_prints_does_not_count_for_a_lookup():
+    def form(imports, body):
+        return write_out(Resolved(stored(f"{P3} {imports} message M {{ {body} }}"), ()))
+
+    source = form(DECIMAL + META, "oneof o { int32 a = 1; } int32 b = 2;")
+    assert form(META + DECIMAL, "int32 b = 2; oneof o { int32 a = 1; }") == source
+    assert form(META + DECIMAL, "int32 a = 1; oneof o { int32 b = 2; }") != source
 
 
 def test_an_enum_with_a_taken_name_may_be_removed():
