@@ -46,24 +46,28 @@ class JsonReader:
         self._names, self._guard = names, guard
         self._new_names = (f"T{number}" for number in count())
         self._known: dict[str, tuple[str, _Convert]] = {}
+        self._has_choices = False
         raw, self._convert = self._compile(schema)
         # fastavro parses any other root than a record again for each payload.
-        self._raw = parse_schema(self._box("root", raw))
+        self._is_boxed = kind_of(schema, names)[0] != "record"
+        self._raw = parse_schema(self._box("root", raw) if self._is_boxed else raw)
 
     def read(self, data: bytes) -> Any:
         if len(data) > self._guard.trusted_bytes:
             self._guard.check(data, HEADER_BYTES)
         stream = BytesIO(data)
         stream.seek(HEADER_BYTES)
-        box: Any = schemaless_reader(
+        value: Any = schemaless_reader(
             stream, self._raw, None, handle_unicode_errors="surrogateescape"
         )
         if left := len(data) - stream.tell():
             raise ValueError(f"{left} bytes are left after the value")
-        if self._convert is None:
-            return box["root"]
-        steps = _STEPS_MAX + _STEPS_PER_BYTE * len(data)
-        return self._convert(box["root"], Fitter(self._names, _RULES, steps))
+        if self._is_boxed:
+            value = value["root"]
+        fitter: Any = None
+        if self._has_choices:
+            fitter = Fitter(self._names, _RULES, _STEPS_MAX + _STEPS_PER_BYTE * len(data))
+        return value if self._convert is None else self._convert(value, fitter)
 
     def _box(self, field: str, raw: Any) -> dict[str, Any]:
         fields = [{"name": field, "type": raw}]
@@ -114,6 +118,7 @@ class JsonReader:
             return [raw for raw, _ in compiled], only and (
                 lambda value, fitter: None if value is None else only(value, fitter)
             )
+        self._has_choices = True
         labels = [label_of(*each) for each in branches]
         converters = {label: inner for label, (_, inner) in zip(labels, compiled, strict=True)}
         distinct = _distinct(branches)

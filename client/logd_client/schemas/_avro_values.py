@@ -52,6 +52,18 @@ class AmbiguousError(MisfitError):
     """A value that fits several branches of a union equally well."""
 
 
+class _WrongTypeError(MisfitError):
+    """A value of none of the allowed types. Most are never shown, so the text is made late."""
+
+    def __init__(self, types: list[tuple[str, Any]], value: Any, path: _Path) -> None:
+        super().__init__(path, "expected")
+        self._types, self._value = types, value
+
+    def __str__(self) -> str:
+        listed = " or ".join(wanted(*each) for each in self._types)
+        return f"{super().__str__()} {listed}, got {reprlib.repr(self._value)}"
+
+
 class _Fit(NamedTuple):
     """A branch that takes a value, and the value as that branch stores it."""
 
@@ -125,7 +137,7 @@ class Fitter:
         try:
             return stored(kind, schema, value, self._rules)
         except (ValueError, TypeError, ArithmeticError):
-            raise _expected([(kind, schema)], value, path) from None
+            raise _WrongTypeError([(kind, schema)], value, path) from None
 
     def _record(self, schema: Any, value: Mapping[str, Any], path: _Path) -> Any:
         fields = {field["name"]: field for field in schema["fields"]}
@@ -176,7 +188,7 @@ class Fitter:
                 named = _named(branches, value, "") or _named(branches, value, BRANCH_PREFIX)
                 if not named:
                     is_inside = len(misfit.path) > len(path)
-                    raise misfit if is_inside else _expected(branches, value, path) from None
+                    raise misfit if is_inside else _WrongTypeError(branches, value, path) from None
         elif not (named := _named(branches, value, BRANCH_PREFIX)):
             # Leniency must not change the choice, so it comes last.
             try:
@@ -194,10 +206,12 @@ class Fitter:
         """The branch for a value that does not name one, and the value as it is stored there."""
         self._spend(len(union))
         branches = [kind_of(each, self._names) for each in union]
+        is_object = isinstance(value, Mapping)
+        candidates = [each for each in branches if (each[0] in ("record", "map")) == is_object]
         if not self._rules.is_default:
-            branches.sort(key=lambda branch: _distance(*branch, value))
+            candidates.sort(key=lambda branch: _distance(branch[0], branch[1], value))
         first, deepest = None, None
-        for kind, schema in branches:
+        for kind, schema in candidates:
             if first and not _is_rival(first, kind, schema, value):
                 continue
             try:
@@ -217,7 +231,7 @@ class Fitter:
             if self._rules.is_default:
                 break
         if first is None:
-            raise deepest or _expected(branches, value, path)
+            raise deepest or _WrongTypeError(branches, value, path)
         return label_of(first.kind, first.schema), first.value
 
 
@@ -256,15 +270,10 @@ def _is_rival(first: _Fit, kind: str, schema: Any, value: Any) -> bool:
 
 def _looseness(kind: str, schema: Any, value: Mapping[str, Any]) -> int:
     """A record with just these fields fits best, then a map, then a record that needs defaults."""
-    if kind == "record":
-        return 0 if len(schema["fields"]) == len(value) else 2
-    return 1 if kind == "map" else 3
+    if kind == "map":
+        return 1
+    return 0 if len(schema["fields"]) == len(value) else 2
 
 
 def _is_base64(kind: str, schema: Any) -> bool:
     return kind in ("bytes", "fixed") and schema.get("logicalType") != "decimal"
-
-
-def _expected(branches: list[tuple[str, Any]], value: Any, path: _Path) -> MisfitError:
-    listed = " or ".join(wanted(*branch) for branch in branches)
-    return MisfitError(path, f"expected {listed}, got {reprlib.repr(value)}")

@@ -91,10 +91,10 @@ def test_nested_unions_of_like_records_stay_bare_and_are_tried_once():
     assert codec.decode_json(codec.encode(value)) == value
 
 
-def test_branches_are_named_once_trying_them_costs_too_much(monkeypatch):
-    monkeypatch.setattr("logd_client.schemas._avro_json._STEPS_MAX", 0)
-    codec = avro(array(["int", "long"]))
-    shown = codec.decode_json(data := codec.encode([{"long": 1}] * 20))
+def test_branches_are_named_once_trying_them_costs_too_much():
+    codec = avro(array(["int", "long", *(COLOR | {"name": f"E{n}"} for n in range(200))]))
+    data = written(array(["int", "long"]), [("long", 1)] * 600)
+    shown = codec.decode_json(data)
     assert (shown[0], shown[-1], codec.encode(shown)) == ({"long": 1}, {"avro:long": 1}, data)
 
 
