@@ -133,6 +133,10 @@ export class Channel {
       case Status.Ok:
         return undefined;
       case Status.Unimplemented: {
+        // These are grpcio's words. A proxy uses the same status while it has no route.
+        if (!unquote(`${status["grpc-message"]}`).includes("Method not found")) {
+          return this.broken(`a proxy has no route for ${name}`, link);
+        }
         const hint = "name a node's gRPC port, and upgrade every node";
         return new LogdError(Code.Unsupported, `${this.address} does not serve ${name}`, hint);
       }

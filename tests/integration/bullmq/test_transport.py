@@ -1,5 +1,6 @@
 """The ways from bullmq-logd to a node: its own HTTP/2 server, grpcio, TLS and slow links."""
 
+import asyncio
 import socket
 
 import pytest
@@ -10,6 +11,8 @@ from tests.support.certificates import Authority
 from tests.support.nodes import RealNode
 from tests.support.proxy import Proxy
 from tests.support.releases import install_release
+from tests.unit.client.test_http2 import GRPC, HEADERS, headers
+from tests.unit.client.test_http2_channel import peer
 
 ROUND_TRIP = PROGRAMS / "round-trip.mts"
 TRAFFIC = PROGRAMS / "traffic.mts"
@@ -36,6 +39,16 @@ def test_a_node_knows_the_package_by_its_first_bytes(protocol, is_own):
             while is_own(opening) is None and (more := accepted.recv(OPENING_BYTES_MAX)):
                 opening += more
     assert is_own(opening)
+
+
+@pytest.mark.parametrize("fields", [{":status": "404"}, GRPC | {"grpc-status": "12"}])
+async def test_a_proxy_without_a_route_is_asked_until_the_timeout(fields):
+    def reply(_, kind, stream):
+        return kind == HEADERS and headers(stream, fields, last=True)
+
+    async with peer(reply) as proxy:
+        said = await asyncio.to_thread(run, ROUND_TRIP, "q", "1000", LOGD_BOOTSTRAP=proxy.address)
+    assert said.startswith("LogdError: gave up ")
 
 
 def test_mutual_tls_carries_large_jobs_and_refuses_a_client_without_a_certificate(tmp_path):
