@@ -7,7 +7,7 @@ call under way to its last; one without calls is closed by the transport after f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Protocol
@@ -56,6 +56,8 @@ class Calls:
 
     def __init__(self, limits: CallLimits) -> None:
         self.limits = limits
+        #: Whether the transport itself keeps this connection to `calls_per_connection_max` streams.
+        self.is_limited_by_transport: Callable[[str], bool] = lambda _peer: False
         self.under_way = 0
         self._awaited = 0
         self._by_peer: dict[str, int] = {}
@@ -133,9 +135,9 @@ class Calls:
     def _check_connection(self, peer: str) -> None:
         if self._stopping:
             raise shutting_down()
-        limits = self.limits
-        own = self._by_peer.get(peer, 0)
-        if own >= limits.calls_per_connection_max:
+        own, most = self._by_peer.get(peer, 0), self.limits.calls_per_connection_max
+        # A proxy replaces a cancelled stream at once, before the call on it has ended here.
+        if own >= most and (own >= 2 * most or not self.is_limited_by_transport(peer)):
             raise OverloadedError(
                 f"{own} calls are under way on this connection, the most there may be",
                 hint=self._hint("wait for some of them", "limits.streams_per_connection"),

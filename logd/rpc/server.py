@@ -34,8 +34,8 @@ logger = logging.getLogger(__name__)
 #: Calls that reach Python beyond `CallLimits.calls_max`, to be refused in words; more are refused
 #: by gRPC itself.
 _REFUSALS_MAX: Final = 256
-#: Streams that the transport allows beyond `calls_per_connection_max`: without them a client's
-#: surplus call would wait in silence, where it is now refused in words.
+#: Streams that logd's own clients may open beyond `calls_per_connection_max`, so that a surplus
+#: call gets an error and does not wait in silence.
 _STREAMS_MARGIN: Final = 16
 #: What is left for transport work after the calls have ended.
 _CLOSE_GRACE_S: Final = 0.5
@@ -55,7 +55,8 @@ def transport_options(limits: CallLimits) -> list[tuple[str, int]]:
         ("grpc.max_send_message_length", LARGE_MESSAGE_BYTES_MAX + 64 * KIB),
         ("grpc.max_metadata_size", METADATA_BYTES_MAX),
         ("grpc.absolute_max_metadata_size", METADATA_BYTES_MAX),
-        ("grpc.max_concurrent_streams", limits.calls_per_connection_max + _STREAMS_MARGIN),
+        # No margin: a proxy fills a connection up to this number before it opens another.
+        ("grpc.max_concurrent_streams", limits.calls_per_connection_max),
         # Otherwise gRPC refuses streams while those that have ended, and are not tidied up yet by
         # a busy node, make up more than the limit: a client within its limit would be refused.
         # Calls that are reset as soon as they are made are bounded by those of the node.
@@ -132,6 +133,7 @@ class RpcServer:
             new_share=partial((scheduler or Scheduler(has_slices=False)).share, port=name),
             gives_way=self.calls.is_idle if connections else None,
         )
+        self.calls.is_limited_by_transport = self._listener.is_served_by_grpcio
         share_of = self._listener.share_of
         self._probes = Probes(services, self.calls, identity, share_of)
         handlers = {

@@ -80,6 +80,9 @@ class Listener:
             return self._new_share(inner_peer[:_PEER_CHARACTERS_MAX])
         return self._shares.get(inner_peer)
 
+    def is_served_by_grpcio(self, peer: str) -> bool:
+        return self._is_left_to_grpcio or peer in self._proxied
+
     def sockets_of(self, peer: str) -> int:
         return 1 + _PROXY_SOCKETS * (peer in self._proxied)
 

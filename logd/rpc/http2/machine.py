@@ -61,7 +61,7 @@ class ServedCall(StreamState):
         #: Whether it takes no more reads and writes.
         self.is_ended = False
         self.has_responded = False
-        #: The frame that follows what is unsent.
+        #: The frames that follow what is unsent.
         self.trailers = b""
 
 
@@ -131,6 +131,9 @@ class Http2Server(Multiplexer[ServedCall]):
             return
         block = _trailers(status) if call.has_responded else _RESPONSE + _trailers(status)
         trailers = frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, call.id, block)
+        if not call.is_whole:
+            # The client need not send the rest of its request (RFC 9113, 8.1).
+            trailers += frame(frames.RST_STREAM, 0, call.id, frames.NO_ERROR.to_bytes(4))
         self._end(call)
         if call.unsent:
             call.trailers = trailers

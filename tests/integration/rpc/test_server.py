@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from functools import partial
 from typing import Any
 
 import grpc
@@ -13,6 +14,7 @@ from google.protobuf.internal import api_implementation
 from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
+from logd_client._transport.channel import Http2Transport
 from logd_client._transport.connection import KeepaliveTimeouts
 from logd_proto.v1 import (
     access_pb2,
@@ -97,7 +99,7 @@ def test_the_transport_is_limited() -> None:
     options = dict(transport_options(CallLimits(calls_per_connection_max=100)))
     assert options["grpc.max_receive_message_length"] == 16 * 1024 * 1024
     assert options["grpc.absolute_max_metadata_size"] == 8 * 1024
-    assert 100 < options["grpc.max_concurrent_streams"] <= 128
+    assert options["grpc.max_concurrent_streams"] == 100
     assert options["grpc.server_handshake_timeout_ms"] == 5_000
     assert options["grpc.http2.max_ping_strikes"] == 2
     # As often as clients ping: the answers keep them from giving the connection up.
@@ -127,15 +129,33 @@ async def open_streams(edge: Serving, channel: grpc.aio.Channel, count: int) -> 
 
 async def test_one_connection_has_so_many_calls() -> None:
     async with serving(limits=CallLimits(calls_per_connection_max=3)) as edge:
-        streams = await open_streams(edge, edge.channel, 3)
+        own = Http2Transport().connect(f"127.0.0.1:{edge.port}")
+        streams = [own.stream(LOG + "Fetch") for _ in range(3)]
+        for stream in streams:
+            await stream.write(log_pb2.FetchRequest())
+        await eventually(lambda: edge.server.calls.under_way == 3)
+        ask = partial(own.unary, LOG + "GetMetadata", log_pb2.GetMetadataRequest(), timeout_ms=9000)
         with pytest.raises(OverloadedError, match="3 calls") as caught:
-            await hello(edge.channel)
+            await ask()
         assert caught.value.retriable and caught.value.hint
         async with edge.connect() as other:
             await hello(other)
         streams[0].cancel()
         await eventually(lambda: edge.server.calls.under_way == 2)
-        await hello(edge.channel)
+        await ask()
+        await own.close()
+
+
+async def test_a_full_connection_of_a_proxy_may_replace_a_cancelled_stream() -> None:
+    async with serving(limits=CallLimits(calls_per_connection_max=2)) as edge:
+        streams, calls = await open_streams(edge, edge.channel, 1), edge.server.calls
+        [peer] = calls._by_peer
+        # These stand for calls that have outlived their streams.
+        with calls.admitted(Caller(peer)), calls.admitted(Caller(peer)):
+            await hello(edge.channel)
+            with calls.admitted(Caller(peer)), pytest.raises(OverloadedError, match="4 calls"):
+                await hello(edge.channel)
+        streams[0].cancel()
 
 
 async def test_calls_that_have_ended_do_not_count() -> None:
@@ -202,7 +222,7 @@ async def test_one_node_has_so_many_calls() -> None:
 
 
 async def test_health_and_reflection_count_as_calls() -> None:
-    async with serving(limits=CallLimits(calls_per_connection_max=1)) as edge:
+    async with serving(limits=CallLimits(calls_max=1)) as edge:
         watch: Any = edge.channel.unary_stream(HEALTH + "Watch")
         watching = watch(b"")
         assert await watching.read()

@@ -140,7 +140,8 @@ def test_a_bad_request_ends_its_call_alone(wire, code):
     server, call, other = opened(2)
     server.receive(wire)
     assert server.read(call) is None
-    ((kind, flags, _, block),) = sent(server)
+    (kind, flags, stream, block), reset = sent(server)
+    assert reset == (RST, 0, stream, bytes(4))
     assert (kind, flags, dict(hpack.Decoder().decode(block, True))[b"grpc-status"]) == (1, 5, code)
     assert not other.is_ended
 
@@ -158,6 +159,7 @@ def test_streams_beyond_the_limit_and_after_goaway_are_refused_unseen():
 
 def test_the_status_follows_a_message_that_waits_for_the_window():
     server, call = opened(window=10)
+    server.receive(frame(DATA, 1, 1))
     server.write(call, bytes(10))
     server.finish(call, Status(Code.OK))
     assert [each[:2] for each in sent(server)] == [(HEADERS, 4), (DATA, 0)] and not server.sent
