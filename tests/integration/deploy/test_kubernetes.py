@@ -83,6 +83,13 @@ def test_founders_find_each_other_before_any_is_ready():
     assert NODES["podManagementPolicy"] == "Parallel"
 
 
+def test_no_machine_gets_two_nodes():
+    apart = NODES["template"]["spec"]["affinity"]["podAntiAffinity"]
+    [rule] = apart["requiredDuringSchedulingIgnoredDuringExecution"]
+    assert rule["topologyKey"] == "kubernetes.io/hostname"
+    assert selected(rule["labelSelector"]["matchLabels"]) is NODES
+
+
 def test_the_hook_leaves_time_for_the_stop():
     pod = NODES["template"]["spec"]
     hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][-1]
