@@ -16,6 +16,7 @@ from logd_wire.errors import (
 )
 
 from logd.node.sockets import socket_for
+from logd.platform.ports import check_not_served
 
 _logger = logging.getLogger("logd.node")
 
@@ -110,6 +111,7 @@ def listen_on(
         made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if dual_stack and made.family == socket.AF_INET6:
             made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        check_not_served(made.family, address)
         made.bind(address)
         # A second socket could be bound to the same port, until one of them listens.
         made.listen(backlog)

@@ -18,6 +18,7 @@ from logd_wire.errors import ConfigError
 from logd.model.addresses import host_of
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig
+from logd.platform.ports import check_not_served
 from logd.platform.system import CAN_BIND_TWICE
 
 _BACKLOG: Final = 1_024
@@ -115,6 +116,7 @@ class Reserved:
         bound, place = socket_for(family, place)
         self._held.enter_context(bound)
         bound.setblocking(False)
+        check_not_served(bound.family, place)
         # Connections that have ended do not hold the port.
         bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         bound.bind(place)

@@ -46,6 +46,7 @@ from logd.storage.files import (
     write_atomic,
 )
 from logd.storage.ledger import LogKey, partition_label
+from logd.storage.system_files import is_system_file
 
 FORMAT_VERSION = 2
 PARTITIONS = "partitions"
@@ -307,7 +308,8 @@ class DataDirectory:
         """
         moved = []
         for entry in self.files.list_dir(PARTITIONS):
-            if entry.is_dir and parse_partition_name(entry.name) in known:
+            is_known = entry.is_dir and parse_partition_name(entry.name) in known
+            if is_known or is_system_file(entry.name):
                 continue
             path = join(PARTITIONS, entry.name)
             if entry.is_dir and self.files.exists(join(path, _TOPIC_DELETED)):
@@ -400,9 +402,13 @@ class DataDirectory:
             self._lock.release()
 
 
+def _has_data(files: Files, folder: str) -> bool:
+    return not all(is_system_file(entry.name) for entry in files.list_dir(folder))
+
+
 def _refuse_orphans(files: Files) -> None:
     for name in (PARTITIONS, RAFT):
-        if files.exists(name) and files.list_dir(name):
+        if files.exists(name) and _has_data(files, name):
             raise ConfigError(
                 f"the data directory has {name}/ with data but no {_META}",
                 hint=f"restore {_META} from a copy, or start with another directory",
@@ -412,7 +418,7 @@ def _refuse_orphans(files: Files) -> None:
 def _refuse_emptied(files: Files, meta: DirectoryMeta) -> None:
     """The ledger says which logs there were. Without it and without logs, every partition would be
     taken for a new one here, and be led perhaps: others would cut off what they have."""
-    if meta.has_raft_state and not files.exists(LEDGER) and not files.list_dir(PARTITIONS):
+    if meta.has_raft_state and not files.exists(LEDGER) and not _has_data(files, PARTITIONS):
         raise ConfigError(
             f"the data directory has lost its {LEDGER} and all of {PARTITIONS}/",
             hint="restore the directory from a copy; one node of several: replace the node",
