@@ -1,14 +1,13 @@
-"""The settings of docs/operating/proxies.md, in Debian's nginx and HAProxy."""
+"""The settings of docs/operating/proxies.md, in Debian's nginx and HAProxy, and in Traefik."""
 
 import re
-import socket
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import confluent_kafka
 import pika
 import pytest
-from logd_client import Admin, App, Consumer, Producer
+from logd_client import Admin, App, BootstrapError, Consumer, Producer
 
 from tests.support import bullmq
 from tests.support.needs import need_program
@@ -25,6 +24,19 @@ _FOLDERS = "".join(
 NGINX = "daemon off; master_process off; pid pid; events {} http { access_log off; %s %s }"
 
 
+def configure(program, page, folder):
+    """Write the page's settings, and return the arguments that load them."""
+    if program == "traefik":
+        static, routes = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+        (folder / "config.yml").write_text(static)
+        (folder / "routes.yml").write_text(routes)
+        return ["--configFile", folder / "config.yml"]
+    text = page.split(f"```{program}")[1].split("```")[0]
+    (folder / "config").write_text(NGINX % (_FOLDERS, text) if program == "nginx" else text)
+    flags = ["-e", "stderr", "-p", folder, "-c"] if program == "nginx" else ["-f"]
+    return [*flags, folder / "config"]
+
+
 @pytest.fixture
 def ports(tmp_path, program):
     """The proxy's ports by those of the page."""
@@ -37,25 +49,24 @@ def ports(tmp_path, program):
     page = re.sub(r"(proxy|node1):\d+", lambda at: local[at[0]], PAGE)
     for name, value in re.findall(r'(\w+) = "(.*)"', page):
         node.set(f"LOGD__LISTENERS__{name.upper()}", value)
-    text = page.split(f"```{program}")[1].split("```")[0].replace("port 7180", f"port {admin}")
-    (tmp_path / "config").write_text(NGINX % (_FOLDERS, text) if program == "nginx" else text)
-    flags = ["-e", "stderr", "-p", tmp_path, "-c"] if program == "nginx" else ["-f"]
+    flags = configure(program, page.replace("port 7180", f"port {admin}"), tmp_path)
 
-    def listens():
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", ports[17171])) == 0
+    def has_route():
+        with suppress(BootstrapError), Admin(local["proxy:17171"]) as client:
+            return client.list_topics() is not None
+        return False
 
     with ExitStack() as stack:
         stack.enter_context(node)
-        proxy = stack.enter_context(subprocess.Popen([binary, *flags, tmp_path / "config"]))
+        proxy = stack.enter_context(subprocess.Popen([binary, *flags], cwd=tmp_path))
         stack.callback(proxy.terminate)
-        wait_for("the proxy listens", listens)
+        wait_for("the proxy has its route", has_route)
         with Admin(local["proxy:17171"]) as client:
             client.create_topic("t")
         yield ports
 
 
-@pytest.mark.parametrize("program", ["nginx", "haproxy"])
+@pytest.mark.parametrize("program", ["nginx", "haproxy", "traefik"])
 def test_long_streams_and_jobs_pass(ports, capfd):
     address, values = f"127.0.0.1:{ports[17171]}", [bytes([n]) * 900_000 for n in range(20)]
     with Producer(address) as producer:
@@ -77,14 +88,14 @@ def test_long_streams_and_jobs_pass(ports, capfd):
     assert "too large" not in capfd.readouterr().err
 
 
-@pytest.mark.parametrize("program", ["nginx", "haproxy"])
+@pytest.mark.parametrize("program", ["nginx", "haproxy", "traefik"])
 def test_bullmq_passes(ports):
     bullmq.build()
     address = f"127.0.0.1:{ports[17171]}"
     assert bullmq.run(bullmq.PROGRAMS / "traffic.mts", "20", LOGD_BOOTSTRAP=address) == "whole\n"
 
 
-@pytest.mark.parametrize("program", ["haproxy"])
+@pytest.mark.parametrize("program", ["haproxy", "traefik"])
 def test_kafka_and_amqp_pass(ports):
     producer = confluent_kafka.Producer({"bootstrap.servers": f"127.0.0.1:{ports[19092]}"})
     errors = []
@@ -96,3 +107,11 @@ def test_kafka_and_amqp_pass(ports):
         channel.queue_declare("a")
         channel.basic_publish("", "a", b"v")
         assert channel.basic_get("a")[2] == b"v"
+
+
+@pytest.mark.parametrize("program", ["traefik"])
+def test_more_producers_than_one_pooled_connection_has_streams(ports):
+    with ExitStack() as stack:
+        for offset in range(230):
+            producer = stack.enter_context(Producer(f"127.0.0.1:{ports[17171]}"))
+            assert producer.send("t", b"v", partition=0).result(30).offset == offset
