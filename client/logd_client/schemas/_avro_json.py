@@ -12,10 +12,11 @@ from io import BytesIO
 from itertools import count
 from typing import Any, Final
 
-from fastavro import parse_schema, schemaless_reader
+from fastavro import schemaless_reader
 
 from logd_client.schemas._avro_guard import Guard
 from logd_client.schemas._avro_scalars import Rules, json_converter
+from logd_client.schemas._avro_schema import parse_with_any_symbols
 from logd_client.schemas._avro_values import (
     BRANCH_PREFIX,
     INNER,
@@ -50,7 +51,7 @@ class JsonReader:
         raw, self._convert = self._compile(schema)
         # fastavro parses any other root than a record again for each payload.
         self._is_boxed = kind_of(schema, names)[0] != "record"
-        self._raw = parse_schema(self._box("root", raw) if self._is_boxed else raw)
+        self._raw = parse_with_any_symbols(self._box("root", raw) if self._is_boxed else raw)
 
     def read(self, data: bytes) -> Any:
         if len(data) > self._guard.trusted_bytes:

@@ -8,11 +8,12 @@ from io import BytesIO
 from typing import Any, Final
 from uuid import UUID
 
-from fastavro import parse_schema, schemaless_reader
+from fastavro import schemaless_reader
 from fastavro.read import LOGICAL_READERS
 
 from logd_client.schemas._avro_guard import Guard
 from logd_client.schemas._avro_scalars import decimal_of
+from logd_client.schemas._avro_schema import parse_with_any_symbols
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import Stored, untyped
 from logd_client.schemas.codec import HEADER_BYTES
@@ -52,11 +53,11 @@ class PythonReader:
 
     @cached_property
     def _eager(self) -> Any:
-        return parse_schema(_hooked(self._schema, _eager_hook))
+        return parse_with_any_symbols(_hooked(self._schema, _eager_hook))
 
     @cached_property
     def _lazy(self) -> Any:
-        return parse_schema(_hooked(self._schema, _lazy_hook))
+        return parse_with_any_symbols(_hooked(self._schema, _lazy_hook))
 
     def read(self, data: bytes) -> Any:
         try:

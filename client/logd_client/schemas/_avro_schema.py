@@ -1,14 +1,15 @@
 """Parsing the Avro schema that a record was written with.
 
 A registry can hold schemas that fastavro refuses although their records are sound: those with an
-invalid default, or with an invalid logical type, which Avro tells readers to ignore.
+invalid default or symbol, or with an invalid logical type, which Avro tells readers to ignore.
 """
 
 from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from copy import deepcopy
 from typing import Any, Final
 
 from fastavro import parse_schema
@@ -28,7 +29,34 @@ def parsed(text: str, imports: Mapping[str, Schema], names: Names) -> Any:
         _collect(json.loads(each.text), "", definitions)
     root = _collect(json.loads(text), "", definitions)
     # fastavro finds imported types only under a record, so each is defined at its first use.
-    return parse_schema(_inlined(root, definitions), names)
+    return parse_with_any_symbols(_inlined(root, definitions), names)
+
+
+def parse_with_any_symbols(schema: Any, names: Names | None = None) -> Any:
+    """`parse_schema`, which is shown stand-ins for symbols, as it refuses one like `in-use`."""
+    schema = deepcopy(schema)
+    enums = [(symbols, symbols.copy()) for symbols in _symbols_in(schema)]
+    for symbols, _ in enums:
+        symbols[:] = [f"S{number}" for number in range(len(symbols))]
+    result = parse_schema(schema, names)
+    # The parsed schema has the same list objects.
+    for symbols, original in enums:
+        symbols[:] = original
+    return result
+
+
+def _symbols_in(schema: Any) -> Iterator[list[str]]:
+    if isinstance(schema, list):
+        for each in schema:
+            yield from _symbols_in(each)
+    elif isinstance(schema, dict):
+        kind = schema["type"]
+        if kind == "enum":
+            yield schema["symbols"]
+        elif kind in ("record", "error"):
+            yield from _symbols_in([field["type"] for field in schema["fields"]])
+        elif inner := INNER.get(kind):
+            yield from _symbols_in(schema[inner])
 
 
 def _collect(schema: Any, namespace: str, definitions: Names) -> Any:

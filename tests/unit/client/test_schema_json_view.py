@@ -271,3 +271,10 @@ def test_protobuf_without_indexes_is_the_first_message(bank, payload):
     assert bank.encode(bank.view(HEADER + payload)) == HEADER + b"\0" + payload
     message = bank.decode(HEADER + payload)
     assert bank.decode_into(HEADER + payload, type(message)) == message
+
+
+def test_an_imported_symbol_that_is_no_name_is_read_and_written():
+    state = {"type": "enum", "name": "State", "symbols": ["free", "in-use"]}
+    codec, data = avro(record("Desk", state=["null", state])), HEADER + b"\x02\x02"
+    assert codec.decode(data) == codec.decode_json(data) == {"state": "in-use"}
+    assert codec.encode({"state": "in-use"}) == data
