@@ -93,7 +93,7 @@ def create(
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
-    settings = parse_topic_settings(invocation, config)
+    settings = parse_topic_settings(invocation.say, config)
     if settings.setdefault("queue", "true") != "true":
         raise UsageProblem("-c queue: leave it out, or use `logd topic create` for a stream")
     for key in settings:

@@ -86,7 +86,7 @@ def create(
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
-    settings = parse_topic_settings(invocation, config)
+    settings = parse_topic_settings(invocation.say, config)
     assignment = parse_assignment(replica_assignment)
     made = []
     with open_admin(invocation) as admin:
@@ -257,7 +257,7 @@ def alter(
     from logd.cli.connection.connect import open_admin, suggest_topic
 
     invocation = invocation_of(ctx)
-    settings = parse_topic_settings(invocation, config)
+    settings = parse_topic_settings(invocation.say, config)
     assignment = parse_assignment(replica_assignment)
     if assignment and partitions is None:
         raise UsageProblem("--replica-assignment needs -p N, the new number of partitions")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Invocation
 
 
 def parse_assignment(text: str | None) -> list[list[int]] | None:
@@ -41,11 +41,11 @@ def parse_partitions(text: str | None) -> list[int] | None:
     return sorted({int(part) for part in parts})
 
 
-def parse_topic_settings(invocation: Invocation, items: list[str] | None) -> dict[str, str]:
+def parse_topic_settings(say: Callable[[str], None], items: list[str] | None) -> dict[str, str]:
     """The pairs of `-c`. Warns of those that ask for something that logd does not do."""
     from logd.model.ignored_settings import unmet_settings
 
     settings = parse_pairs("-c", items)
     for _, warning in unmet_settings(settings):
-        invocation.say(f"logd: {warning}")
+        say(f"logd: {warning}")
     return settings

@@ -5,14 +5,12 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import exact_json
 
 if TYPE_CHECKING:
     from logd_wire import Headers
-
-    from logd.cli.input.json_values import Encoder
 
 #: How JSON for a schema is parsed: no digit and no repeated field is dropped.
 EXACT: Final[dict[str, Any]] = {
@@ -27,12 +25,19 @@ _ENVELOPE_FIELDS = frozenset(
 )
 
 
+class PartEncoder(Protocol):
+    """The writer of a key or a value with its schema, from JSON text or from parsed JSON."""
+
+    def __call__(self, text: bytes) -> bytes: ...
+    def encode(self, value: Any, message: str | None, *, is_stored: bool) -> bytes: ...
+
+
 def read_envelope(
     line: bytes,
     on_unknown: Callable[[str], None],
     *,
-    encode_key: Encoder | None = None,
-    encode_value: Encoder | None = None,
+    encode_key: PartEncoder | None = None,
+    encode_value: PartEncoder | None = None,
 ) -> tuple[bytes | None, bytes | None, Headers, Any]:
     """Value, key, headers and timestamp of a line that `consume -J` made. Raises ValueError.
 
@@ -70,7 +75,9 @@ def read_envelope(
     return value, key, tuple(headers), document.get("ts")
 
 
-def _part(document: dict[str, Any], name: str, part: str, encoder: Encoder | None) -> bytes | None:
+def _part(
+    document: dict[str, Any], name: str, part: str, encoder: PartEncoder | None
+) -> bytes | None:
     """The key or the value. The fields about its schema are taken out of `document`."""
     value, id_field = document.get(name), f"{part}_schema_id"
     has_schema = document.get(id_field) is not None
