@@ -14,7 +14,7 @@ from importlib import import_module
 from typing import Any, Protocol
 
 from logd_wire.deferred import dataclass
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, NetworkError, TimeoutError
 
 from logd_client._core import conflicts
 from logd_client._user_functions import NotRunError, check_function
@@ -180,6 +180,10 @@ def _action_for(policy: OnError, failures: int, error: Exception | None) -> Acti
     action = policy.decide(failures, **named)
     if not isinstance(action, Action):
         raise ConfigError(f"on_error decided {action!r}", hint="logd_client.on_error.Skip()")
+    cause = error.__cause__ if isinstance(error, ReadSerializationError) else None
+    if isinstance(cause, NetworkError | TimeoutError) and isinstance(action, Skip | DeadLetter):
+        # The deserializer cannot reach its schema registry, which says nothing about the record.
+        return Retry(min(0.1 * failures, 5.0))
     return action
 
 

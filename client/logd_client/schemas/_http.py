@@ -77,7 +77,7 @@ class HttpTransport:
                 if method == "DELETE" and not isinstance(problem, ConnectionRefusedError):
                     break
                 continue
-            if outcome[0] < 500 or method == "DELETE":
+            if (outcome[0] < 500 and outcome[0] not in (408, 429)) or method == "DELETE":
                 self._servers = [server, *(each for each in servers if each is not server)]
                 break
         if isinstance(outcome, Exception):

@@ -7,7 +7,7 @@ import json
 
 import pytest
 from logd_client import Fail, on_error
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, NetworkError
 
 from tests.unit.client.facades import DEFAULTS
 from tests.unit.client.test_concurrent_run import ONE, fill, hidden
@@ -135,3 +135,17 @@ def test_policies_choose_by_exception_and_fail_skips_retries(logd, group):
 def test_a_table_of_policies_is_checked(policies):
     with pytest.raises(ConfigError):
         on_error.by_exception(policies, otherwise=on_error.stop())
+
+
+def test_an_outage_of_the_schema_registry_drops_no_record(logd):
+    fill(logd, "aa")
+    outage, seen = [NetworkError("the schema registry failed")], []
+
+    def decode(data):
+        if outage:
+            raise outage.pop()
+        return data
+
+    with logd.Consumer("one", **BRIEF, value_deserializer=decode) as consumer:
+        consumer.run(lambda record: seen.append(record.offset), on_error=on_error.skip())
+    assert seen == [0, 1]

@@ -73,8 +73,9 @@ def test_a_redirect_is_not_followed(answering):
     assert other.seen == []
 
 
-def test_the_next_server_answers_for_a_failed_one(answering, bound):
-    failing, good = answering((503, b"")), answering((200, b'["a"]'), (200, b"[]"))
+@pytest.mark.parametrize("status", [429, 503])
+def test_the_next_server_answers_for_a_failed_one(answering, bound, status):
+    failing, good = answering((status, b"")), answering((200, b'["a"]'), (200, b"[]"))
     addresses = (f"127.0.0.1:{bound.getsockname()[1]}", failing.address, good.address)
     registry = SchemaRegistry(",".join(f"http://{each}" for each in addresses))
     assert (registry.subjects(), registry.subjects()) == (["a"], [])
