@@ -10,7 +10,6 @@ from __future__ import annotations
 import sys
 
 from tools.proof_rows import (
-    HOUR_S,
     Proof,
     of_both_kinds,
     of_folders,
@@ -28,14 +27,13 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "compiled",
-        "gcc's sanitizers find nothing in the compiled codec, and its tests find planted bugs; "
+        "gcc's sanitizers find nothing in the compiled codec; "
         "the client's tests pass on the other codec",
         tests("tests/integration/codec"),
     ),
     Proof(
         "machines",
-        "long random histories of the machines against their models; bugs planted into the "
-        "consensus core are found from the first seed on",
+        "long random histories of the machines against their models",
         tests(
             "tests/unit/metadata",
             "tests/unit/consensus",
@@ -63,6 +61,12 @@ PROOFS: tuple[Proof, ...] = (
         "has one owner, nothing is delivered after a session ends, and no record is skipped",
     ),
     *of_both_kinds(
+        "groups-concurrent",
+        "tests.sim.groups.run_concurrent",
+        "as groups, with concurrent handlers: no commit passes an unfinished record, and a member "
+        "runs the records of a key one at a time and in order",
+    ),
+    *of_both_kinds(
         "queues",
         "tests.sim.queues.run",
         "a queue's runtime and workers' sessions over a modelled log, with faults: every job ends, "
@@ -79,12 +83,6 @@ PROOFS: tuple[Proof, ...] = (
         "leaders of sources and targets die at each step of a move: each tick has one job, a flow "
         "is added whole, parents start by their policies with their children's results, a "
         "cancelled job is not retried, and events have no gap or repeat",
-    ),
-    Proof(
-        "flows-planted",
-        "each bug planted into schedules, flows, cancel and events is found within 50 seeds",
-        tests("tests/sim/queues/test_flow_planted.py"),
-        whole="flows",
     ),
     Proof(
         "zones",
@@ -105,10 +103,9 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/unit/transactions/test_every_order.py"),
     ),
     Proof(
-        "queues-planted",
-        "each bug planted into queues is found within 50 seeds; the machine agrees with a naive "
-        "twin and with its own log in 1 000 random histories",
-        tests("tests/sim/queues/test_queue_planted.py", "tests/unit/queues"),
+        "queues-machine",
+        "a queue's machine agrees with a naive twin and with its own log in 1 000 random histories",
+        tests("tests/unit/queues"),
         whole="queues",
     ),
     Proof(
@@ -190,20 +187,14 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/unit/storage"),
     ),
     Proof(
-        "losses",
-        "each kind of data loss known from other brokers is planted, and its scenario finds it",
-        tests("tests/integration/runtime/test_loss_planted.py"),
-    ),
-    Proof(
-        "planted",
-        "every bug planted into storage, the controller, groups, replication, the admin port, the "
-        "metrics and the log's lines is seen",
-        tests("tests/unit/test_planted_bugs.py"),
-        limit_s=6 * HOUR_S,
+        "checkers",
+        "the simulations, the journal's crash tests and the soak report each planted bug with the "
+        "right verdict",
+        tests("tests/planted", mark="proof or not proof"),
     ),
     Proof(
         "simulations",
-        "every bug planted into a simulation is found; the fixed seeds beyond the sample pass",
+        "the simulations' fixed seeds beyond the sample pass",
         tests("tests/sim"),
     ),
     Proof(

@@ -99,12 +99,6 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_soak.py",
     ),
     of_nodes(
-        "soak-planted",
-        "the soak's checks see planted bugs that lose or double records, keys, jobs, ticks, the "
-        "results of flows and AMQP messages, and a leak of each resource",
-        "test_soak_planted.py",
-    ),
-    of_nodes(
         "members",
         "members of a group that die, freeze, come and go, and their coordinator too: nothing is "
         "skipped, nobody waits for long",

@@ -40,7 +40,7 @@ jobs:
       - name: Run the tests as root
         run: sudo env PATH="$PATH" LOGD_CODEC="$CODEC" .ci/run
         env:
-          # Empty is the default: compiled where it is built. The copies of mutation tests have no build.
+          # Empty is the default: compiled where it is built.
           CODEC: ${{ matrix.codec == 'pure' && 'pure' || '' }}
 
   wheels:

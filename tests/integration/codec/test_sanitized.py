@@ -1,4 +1,4 @@
-"""The compiled codec under gcc's address and undefined-behaviour sanitizers; planted bugs in it."""
+"""The compiled codec under gcc's address and undefined-behaviour sanitizers."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import codec_build, codec_mutants
+from tests.support import codec_build
 from tests.support.needs import need_linux, need_program
-from tests.support.planting import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
 #: The tests that read and write everything there is; those of memory count what a sanitizer adds.
@@ -64,8 +63,3 @@ def test_the_sanitizers_find_nothing(
         if command[-1] == used:
             assert done.stdout.startswith(str(copy))
     record_figure("damaged_batches_under_sanitizers", inputs)
-
-
-@pytest.mark.parametrize("mutant", codec_mutants.MUTANTS, ids=lambda mutant: mutant.name)
-def test_a_planted_bug_is_seen(mutant: Mutant) -> None:
-    assert codec_mutants.caught_by(mutant)

@@ -1,8 +1,4 @@
-"""Short scripts for what random histories seldom show. Each raises AssertionError.
-
-They are functions and not tests, so that `tests.support.raft_mutants` can run them over a core with
-a planted bug too.
-"""
+"""Short scripts for what random histories seldom show. Each raises AssertionError."""
 
 from __future__ import annotations
 

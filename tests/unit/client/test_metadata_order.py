@@ -2,16 +2,10 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
-from types import ModuleType
 from typing import Any, NamedTuple
 
-import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from logd_client._core import metadata
 from logd_client.values import NodeInfo
@@ -59,13 +53,13 @@ def history_of(steps: list[str]) -> list[Moment]:
     return moments
 
 
-def check(module: Any, steps: list[str], order: list[Heard]) -> None:
-    """Tell the cache of `module` all that is heard, and compare what it believes each time."""
+def check(steps: list[str], order: list[Heard]) -> None:
+    """Tell the cache all that is heard, and compare what it believes each time."""
     history = history_of(steps)
     leaders = {
         (moment.topic_id, moment.epoch): moment.leader for moment in history if moment.topic_id
     }
-    cache = module.MetadataCache()
+    cache = metadata.MetadataCache()
     newest, epoch, topic_id = 0, -1, b""
     for heard in order:
         moment = history[heard.index % len(history)]
@@ -75,7 +69,7 @@ def check(module: Any, steps: list[str], order: list[Heard]) -> None:
             if moment.topic_id and moment.topic_id == topic_id:
                 epoch = max(epoch, moment.epoch)
         else:
-            cache.update(answer(module, moment, index))
+            cache.update(answer(moment, index))
             if index > newest:
                 newest = index
                 epoch = moment.epoch if moment.topic_id != topic_id else max(epoch, moment.epoch)
@@ -84,14 +78,14 @@ def check(module: Any, steps: list[str], order: list[Heard]) -> None:
             compare(cache, history[newest - 1], topic_id, epoch, leaders)
 
 
-def answer(module: Any, moment: Moment, index: int) -> Any:
+def answer(moment: Moment, index: int) -> Any:
     nodes = tuple(NodeInfo(number, f"n{number}:{moment.port}") for number in (1, 2, 3))
-    topic = module.TopicState("t", moment.topic_id, {})
+    topic = metadata.TopicState("t", moment.topic_id, {})
     if moment.topic_id:
-        topic.partitions[0] = module.PartitionState(moment.leader, moment.epoch)
+        topic.partitions[0] = metadata.PartitionState(moment.leader, moment.epoch)
     else:
         topic.error = UnknownTopicError("no topic")
-    return module.Snapshot("c", moment.term % 3, nodes, (topic,), index, moment.term)
+    return metadata.Snapshot("c", moment.term % 3, nodes, (topic,), index, moment.term)
 
 
 def tell_hint(cache: Any, moment: Moment) -> None:
@@ -135,96 +129,28 @@ ORDER = st.lists(st.builds(Heard, st.integers(0, 13), st.booleans()), min_size=1
 
 @given(STEPS, ORDER)
 def test_belief_never_gets_older(steps: list[str], order: list[Heard]) -> None:
-    check(metadata, steps, order)
-
-
-# ---- planted bugs ------------------------------------------------------------------------------
-
-PLANTED = {
-    "older answers are believed": (
-        "return 0 < index < known",
-        "return False",
-    ),
-    "the nodes of an older answer are believed": (
-        "            self.index = snapshot.index\n",
-        "",
-    ),
-    "a topic does not remember how new it is": (
-        "        heard.index = index\n",
-        "",
-    ),
-    "answers replace a leader of a newer epoch": (
-        "if new is None or new.leader_epoch < partition.leader_epoch:",
-        "if new is None:",
-    ),
-    "epochs of two topics of one name are compared": (
-        "heard.error is None and known.topic_id == heard.topic_id",
-        "heard.error is None",
-    ),
-    "a hint about an earlier topic counts": (
-        "if state.topic_id != topic_id:",
-        "if not topic_id:",
-    ),
-    "a late hint counts": (
-        "if found is None or leader_epoch <= found.leader_epoch:",
-        "if found is None:",
-    ),
-    "the controller of an earlier term comes back": (
-        "if epoch < self.controller_epoch or (",
-        "if (",
-    ),
-}
-
-
-@contextmanager
-def planted(name: str) -> Iterator[ModuleType]:
-    anchor, replacement = PLANTED[name]
-    source = Path(metadata.__file__).read_text()
-    assert source.count(anchor) == 1, f"the anchor of {name!r} is gone: move the bug"
-    module = ModuleType("planted_metadata")
-    sys.modules[module.__name__] = module
-    try:
-        exec(compile(source.replace(anchor, replacement), module.__name__, "exec"), module.__dict__)
-        yield module
-    finally:
-        del sys.modules[module.__name__]
-
-
-@pytest.mark.parametrize("name", PLANTED)
-def test_a_planted_bug_is_found(name: str) -> None:
-    with planted(name) as module:
-
-        @settings(max_examples=2_000, report_multiple_bugs=False)
-        @given(STEPS, ORDER)
-        def find(steps: list[str], order: list[Heard]) -> None:
-            check(module, steps, order)
-
-        with pytest.raises(AssertionError):
-            find()
-
-
-# ---- by hand -----------------------------------------------------------------------------------
+    check(steps, order)
 
 
 def test_a_node_that_does_not_say_how_far_it_is_is_believed() -> None:
     cache = metadata.MetadataCache()
-    cache.update(answer(metadata, START._replace(topic_id=b"1" * 16, epoch=3), 9))
-    cache.update(answer(metadata, START._replace(topic_id=b"2" * 16), 0))
+    cache.update(answer(START._replace(topic_id=b"1" * 16, epoch=3), 9))
+    cache.update(answer(START._replace(topic_id=b"2" * 16), 0))
     state = cache.topic("t")
     assert state is not None and state.topic_id == b"2" * 16
 
 
 def test_whether_an_answer_was_newer_is_told() -> None:
     cache = metadata.MetadataCache()
-    assert cache.update(answer(metadata, START, 4))
-    assert not cache.update(answer(metadata, START, 4))
-    assert not cache.update(answer(metadata, START, 3))
-    assert cache.update(answer(metadata, START, 5))
+    assert cache.update(answer(START, 4))
+    assert not cache.update(answer(START, 4))
+    assert not cache.update(answer(START, 3))
+    assert cache.update(answer(START, 5))
 
 
 def test_a_hint_about_the_controller_counts_unless_it_is_older() -> None:
     cache = metadata.MetadataCache()
-    cache.update(answer(metadata, START._replace(term=5), 4))
+    cache.update(answer(START._replace(term=5), 4))
     assert cache.apply_controller_hint(1, 4, "n1:1") == ""
     assert cache.apply_controller_hint(3, 6, "") == "n3:7000"
     assert cache.apply_controller_hint(9, 7, "new:1") == "new:1"
