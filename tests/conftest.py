@@ -15,6 +15,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
+from tests.support.stopwatch import Stopwatch
 from tools.tiers import plugin as tiers
 
 #: A figure is a number, or a text where a number would not say enough.
@@ -49,10 +50,6 @@ _COMMON = settings(
 settings.register_profile("test", _COMMON, derandomize=True)
 settings.register_profile("quick", _COMMON, derandomize=True, max_examples=10)
 settings.register_profile("proof", _COMMON, max_examples=5_000)
-# A planted bug needs any failing example, and shrinking one takes minutes.
-settings.register_profile(
-    "planted", _COMMON, derandomize=True, phases=[Phase.explicit, Phase.generate, Phase.target]
-)
 settings.load_profile("test")
 
 
@@ -102,6 +99,12 @@ def _founded_at(request: pytest.FixtureRequest) -> Iterator[None]:
         if mark := request.node.get_closest_marker("founded_at"):
             patch.setattr("logd.runtime.cluster.formation.METADATA_VERSION", *mark.args)
         yield
+
+
+@pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.proof)])
+def stopwatch(request: pytest.FixtureRequest) -> Stopwatch:
+    """Give the test a second case, a proof, which enforces `with stopwatch.under(seconds)`."""
+    return Stopwatch(is_enforced=request.param == "timed")
 
 
 @pytest.fixture

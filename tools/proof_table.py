@@ -215,6 +215,21 @@ PROOFS: tuple[Proof, ...] = (
         "finding a record in 10 GiB reads one interval; a clean start scans nothing; recovery",
         tests("tests/integration/storage"),
     ),
+    Proof(
+        "time-bounds",
+        "timeouts end their waits on time; a member that leaves hands over within 0.5 s; a full "
+        "disk refuses within 1 s, and takes writes within 5 s of having room",
+        tests(
+            "tests/acceptance/test_growth.py",
+            "tests/acceptance/test_nothing_lost.py::test_a_full_disk_refuses_reads_on_and_resumes",
+            "tests/architecture/test_stopwatch.py",
+            "tests/integration/http/test_protocol.py",
+            "tests/integration/rpc/test_frozen.py",
+            "tests/integration/runtime/test_member_processes.py",
+            "tests/sim/kit/test_loop.py",
+            "tests/unit/client/test_aio.py",
+        ),
+    ),
     *WITH_REAL_NODES,
     Proof(
         "kafka-clients",

@@ -115,7 +115,7 @@ async def _stall_producers(address: str, topic_id: bytes, count: int) -> list[gr
 
 
 async def test_slow_readers_and_stalled_producers_stay_within_the_budgets(
-    tmp_path: Path, record_figure: RecordFigure
+    tmp_path: Path, record_figure: RecordFigure, stopwatch
 ) -> None:
     with RealNode(tmp_path / "data") as node:
         await asyncio.to_thread(_prepare, node.address)
@@ -127,9 +127,13 @@ async def test_slow_readers_and_stalled_producers_stay_within_the_budgets(
         record_figure("200 stalled readers, 50 producers: MB more", round(grown / 1e6))
         # Two budgets of 64 MiB, and what the transport holds of 250 connections.
         assert grown < 300e6
-        took = await asyncio.to_thread(_one_round, node.address)
-        record_figure("beside them: seconds to produce and read 1 000 records", round(took, 2))
-        assert took < 20
+        with stopwatch.under(20):
+            values = await asyncio.to_thread(_one_round, node.address)
+        took_s = round(stopwatch.took_s, 2)
+        record_figure("beside them: seconds to produce and read 1 000 records", took_s)
+        assert values == [b"%d" % number for number in range(1_000)]
+        states = {channel.get_state() for channel in channels}
+        assert states == {grpc.ChannelConnectivity.READY}, "served before any of them has left"
         for channel in channels:
             await channel.close()
 
@@ -144,14 +148,10 @@ def _prepare(address: str) -> None:
         producer.flush(60)
 
 
-def _one_round(address: str) -> float:
-    begun = time.monotonic()
+def _one_round(address: str) -> list[bytes]:
     with Producer(address) as producer:
         for number in range(1_000):
             producer.send("small", b"%d" % number)
-        producer.flush(20)
+        producer.flush(60)
     with Consumer("small", bootstrap_servers=address, auto_offset_reset="earliest") as consumer:
-        seen = 0
-        while seen < 1_000:
-            seen += sum(map(len, consumer.getmany(timeout=5).values()))
-    return time.monotonic() - begun
+        return [consumer.getone(timeout=60).value for _ in range(1_000)]

@@ -19,6 +19,7 @@ from tests.support.load import Load, find_losses, read_all, without_collections
 from tests.support.needs import lacking
 from tests.support.nodes import RealNode
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
+from tests.support.quorum import wait_for
 from tests.support.samples import in_proof
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(600)]
@@ -201,7 +202,7 @@ def test_a_sync_fails_and_then_the_power(tmp_path: Path) -> None:
 
 
 def test_a_full_disk_refuses_reads_on_and_resumes(
-    tmp_path: Path, record_figure: RecordFigure
+    tmp_path: Path, record_figure: RecordFigure, stopwatch
 ) -> None:
     reason = why_not()
     if reason is not None:
@@ -217,29 +218,30 @@ def test_a_full_disk_refuses_reads_on_and_resumes(
                 node.freeze()
                 ballast.write_bytes(bytes(shutil.disk_usage(small).free - 1024 * 1024))
                 node.thaw()
-                refused_s = _time_to_refusal(node.address)
-                assert refused_s < 1.0
+                with (
+                    without_collections(),
+                    Producer(node.address, delivery_timeout_ms=500) as impatient,
+                    stopwatch.under(1.0),
+                ):
+                    # A busy machine may let a record expire before the node's first answer.
+                    wait_for(
+                        "a clear error", lambda: "the disk is nearly full" in _refusal(impatient)
+                    )
+                record_figure("full disk: seconds to a clear error", round(stopwatch.took_s, 3))
                 found = read_all(node.address, TOPIC, 1)
                 assert sum(map(len, found.values())) >= 100, "readers go on"
-                before = load.count
                 ballast.unlink()
-                freed = time.monotonic()
-                while load.count == before:
-                    assert time.monotonic() - freed < 5.0, "writing resumes by itself"
-                    time.sleep(0.01)
-                record_figure("full disk: seconds to a clear error", round(refused_s, 3))
-                record_figure("full disk: seconds to resume", round(time.monotonic() - freed, 3))
+                with stopwatch.under(5.0):
+                    load.wait_for(1)
+                record_figure("full disk: seconds to resume", round(stopwatch.took_s, 3))
             assert load.failed == []
             assert find_losses([load], read_all(node.address, TOPIC, 1)) == []
             assert node.stop() == 0
 
 
-def _time_to_refusal(address: str) -> float:
-    """How long an impatient producer waits for the error that says what is wrong."""
-    with without_collections(), Producer(address, delivery_timeout_ms=500) as producer:
-        begun = time.monotonic()
-        # Whether the last attempt was answered when time was up is chance.
-        refusals = (TimeoutError, OutcomeUnknownError)
-        with pytest.raises(refusals, match="the disk is nearly full"):
-            producer.send_and_wait(TOPIC, b"x" * 1000, timeout=5)
-        return time.monotonic() - begun
+def _refusal(producer: Producer) -> str:
+    """Return the error of a record that expires."""
+    # Whether the last attempt was answered when time was up is chance.
+    with pytest.raises((TimeoutError, OutcomeUnknownError)) as refused:
+        producer.send_and_wait(TOPIC, b"x" * 1000, timeout=60)
+    return str(refused.value)

@@ -129,38 +129,38 @@ def test_any_bytes_leave_the_server_well(parts: list[bytes]) -> None:
     asyncio.run(scenario())
 
 
-async def test_a_head_that_dribbles_is_cut_off() -> None:
+async def test_a_head_that_dribbles_is_cut_off(stopwatch) -> None:
     async with web(limits=replace(LIMITS, head_s=0.3)) as served:
         client = await served.connect()
-        loop = asyncio.get_running_loop()
-        begun = loop.time()
-        with pytest.raises((ConnectionError, asyncio.IncompleteReadError, AssertionError)):
-            for byte in b"GET / HTTP/1.1\r\nX-Slow: " + b"a" * 10_000:
+        cut_off = (ConnectionError, asyncio.IncompleteReadError, AssertionError)
+        with stopwatch.under(2.3), pytest.raises(cut_off):
+            # The server's timer is on this loop: under any load, it is due within 30 pauses.
+            for byte in b"GET / HTTP/1.1\r\nX-Slow: " + b"a" * 200:
                 await client.send(bytes([byte]))
                 await asyncio.sleep(0.01)
                 assert not client.reader.at_eof()
-        assert 0.3 <= loop.time() - begun < 2.3
+        assert stopwatch.took_s >= 0.3
         assert (await served.ask(GET)).status == 200
 
 
-async def test_the_rest_of_a_request_sent_ahead_is_not_waited_for_longer() -> None:
+async def test_the_rest_of_a_request_sent_ahead_is_not_waited_for_longer(stopwatch) -> None:
     async with web(limits=replace(LIMITS, head_s=0.3)) as served:
         client = await served.connect()
         await client.send(GET + GET[:10])
         await client.answer()
-        assert await client.ended(LIMITS.idle_s / 10)
+        with stopwatch.under(6):
+            assert await client.ended(LIMITS.idle_s / 2), "only head_s is due before this"
 
 
-async def test_a_silent_connection_ends() -> None:
+async def test_a_silent_connection_ends(stopwatch) -> None:
     async with web(limits=replace(LIMITS, idle_s=0.6)) as served:
         fresh, used = await served.connect(), await served.connect()
-        loop = asyncio.get_running_loop()
-        begun = loop.time()
-        await used.send(GET)
-        await used.answer()
-        assert await fresh.ended()
-        assert await used.ended()
-        assert 0.6 <= loop.time() - begun < 2.6
+        with stopwatch.under(2.6):
+            await used.send(GET)
+            await used.answer()
+            for client in fresh, used:
+                assert await client.ended(LIMITS.head_s / 2), "only idle_s is due before this"
+        assert stopwatch.took_s >= 0.6
 
 
 async def test_those_who_hold_connections_keep_nobody_out(served: Web) -> None:
@@ -288,7 +288,7 @@ async def test_without_a_file_descriptor_one_more_is_taken_later(
     assert "Too many open files" in caplog.text
 
 
-async def test_a_stop_does_not_wait_for_ever() -> None:
+async def test_a_stop_does_not_wait_for_ever(stopwatch) -> None:
     async def stuck(_request: Request) -> Response:
         await asyncio.Event().wait()
         raise AssertionError("never")
@@ -297,8 +297,9 @@ async def test_a_stop_does_not_wait_for_ever() -> None:
         client = await served.connect()
         await client.send(GET)
         await eventually(lambda: any(c.busy for c in served.server._connections))
-        async with asyncio.timeout(3):
-            await served.server.stop(0.1)
+        with stopwatch.under(3):
+            await asyncio.wait_for(served.server.stop(0.1), 20)
+        assert served.server.connections == 0
         assert await client.ended()
 
 

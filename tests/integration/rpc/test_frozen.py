@@ -18,6 +18,8 @@ from tests.support.rpc_server import ClientStream, Serving
 
 #: The usual times would be waited for.
 QUICK = Http2Transport(keepalive=KeepaliveTimeouts(quiet_s=0.2, ping_s=0.3))
+#: Gives no node up while a test runs.
+PATIENT = Http2Transport(keepalive=KeepaliveTimeouts(quiet_s=600, ping_s=600, connect_s=600))
 
 
 def test_a_frozen_node_is_given_up_within_five_seconds() -> None:
@@ -25,15 +27,17 @@ def test_a_frozen_node_is_given_up_within_five_seconds() -> None:
     assert max(HELLO_TIMEOUT_MS, METADATA_TIMEOUT_MS) <= 2_000
 
 
-async def test_a_stream_to_a_frozen_node_ends(edge: Serving) -> None:
+async def test_a_stream_to_a_frozen_node_ends(edge: Serving, stopwatch) -> None:
     with Proxy(edge.port, lambda *_: False) as proxy:
-        channel = QUICK.connect(proxy.address)
+        patient, channel = PATIENT.connect(proxy.address), QUICK.connect(proxy.address)
+        waiting = asyncio.ensure_future((await _open_stream(patient)).read())
         stream = await _open_stream(channel)
         proxy.held.set()
-        begin = time.monotonic()
-        with pytest.raises(NetworkError):
-            await stream.read()
-        assert time.monotonic() - begin < 3
+        with stopwatch.under(3), pytest.raises(NetworkError, match="ping timeout"):
+            await asyncio.wait_for(stream.read(), 30)
+        assert not waiting.done(), "with equal timeouts, the older stream would end first"
+        waiting.cancel()
+        await patient.close()
         # It is found again once it goes on, by a new connection.
         proxy.held.clear()
         (await _open_stream(channel)).cancel()
@@ -74,12 +78,11 @@ async def _open_stream(channel):
             assert time.monotonic() < deadline
 
 
-async def test_a_call_to_a_frozen_node_ends_with_its_time(edge: Serving) -> None:
+async def test_a_call_to_a_frozen_node_ends_with_its_time(edge: Serving, stopwatch) -> None:
     with Proxy(edge.port, lambda *_: False) as proxy:
-        channel = QUICK.connect(proxy.address)
+        channel = PATIENT.connect(proxy.address)
         proxy.held.set()
-        begin = time.monotonic()
-        with pytest.raises((NetworkError, TimeoutError)):
-            await channel.unary(methods.GET_METADATA, log_pb2.GetMetadataRequest(), timeout_ms=300)
-        assert time.monotonic() - begin < 2
+        call = channel.unary(methods.GET_METADATA, log_pb2.GetMetadataRequest(), timeout_ms=300)
+        with stopwatch.under(2), pytest.raises(TimeoutError):
+            await asyncio.wait_for(call, 30)
         await channel.close()

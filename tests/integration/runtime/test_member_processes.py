@@ -20,6 +20,8 @@ from tests.integration.cli.conftest import Shell, clean_environ, start_node
 
 SESSION_MS = 2_000
 PARTITIONS = 4
+#: Below the default session and the rebalance timeout, so that neither can end a wait.
+PATIENCE_S = 20
 
 #: Prints each record that it is handed and each loss, with the machine's monotonic time.
 MEMBER = """
@@ -78,8 +80,8 @@ def options(node: Shell) -> dict[str, Any]:
 class Background:
     """A member that reads on a thread of its own."""
 
-    def __init__(self, node: Shell) -> None:
-        self.consumer = Consumer(node.environ["NAME"], **options(node))
+    def __init__(self, node: Shell, **changed: Any) -> None:
+        self.consumer = Consumer(node.environ["NAME"], **options(node) | changed)
         #: (partition, offset, when)
         self.delivered: list[tuple[int, int, float]] = []
         self._thread = threading.Thread(target=self._read)
@@ -92,13 +94,12 @@ class Background:
     def partitions(self) -> set[int]:
         return {tp.partition for tp in self.consumer.status().partitions}
 
-    def wait_for(self, count: int, seconds: float = 20.0) -> float:
-        """Wait until it has so many partitions; when that was."""
-        deadline = time.monotonic() + seconds
+    def wait_for(self, count: int) -> None:
+        """Wait until it has so many partitions."""
+        deadline = time.monotonic() + PATIENCE_S
         while len(self.partitions()) != count:
             assert time.monotonic() < deadline, self.consumer.status()
             time.sleep(0.005)
-        return time.monotonic()
 
     def close(self) -> None:
         self.consumer.close()
@@ -126,7 +127,9 @@ async def test_a_handler_that_blocks_its_loop_keeps_its_partitions(node: Shell) 
         other.close()
 
 
-def test_a_frozen_process_loses_its_partitions_and_delivers_nothing_of_them(node: Shell) -> None:
+def test_a_frozen_process_loses_its_partitions_and_delivers_nothing_of_them(
+    node: Shell, stopwatch
+) -> None:
     frozen = subprocess.Popen(
         [sys.executable, "-c", MEMBER, node.environ["LOGD_BOOTSTRAP"], str(SESSION_MS)],
         env=node.environ,
@@ -139,10 +142,9 @@ def test_a_frozen_process_loses_its_partitions_and_delivers_nothing_of_them(node
         while "record" not in frozen.stdout.readline():
             pass
         frozen.send_signal(signal.SIGSTOP)
-        stopped = time.monotonic()
-        other = Background(node)
-        taken = other.wait_for(PARTITIONS)
-        assert taken - stopped < SESSION_MS / 1000 + 1
+        with stopwatch.under(SESSION_MS / 1000 + 1):
+            other = Background(node)
+            other.wait_for(PARTITIONS)
         frozen.send_signal(signal.SIGCONT)
         continued = time.monotonic()
         lines: list[list[str]] = []
@@ -158,8 +160,9 @@ def test_a_frozen_process_loses_its_partitions_and_delivers_nothing_of_them(node
             other.close()
 
 
-def test_a_killed_member_is_replaced_and_a_planned_leave_is_quick(node: Shell) -> None:
-    one = Background(node)
+def test_a_killed_member_is_replaced_and_a_planned_leave_is_quick(node: Shell, stopwatch) -> None:
+    # Its session outlasts the test: only its leave can hand its partitions over.
+    one = Background(node, session_timeout_ms=600_000)
     killed = subprocess.Popen(
         [sys.executable, "-c", MEMBER, node.environ["LOGD_BOOTSTRAP"], str(SESSION_MS)],
         env=node.environ,
@@ -173,18 +176,16 @@ def test_a_killed_member_is_replaced_and_a_planned_leave_is_quick(node: Shell) -
             pass
         one.wait_for(PARTITIONS // 2)
         killed.kill()
-        died = time.monotonic()
-        assert one.wait_for(PARTITIONS) - died < SESSION_MS / 1000 + 1
+        with stopwatch.under(SESSION_MS / 1000 + 1):
+            one.wait_for(PARTITIONS)
         two = Background(node)
         two.wait_for(PARTITIONS // 2)
         one.wait_for(PARTITIONS // 2)
-        leaving = time.monotonic()
         closer = threading.Thread(target=one.close)
-        closer.start()
-        took = two.wait_for(PARTITIONS) - leaving
+        with stopwatch.under(0.5):
+            closer.start()
+            two.wait_for(PARTITIONS)
         closer.join()
-        print(f"handed over in {took * 1000:.0f} ms")
-        assert took < 0.5
     finally:
         killed.kill()
         killed.communicate()

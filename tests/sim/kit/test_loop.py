@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from typing import Any
 
 import pytest
@@ -16,7 +15,7 @@ from logd.testing.spawn import SimSpawn
 from logd.testing.trace import Trace
 
 
-def test_an_hour_passes_at_once_and_timers_fire_in_order() -> None:
+def test_an_hour_passes_at_once_and_timers_fire_in_order(stopwatch) -> None:
     loop = VirtualLoop()
     seen: list[tuple[str, float]] = []
 
@@ -27,11 +26,11 @@ def test_an_hour_passes_at_once_and_timers_fire_in_order() -> None:
     async def main() -> None:
         await asyncio.gather(wait("late", 3600), wait("early", 0.25), wait("days", 200_000))
 
-    began = time.monotonic()
-    loop.run(main())
-    loop.finish()
+    with stopwatch.under(5):
+        loop.run(main())
+        loop.finish()
     assert seen == [("early", 0.25), ("late", 3600.0), ("days", 200_000.0)]
-    assert time.monotonic() - began < 5
+    assert loop.jumps == 3
 
 
 def test_a_deadlock_names_what_waits() -> None:

@@ -24,6 +24,7 @@ from logd_client import (
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode
 
+from tests.support.loops import settle
 from tests.unit.client.facades import Facades, comes_true, finish_io, look_up
 from tests.unit.client.memory_cluster import refusals
 
@@ -236,20 +237,29 @@ async def test_what_waits_for_its_topic_or_for_room_is_sent_in_order(logd: Facad
     assert sent == [number for number in range(2_000) if number not in cancelled]
 
 
-async def test_a_full_buffer_keeps_nobody_waiting_longer_than_said(logd: Facades) -> None:
+async def test_a_full_buffer_keeps_nobody_waiting_longer_than_said(
+    logd: Facades, stopwatch
+) -> None:
     logd.cluster.create("t")
     logd.cluster.swallow = lambda _: True
     async with logd.AsyncProducer(
         N1, max_block_ms=300, buffer_memory=3_000, batch_size=500
     ) as producer:
         look_up(producer, "t")
-        began = time.monotonic()
-        sending = (producer.send("t", bytes(1_000), key=b"k") for _ in range(30))
+        with stopwatch.under(3):
+            sends = (producer.send("t", bytes(1_000), key=b"k") for _ in range(30))
+            sending = [asyncio.create_task(each) for each in sends]
+            await asyncio.wait(sending, timeout=30, return_when=asyncio.FIRST_EXCEPTION)
+            await settle(100)
+            # The others' timers have started on this loop, so they fire before this one.
+            await asyncio.wait(sending, timeout=0.3)
+            await settle(100)
+        waiting = sum(not each.done() for each in sending)
         outcomes = await asyncio.gather(*sending, return_exceptions=True)
-        assert time.monotonic() - began < 3
-        assert sum(isinstance(each, BufferFullError) for each in outcomes) > 20
         with pytest.raises(TimeoutError):
             await producer.close(timeout=0.1)
+    assert waiting == 0, "the time in line counts towards max_block_ms"
+    assert sum(isinstance(each, BufferFullError) for each in outcomes) > 20
 
 
 async def test_an_answer_counts_though_the_loop_had_no_time_for_it(logd: Facades) -> None:
