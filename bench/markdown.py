@@ -126,7 +126,8 @@ def _framed(documents: Sequence[Document], tables: Sequence[str]) -> str:
     parts = [
         f"{machine['cores']} cores of {machine['processor']}, shared by clients and servers; "
         f"{machine['memory_bytes'] / 2**30:.0f} GiB; load {machine['load_1m']} at the start.\n"
-        f"CPython {versions['python']}, Kafka {versions['kafka']}, "
+        f"CPython {versions['python']}, uvloop {versions.get('uvloop', 'not installed')}, "
+        f"Kafka {versions['kafka']}, "
         + ", ".join(f"{name} {version}" for name, version in sorted(clients.items()))
         + f"; {commits_of(*documents)}.\n"
         + "Medians in **thousands of records a second** (client + server CPU, µs per record).",

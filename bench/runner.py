@@ -89,7 +89,7 @@ def narrator() -> Say:
 
 
 def new_document(**facts: object) -> Document:
-    known = {"CPython": str(versions()["python"])}
+    known = {"CPython": versions()["python"], "uvloop": versions().get("uvloop", "not installed")}
     facts |= {"commit": current_commit(), "machine": machine()}
     return {"versions": known, **facts, "runs": {}, "skipped": {}}
 

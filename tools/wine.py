@@ -58,8 +58,8 @@ def environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
 
 def _requirements() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    # The markers of logd's own dependencies all choose systems other than Linux.
-    named = [each.partition(";")[0] for each in project["dependencies"]]
+    # pip would evaluate the markers for Linux. Windows needs every dependency but uvloop.
+    named = [each.partition(";")[0] for each in project["dependencies"] if "uvloop" not in each]
     return [*named, *project["optional-dependencies"]["schemas"], *_FOR_WINDOWS, *_FOR_TESTS]
 
 
