@@ -24,8 +24,8 @@ BUGS = (
         "logd/storage/journal.py",
         "into.file.sync()",
         "pass",
-        simulation("run", "0:12", "power_loss"),
-        "ack-before-sync|damage in",
+        simulation("run", "0:12", "reset"),
+        "ack-before-sync",
     ),
     Bug(
         "a-retry-gets-a-new-sequence",
@@ -36,12 +36,20 @@ BUGS = (
         "duplicate:",
     ),
     Bug(
+        "a-new-batch-counts-as-a-retry",
+        "logd/storage/producers.py",
+        "batch.first_sequence == first and batch.last_sequence == last",
+        "batch.first_sequence <= first",
+        simulation("run", "0:12", "reset,reset_before_ack"),
+        "misplaced-write:",
+    ),
+    Bug(
         "a-start-does-not-replay-the-journal",
         "logd/runtime/records/journal_checkpoints.py",
         "list(replay.logs)",
         "[]",
         simulation("run", "0:12", "power_loss"),
-        "lost-write:|damage in",
+        "damage in",
     ),
     Bug(
         "the-ledger-is-ignored",
@@ -77,12 +85,12 @@ BUGS = (
     ),
     # Replicas
     Bug(
-        "a-follower-confirms-before-its-sync",
-        "logd/runtime/records/disk_driver.py",
-        "waits, size = target.sync_before_ack,",
-        "waits, size = False,",
-        simulation("replicas.run", "1000000:1000010", "power_loss,all_lose_power,slow_disk"),
-        "ack-not-on-all|lost|every replica is in sync|differ",
+        "a-leader-commits-alone",
+        "logd/replication/leader.py",
+        "end_offset = min(end_offset, follower.end_offset)",
+        "pass",
+        simulation("replicas.run", "1000000:1000010", "slow_disk"),
+        "ack-not-on-all",
     ),
     Bug(
         "a-drained-replica-leaves-too-early",
@@ -98,8 +106,16 @@ BUGS = (
         "logd/consensus/election.py",
         "member.vote == candidate or (member.vote == NO_NODE and member.leader_id is None)",
         "member.leader_id is None",
-        "tests.sim.raft.small_scope --states 20000",
-        "two leaders",
+        simulation("raft.run", "19:200"),
+        "two votes|two leaders|its vote in term",
+    ),
+    Bug(
+        "a-minority-elects",
+        "logd/consensus/quorum.py",
+        "return voters // 2 + 1",
+        "return voters // 2",
+        tests("sim/raft/test_small_scope.py", "elections"),
+        "Violation: two leaders",
     ),
     Bug(
         "vote-without-a-look-at-the-log",
@@ -107,7 +123,7 @@ BUGS = (
         "if not is_free or request.last < member.log.last:",
         "if not is_free:",
         simulation("raft.run", "1:100", "compact,crash"),
-        "lacks what is committed",
+        "lacks what is committed|cuts committed entries",
     ),
     Bug(
         "a-leader-counts-what-it-has-not-saved",
@@ -142,7 +158,7 @@ BUGS = (
         "        self._wake.set()\n"
         "        return await self._pending.read(context, timeout_ms=timeout_ms)\n",
         "        return self._applied_index\n",
-        simulation("quorum.run", "1000000:1000030", "cut,one_way,lossy"),
+        simulation("quorum.run", "1000023:1000123", "cut,one_way,lossy"),
         "stale-read",
     ),
     Bug(
@@ -184,7 +200,7 @@ BUGS = (
         "await shield(last)",
         "await asyncio.sleep(0)",
         simulation("groups.run", "0:10", "lose_slow_coordinator,leave,kill_member"),
-        "told-what-is-not-in-the-log|commit-lost|told-other-than-the-log",
+        "commit-lost",
     ),
     # Transactions
     Bug(
@@ -224,7 +240,7 @@ BUGS = (
         "client/logd_client/_engine/consumer/group_offsets.py",
         "require_stable=True",
         "require_stable=False",
-        simulation("transactions.run", "1000006:1000056", "stall_markers"),
+        simulation("transactions.run", "1000053:1000253", "stall_markers"),
         "counted-twice",
     ),
     # Readers
