@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Final
 from weakref import WeakValueDictionary
@@ -70,16 +70,15 @@ class SchemaService:
         self._access = access
         self._audit = audit
         self._rights = SchemaRights(access, lambda name: name in broker.image.topic_ids)
+        warnings = Warnings(_logger, clock)
+        #: For the routes, which warn of the ignored parts of a request.
+        self.warn_once: Callable[[str], None] = lambda it: warnings.once(f"schema registry: {it}")
         self._intake = SchemaIntake(broker, self._rights, self.warn_once, has_threads=has_threads)
-        self._warnings = Warnings(_logger, clock)
         #: One node's registrations of a subject take turns, or each would outdate the others.
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def close(self) -> None:
         await self._intake.close()
-
-    def warn_once(self, text: str) -> None:
-        self._warnings.once(f"schema registry: {text}")
 
     # --- reading -----------------------------------------------------------------------------
 
