@@ -32,6 +32,8 @@ async def test_only_cached_pages_are_read_on_the_loop(tmp_path, monkeypatch, cac
     real, disk, log = os.preadv, ThreadDisk("test"), kit.create(RealFiles(tmp_path))
     (stored,) = kit.fill(log, 1)
     monkeypatch.setattr(os, "preadv", preadv)
+    # A Python that is built for an old C library, as conda-forge's is, lacks the flag.
+    monkeypatch.setattr(os, "RWF_NOWAIT", 8, raising=False)
     read = disk.read(lambda: (reading(log, 0)(), threading.current_thread().name), recent=True)
     found, thread = await read
     await disk.close()
