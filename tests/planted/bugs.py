@@ -361,9 +361,9 @@ BUGS = (
     ),
     # Crashes at every file operation
     Bug(
-        "the-journal-drops-unsynced-segments",
+        "an-unsynced-frame-is-acknowledged",
         "logd/storage/journal.py",
-        "each.logs[key].sync()",
+        "into.file.sync()",
         "pass",
         tests("sim/journal/test_journal_crashes.py", "a_truncation"),
         "AssertionError: acknowledged and lost",
