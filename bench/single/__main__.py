@@ -6,6 +6,12 @@
     handler           from `send` to the handler at 1 000 jobs a second
     command           the CPU time of commands that connect, on one node
 
+Lone deliveries, on one node. The first three have a peer, such as `fanout-rabbitmq`:
+
+    fanout, durable   an aio-pika message to 60 consumers that acknowledge: transient, and durable
+    ack               from pika's ack to its next message, with a prefetch of 1
+    lone-job          from `send` to the handler at 100 jobs a second
+
 Writes single.json to bench/results and prints its tables. `python -m bench.publish --single` puts
 them into the docs.
 """
@@ -45,7 +51,7 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     add("--append", action="store_true", help="keep the last results of other lanes and peers")
     arguments = parser.parse_args(words)
     if not plan_of(arguments):
-        parser.error("nothing to run: commands need --nodes 1, and --goals a lane of logd")
+        parser.error("nothing to run: these lanes need --nodes 1, or have no goal for --goals")
     check_append(parser, arguments, tables.FILE)
     return arguments
 
@@ -59,10 +65,10 @@ def plan_of(arguments: argparse.Namespace) -> list[list[Run]]:
         }
     groups: dict[tuple[int, str], list[Run]] = {}
     for nodes, (name, lane) in product(sorted(set(arguments.nodes)), LANES.items()):
-        if name in wanted and (name != "command" or nodes == 1):
+        if name in wanted and (nodes == 1 or not (name == "command" or lane.rate)):
             runs = groups.setdefault((nodes, lane.group), [])
             runs.append(Run(nodes, name))
-            if arguments.baseline and lane.bounds and not arguments.goals:
+            if arguments.baseline and lane.system.startswith("logd") and not arguments.goals:
                 runs.append(Run(nodes, name, baseline=True))
     return list(groups.values())
 
@@ -81,7 +87,7 @@ def main() -> None:
     load = Load(0, _JOB_RATE, _SIZE, arguments.seconds, 0, arguments.warm_up_limit)
     with running(arguments, tables, document_of(arguments)) as runner:
         for runs in plan_of(arguments):
-            runner.fleet.keep_only(run.setup for run in runs)
+            runner.fleet.keep_only(run.setup for run in runs if not LANES[run.lane].rate)
             rig = Rig(runner.fleet, load, runner.versions)
             runner.take_turns({run.name: run for run in runs}, rig.measure, rig.prepare)
 

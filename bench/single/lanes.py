@@ -17,6 +17,17 @@ class Lane(NamedTuple):
     #: By the count of nodes: a multiple of the peer's figure, or milliseconds without a peer.
     bounds: dict[int, float] = {}  # noqa: RUF012
     peer: str = ""
+    #: Messages a second at most, in a lane of lone deliveries. Those run on one node.
+    rate: int = 0
+    consumers: int = 1
+
+
+def _beside_rabbitmq(
+    name: str, label: str, driver: str, rate: int, consumers: int = 1
+) -> dict[str, Lane]:
+    ours = Lane(label, name, "logd-amqp", driver, {}, f"{name}-rabbitmq", rate, consumers)
+    theirs = ours._replace(label=f"{label} on RabbitMQ", system="rabbitmq", peer="")
+    return {name: ours, ours.peer: theirs}
 
 
 LANES = {
@@ -35,6 +46,10 @@ LANES = {
     "rabbitmq": Lane("pika on a RabbitMQ quorum queue", "amqp", "rabbitmq", "single_pika"),
     "handler": Lane("from `send` to the handler", "jobs", "logd-kafka", bounds={1: 2.5, 3: 6}),
     "command": Lane("a command that connects", "cli", "logd-kafka", bounds={1: 100}),
+    **_beside_rabbitmq("fanout", "a transient fanout", "single_fanout", 50, 60),
+    **_beside_rabbitmq("durable", "a durable fanout", "single_fanout", 50, 60),
+    **_beside_rabbitmq("ack", "from an ack to the next message", "single_ack", 200),
+    "lone-job": Lane("a lone job to its handler", "lone-job", "logd-kafka", rate=100),
 }
 
 

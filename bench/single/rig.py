@@ -45,11 +45,11 @@ class Rig:
         task = replace(
             task, replicas=run.nodes, seconds=self._load.seconds, warm_seconds=_WARM_SECONDS
         )
+        task = replace(task, rate=lane.rate, workers=lane.consumers)
         if run.lane == "command":
             self._commands(run, "logd topic create t")
-        elif lane.group == "amqp":
+        elif lane.system in ("logd-amqp", "rabbitmq"):
             self._versions |= declare(server)
-            self._versions.pop("aio-pika")
             addresses = server.address.split(",")
             task = replace(task, topic=QUEUE, address=addresses[leader_of(lane.system, addresses)])
         elif run.lane == "kafka":
@@ -80,10 +80,10 @@ class Rig:
         return False
 
     def measure(self, run: Run) -> Figures:
-        """One round. Waits and commands are in ms, and the CPU time of a message in µs."""
+        """One round. Waits and commands are in ms, and CPU time in µs per message and consumer."""
         if run.lane == "command":
             return self._commands(run)
-        if run.lane == "handler":
+        if run.lane in ("handler", "lone-job"):
             return self._handler(run)
         cold = run.lane == "kafka" and self._jvm_is_cold
         return self._calls(run, self._tasks[run]) | {"cold": cold}
@@ -103,7 +103,7 @@ class Rig:
             worker.finish()
         self._versions |= outcome.versions
         client = outcome.cpu_seconds / outcome.seconds
-        call_us = 1e6 * outcome.seconds / outcome.records
+        call_us = 1e6 * outcome.seconds / outcome.records / task.workers
         waits = outcome.latency.summary_ms()
         return {
             "p50": waits["p50"],
@@ -118,8 +118,9 @@ class Rig:
 
     def _handler(self, run: Run) -> Figures:
         lane = cells.LANES["baseline" if run.baseline else "logd"]
-        found = self._steady.measure(cells.Cell("jobs", run.nodes, 1), lane)
-        job_us = 1e6 / self._load.job_rate
+        rate = LANES[run.lane].rate
+        found = self._steady.measure(cells.Cell("jobs", run.nodes, 1, rate=rate), lane)
+        job_us = 1e6 / (rate or self._load.job_rate)
         return {
             "p50": found["consumer.p50"],
             "p99": found["consumer.p99"],

@@ -29,6 +29,10 @@ def test_a_lane_takes_turns_with_its_peer_and_commands_run_on_one_node():
         ["1 pika", "1 rabbitmq"],
         ["1 handler"],
         ["1 command"],
+        ["1 fanout", "1 fanout-rabbitmq"],
+        ["1 durable", "1 durable-rabbitmq"],
+        ["1 ack", "1 ack-rabbitmq"],
+        ["1 lone-job"],
         ["3 send", "3 job", "3 confluent", "3 kafka"],
         ["3 pika", "3 rabbitmq"],
         ["3 handler"],
@@ -39,6 +43,7 @@ def test_a_baseline_doubles_the_lanes_of_logd_and_goals_take_the_peer_instead():
     words = "--nodes 3 --only job rabbitmq"
     assert plan(words, ROOT) == [["3 job", "3 job baseline"], ["3 rabbitmq"]]
     assert plan(f"{words} --goals", ROOT) == [["3 job", "3 kafka"]]
+    assert plan("--only ack ack-rabbitmq", ROOT) == [["1 ack", "1 ack baseline", "1 ack-rabbitmq"]]
 
 
 def test_kafka_syncs_and_a_baseline_has_its_own_nodes():
