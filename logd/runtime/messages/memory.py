@@ -9,6 +9,7 @@ from typing import Final, cast
 
 from logd_wire import decode_batch, verify_produced_batch
 from logd_wire.errors import DataLossError, LogdError, OverloadedError
+from logd_wire.produced import produced_header
 
 from logd.model.queue_config import QueueConfig
 from logd.queues.lengths import check_room
@@ -74,7 +75,8 @@ class MemoryQueue:
     def produce(self, batch: bytes, *, is_move: bool) -> None:
         """Raises LogdError."""
         self.dispatcher.check_writable()
-        header, queue = verify_produced_batch(batch), self.dispatcher.queue
+        queue = self.dispatcher.queue
+        header = produced_header(batch) or verify_produced_batch(batch)
         if self._producers.check(header) is not None:
             return
         options, records = options_of(batch, self.config, header), self._decoder.decode(batch)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from functools import partial
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError
@@ -101,6 +101,10 @@ class RelayServerStream:
         self._is_appending = False
         self._sessions: dict[int, _Session] = {}
 
+    @cached_property
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()
+
     def on_call(self, number: int, call: Call) -> None:
         if isinstance(call, calls.Say):
             if session := self._sessions.get(number):
@@ -128,7 +132,7 @@ class RelayServerStream:
 
     def _appended(self, number: int, token: object, outcome: object) -> None:
         if self._is_appending:
-            asyncio.get_running_loop().call_soon(self._appended, number, token, outcome)
+            self._loop.call_soon(self._appended, number, token, outcome)
         elif self._appends.get(number) is token:
             del self._appends[number]
             self._answer(number, outcome if isinstance(outcome, LogdError) else _DONE)

@@ -111,6 +111,8 @@ class Subscription:
         self._is_awaited = False
         self._failures = self._sequence = self._confirmed = self._received = 0
         self._window = self._last_sent_ms = 0
+        #: A client that holds more messages than this needs a frame, to renew `_AHEAD_MAX`.
+        self._renew_above = 0
         self._linger: asyncio.TimerHandle | None = None
         #: Leases by offset. Records are on no budget once the client has them, so none is kept.
         self._held: dict[int, int] = {}
@@ -141,7 +143,8 @@ class Subscription:
     async def receive(self) -> list[Delivery]:
         """Wait for deliveries. They are on the node's budget until the next call."""
         self.sent()
-        if self._credit() > CREDIT_BYTES // 2 or self._window > _AHEAD_MAX:
+        renews = self._window > _AHEAD_MAX and len(self._held) > self._renew_above
+        if renews or self._credit() > CREDIT_BYTES // 2:
             self._flush_soon()
         while not self._inbox:
             if self.ended:
@@ -353,8 +356,9 @@ class Subscription:
         self._unreserve()
 
     def _unreserve(self) -> None:
-        self._budget.release(self._reserved_bytes)
-        self._reserved_bytes = 0
+        if self._reserved_bytes:
+            self._budget.release(self._reserved_bytes)
+            self._reserved_bytes = 0
 
     def _flush_soon(self) -> None:
         if not self._flush_is_due:
@@ -383,18 +387,19 @@ class Subscription:
             self._unconfirmed.append((self._sequence, answers))
         if self._pull == 0:
             self._pull = self._sequence
-        others = list(filter(None, answers.values()))
-        return WorkRequest(
-            self._sequence,
-            self._received,
-            window=0 if self._lacks_memory else min(self._window, len(self._held) + _AHEAD_MAX),
-            pull=int(self._pull == self._sequence),
-            settled=tuple([at for at in answers if answers[at] is None] if others else answers),
-            retried=tuple([each for each in others if isinstance(each, JobRetry)]),
-            failed=tuple([each for each in others if isinstance(each, JobFailure)]),
-            leave=self._leaving,
-            ping=ping,
-        )
+        held, pull = len(self._held), int(self._pull == self._sequence)
+        self._renew_above = held + RECEIVED_MAX
+        window = 0 if self._lacks_memory else min(self._window, held + _AHEAD_MAX)
+        frame = WorkRequest(self._sequence, self._received, window, pull, tuple(answers))
+        if ping or self._leaving or any(answers.values()):
+            frame = frame._replace(
+                settled=tuple([at for at in answers if answers[at] is None]),
+                retried=tuple([each for each in answers.values() if isinstance(each, JobRetry)]),
+                failed=tuple([each for each in answers.values() if isinstance(each, JobFailure)]),
+                leave=self._leaving,
+                ping=ping,
+            )
+        return frame
 
     def _on_answer(self, response: Answer) -> None:
         if not isinstance(response, WorkResponse):
@@ -431,6 +436,9 @@ class Subscription:
     def _on_deliveries(self, response: WorkResponse) -> None:
         offsets, size = response.offsets, len(response.records)
         self._received = response.lease
+        if response.limited:
+            # A rate counts a message from the frame that reports its arrival.
+            self._renew_above = 0
         self._set_alarm()
         self._used_bytes += size
         earlier = map(add, response.failures, response.losses) if response.failures else repeat(0)

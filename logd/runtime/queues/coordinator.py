@@ -10,6 +10,7 @@ from typing import Final
 
 from logd_wire import BatchHeader, Buffer, verify_produced_batch
 from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdError
+from logd_wire.produced import produced_header
 
 from logd.metadata import ClusterImage
 from logd.metadata.records import CONTROLS_VERSION
@@ -182,7 +183,7 @@ class QueueCoordinator:
         """
         config = partition.config.queue
         assert config is not None
-        header = verify_produced_batch(records)
+        header = produced_header(records) or verify_produced_batch(records)
         options = options_of(records, config, header)
         options.is_forwarded = is_forwarded
         if options.with_terms:

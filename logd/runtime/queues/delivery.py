@@ -53,7 +53,7 @@ class JobReader:
         self._disk = disk
         # Replaced, never changed: several threads may read it.
         self._kept: Mapping[int, RecordView] = {}
-        self._used = False
+        self._used = self._outlasts_tick = False
         self._fresh: dict[int, RecordView] = {}
         self._fresh_bytes = 0
 
@@ -62,15 +62,18 @@ class JobReader:
         return bool(self._kept or self._fresh)
 
     def tick(self) -> None:
-        """Free the new jobs, and the batch if nobody has read since the last call."""
-        self._fresh.clear()
+        """Free the new jobs unless they are few and recent, and the batch unless it is in use."""
+        if not self._outlasts_tick:
+            self._fresh.clear()
         if not self._used:
             self._kept = {}
-        self._used = False
+        self._used = self._outlasts_tick = False
 
     def keep(self, batch: Buffer, base_offset: int) -> None:
         """Keep the jobs of a small, uncompressed batch that is just written."""
         size = len(batch) + (self._fresh_bytes if self._fresh else 0)
+        # Their leases may still wait for a commit then. Many would take the room of later jobs.
+        self._outlasts_tick = size <= FRESH_BYTES_MAX // 4
         is_restamped = self._partition.config.uses_append_time
         if size > FRESH_BYTES_MAX or is_restamped or read_header(batch).attributes & CODEC_MASK:
             return

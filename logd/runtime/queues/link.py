@@ -27,6 +27,8 @@ from logd.model.work import LEASES_MAX, WorkRequest, WorkResponse
 from logd.queues.sessions import Session
 from logd.queues.work import Reply
 from logd.runtime.records.budget import Account, ByteBudget, ConnectionBudget
+from logd.runtime.records.disk_driver import ClockNow
+from logd.runtime.signal import Wake
 
 #: A single record may be larger.
 FRAME_BYTES: Final = 256 * KIB
@@ -62,6 +64,8 @@ def frame_of(records: Iterable[RecordView]) -> Frame:
 
 class Leader(Protocol):
     """The dispatcher, as a link sees it."""
+
+    clock: ClockNow
 
     def on_frame(self, session: Session, frame: WorkRequest, *, at_once: bool) -> None: ...
 
@@ -107,7 +111,7 @@ class Link:
         self._heard = heard
         self._reply = Reply()
         self._error: LogdError | None = None
-        self._news = asyncio.Event()
+        self._news = Wake(leader.clock)
         #: Called when `take` may have something. It must not call the link.
         self.on_news: Callable[[], None] = self._news.set
 
@@ -136,8 +140,7 @@ class Link:
         """`sent` and `take`, for an edge that waits and leaves `on_news` alone."""
         self.sent()
         while (response := self.take()) is None:
-            self._news.clear()
-            await self._news.wait()
+            await self._news.wait(None)
         return response
 
     def take(self) -> WorkResponse | None:

@@ -1,0 +1,63 @@
+"""What a consumer without a prefetch limit tells its queue, and how long new jobs are kept."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+from logd_wire import WireRecord, encode_batch
+
+from logd.model.work import LEASES_MAX
+from logd.queues.queue import Queue
+from logd.runtime.queues.delivery import JobReader
+from logd.testing import run
+from tests.integration.node.test_messages import Client
+
+
+@pytest.mark.parametrize(("settings", "reports"), [({}, 0), ({"rate": "100/1s"}, 1)])
+def test_only_a_limited_queue_hears_of_a_delivery_before_its_ack(settings, reports, monkeypatch):
+    settled, on_frame = [], Queue.on_frame
+
+    def noted(queue, session, frame, *times):
+        settled.append(frame.settled)
+        on_frame(queue, session, frame, *times)
+
+    async def scenario(cluster):
+        client = Client(cluster)
+        queue = await client.declare("q", settings, in_memory=True)
+        consumer = await client.consume(queue, LEASES_MAX)
+        await client.send(queue, b"a")
+        taken = await consumer.receive()
+        monkeypatch.setattr(Queue, "on_frame", noted)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(consumer.receive(), 0.1)
+        consumer.ack(taken)
+        await consumer.settled()
+        assert settled.index((taken[0].offset,)) == reports
+
+    run(scenario)
+
+
+def test_a_consumer_that_never_acknowledges_gets_a_backlog_without_waiting_for_heartbeats():
+    async def scenario(cluster):
+        client = Client(cluster)
+        queue, left = await client.declare("q", in_memory=True), 4_500
+        await client.send(queue, *[b""] * left)
+        consumer = await client.consume(queue, LEASES_MAX)
+        # The time is simulated.
+        async with asyncio.timeout(1):
+            while left > 0:
+                left -= len(await consumer.receive())
+        assert left == 0
+
+    run(scenario)
+
+
+def test_a_new_job_outlasts_a_tick_during_its_commit_and_is_freed_by_the_next():
+    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
+    batch = encode_batch([WireRecord(0, 1, None, b"a")])
+    reader.keep(batch, 7)
+    reader.keep(batch, 8)
+    reader.tick()
+    assert reader.cached_frame([7]) == (batch, 1)
+    reader.tick()
+    assert not reader.keeps_batch
