@@ -40,6 +40,9 @@ def _remove_names() -> None:
                 delattr(module, name)
                 if name in getattr(module, "__all__", ()):
                     module.__all__.remove(name)
+    if hasattr(os, "process_cpu_count"):
+        # From Python 3.13 on, `os` chooses this at its import where there are no affinities.
+        setattr(os, "process_cpu_count", os.cpu_count)  # noqa: B010
 
 
 def _refuse(event: str, arguments: tuple[Any, ...]) -> None:
