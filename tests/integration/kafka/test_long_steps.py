@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import struct
 import sys
+from collections import Counter
 from functools import partial
 
 from logd.http.exposition import render
@@ -22,12 +23,17 @@ from tests.support.rights import ROOT
 CALLS_MAX = 10_000
 
 
-async def most_calls_in_a_turn(work, watch=sys.setprofile):
-    """Calls of Python and C functions, on the loop's thread. `sys.settrace` adds lines."""
-    counts = [0]
+async def most_calls_in_a_turn(work, watch=sys.setprofile, periodic=()):
+    """Calls of Python and C functions, on the loop's thread. `sys.settrace` adds lines.
+
+    Each of the `periodic` tasks has a count of its own: chance decides which of them share a turn.
+    """
+    counts, turn, loop = Counter(), 0, asyncio.get_running_loop()
 
     def count(_frame, event, _argument):
-        counts[-1] += event in ("call", "c_call", "line")
+        if event in ("call", "c_call", "line"):
+            current = asyncio.current_task(loop)
+            counts[turn, current if current in periodic else None] += 1
         return count
 
     task = asyncio.ensure_future(work())
@@ -35,11 +41,11 @@ async def most_calls_in_a_turn(work, watch=sys.setprofile):
     try:
         while not task.done():
             await asyncio.sleep(0)
-            counts.append(0)
+            turn += 1
     finally:
         watch(None)
     await task
-    return max(counts)
+    return max(counts.values())
 
 
 async def exchange(client, request):
@@ -108,8 +114,9 @@ async def large_requests(kafka, partitions, items):
 
 
 async def test_no_large_request_holds_the_loop(kafka):
+    measure = partial(most_calls_in_a_turn, periodic=asyncio.all_tasks())
     requests = await large_requests(kafka, partitions=600, items=3_000)
-    calls = {name: await most_calls_in_a_turn(work) for name, work in requests.items()}
+    calls = {name: await measure(work) for name, work in requests.items()}
     assert {name: most for name, most in calls.items() if most > CALLS_MAX} == {}
 
 
