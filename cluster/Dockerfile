@@ -2,7 +2,7 @@
 #   docker build -f cluster/Dockerfile -t logd .
 # Run it with `docker run --init`: process 1 ignores SIGTERM until it has installed a handler.
 
-ARG BASE=python:3.11-slim
+ARG BASE=python:3.14-slim
 
 FROM ${BASE} AS build
 # Debian packages for compiling the batch codec; empty: it stays pure Python.

@@ -54,7 +54,7 @@ services:
       context: ..
       dockerfile: cluster/Dockerfile
       args:
-        BASE: ${LOGD_BASE:-python:3.11-slim}
+        BASE: ${LOGD_BASE:-python:3.14-slim}
         COMPILER: ${LOGD_COMPILER-gcc libc6-dev}
         PIP_OPTIONS: ${LOGD_PIP_OPTIONS:-}
         PACKAGES: ${LOGD_PACKAGES:-}

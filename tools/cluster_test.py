@@ -321,7 +321,7 @@ def run(scratch: Path) -> None:
         if wheels:
             say("fetching wheels, so that containers need no registry")
             (source / "cluster" / "wheels").mkdir()
-            download_wheels(source / "cluster" / "wheels")
+            download_wheels(source / "cluster" / "wheels", base)
         cluster = Cluster(chosen, source, base, wheels)
         say(f"ready after {time.monotonic() - begun:.0f} s")
         try:

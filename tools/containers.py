@@ -21,10 +21,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-BASE = "python:3.11-slim"
-#: What the Python of the base image takes.
-PYTHON = "3.11"
+BASE = "python:3.14-slim"
 STAND_IN = "logd-stand-in:bookworm"
+PYTHON_OF = {BASE: "3.14", STAND_IN: "3.11"}
 DAEMON_START_S = 60.0
 DAEMON_STOP_S = 60.0
 PULL_S = 300
@@ -84,7 +83,7 @@ def base_image(chosen: Engine, scratch: Path) -> str:
     return STAND_IN
 
 
-def download_wheels(target: Path) -> None:
+def download_wheels(target: Path, base: str) -> None:
     """What the image needs from PyPI, as wheels for its Python; raises CannotRunError."""
     machine = platform.machine()
     platforms = [
@@ -93,7 +92,7 @@ def download_wheels(target: Path) -> None:
         f"manylinux_2_28_{machine}",
     ]
     command = [sys.executable, "-m", "pip", "download", "--quiet", "--disable-pip-version-check"]
-    command += ["--only-binary", ":all:", "--python-version", PYTHON, "--dest", str(target)]
+    command += ["--only-binary", ":all:", "--python-version", PYTHON_OF[base], "-d", str(target)]
     command += [word for name in platforms for word in ("--platform", name)]
     command += ["-c", str(ROOT / "constraints.txt"), *_requirements()]
     done = _run(command, os.environ, STEP_S)
