@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import sys
-from importlib.util import find_spec
+from importlib.machinery import PathFinder
 from pathlib import Path
 
 
@@ -24,7 +25,8 @@ def install_command(*packages: str) -> str:
         scope = ["--global"] if prefix.is_relative_to("/opt/pipx") else []
         return _join("pipx", "inject", *scope, prefix.name, *packages)
     pip = _join(python, "-m", "pip", "install", *packages)
-    if find_spec("pip"):
+    # Asked for pip, the import hook of setuptools would unload distutils.
+    if PathFinder.find_spec("pip"):
         return pip
     if "\nuv = " in _text(prefix / "pyvenv.cfg"):
         return _join("uv", "pip", "install", "--python", python, *packages)
@@ -39,7 +41,7 @@ def _text(path: Path) -> str:
 
 
 def _join(*words: str) -> str:
-    if sys.platform == "win32":
+    if os.name == "nt":
         # cmd.exe has no single quotes.
         return " ".join(f'"{word}"' if set(word) & set(" &()<>^") else word for word in words)
     return shlex.join(words)
