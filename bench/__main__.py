@@ -48,7 +48,7 @@ def _setting(text: str) -> tuple[str, int]:
 
 
 def _arguments() -> argparse.ArgumentParser:
-    about = "another revision, with its .venv, for the baseline lanes"
+    about = "another revision, for the baseline lanes"
     parser = parser_of("bench", __doc__, rounds=None, baseline=about)
     parser.add_argument("--full", action="store_true", help="every setting, for hours")
     parser.add_argument(

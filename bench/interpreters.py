@@ -7,11 +7,13 @@ import os
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 from bench import install
 
 ROOT = Path(__file__).resolve().parent.parent
+_VENV_PYTHON = ".venv/bin/python"
 
 
 @dataclass(frozen=True)
@@ -43,8 +45,9 @@ def of_peers(part: str = "clients") -> Interpreter:
 
 
 def of_checkout(folder: Path) -> Interpreter:
-    """Node, command line and client of another checkout."""
-    return Interpreter(folder / ".venv" / "bin" / "python", (folder, folder / "client"))
+    """Node, command line and client of another checkout. Without a `.venv`, on this Python."""
+    python = folder / _VENV_PYTHON
+    return Interpreter(python if python.exists() else own().executable, (folder, folder / "client"))
 
 
 def driving_checkout(folder: Path) -> Interpreter:
@@ -55,9 +58,13 @@ def driving_checkout(folder: Path) -> Interpreter:
 def checkout_argument(text: str) -> Path:
     """The value of `--baseline`."""
     folder = Path(text).resolve()
-    for needed in (folder / "client" / "logd_client", of_checkout(folder).executable):
-        if not needed.exists():
-            raise argparse.ArgumentTypeError(
-                f"{needed} is missing: name a checkout of this project in which `make demo` has run"
-            )
+    if not (client := folder / "client" / "logd_client").exists():
+        raise argparse.ArgumentTypeError(f"{client} is missing: name a checkout of this project")
+    # With the pure Python codec, the baseline would lose for that reason alone.
+    codec = folder / "client" / "logd_wire" / f"_speed{EXTENSION_SUFFIXES[0]}"
+    if not ((folder / _VENV_PYTHON).exists() or codec.exists()):
+        raise argparse.ArgumentTypeError(
+            f"{codec} is missing: run `{sys.executable} setup.py build_ext --inplace` "
+            f"in {folder}, or `make demo` to give it an environment of its own"
+        )
     return folder

@@ -1,11 +1,14 @@
 """The runner that the benchmarks share: options, turns, failures and the file of results."""
 
 import json
+import sys
+from importlib.machinery import EXTENSION_SUFFIXES
 from types import SimpleNamespace
 
 import pytest
 
 from bench.install import NotToBeHadError
+from bench.interpreters import of_checkout
 from bench.runner import Runner, appended, at_least, new_document, parser_of, running
 from bench.runs import RunError
 
@@ -70,3 +73,20 @@ def test_bad_options_are_refused(words):
     parser.add_argument("-s", type=at_least(0.1, float, most=10))
     with pytest.raises(SystemExit, match="2"):
         parser.parse_args(words.split())
+
+
+@pytest.mark.parametrize("has_venv", [False, True])
+def test_a_baseline_needs_its_own_python_or_a_codec_for_this_one(tmp_path, capsys, has_venv):
+    parser = parser_of("bench", "", rounds=1, baseline="another revision")
+    words = ["--baseline", str(tmp_path)]
+    (tmp_path / "client/logd_client").mkdir(parents=True)
+    with pytest.raises(SystemExit, match="2"):
+        parser.parse_args(words)
+    assert "build_ext --inplace" in capsys.readouterr().err
+    codec = f"client/logd_wire/_speed{EXTENSION_SUFFIXES[0]}"
+    added = tmp_path / (".venv/bin/python" if has_venv else codec)
+    added.parent.mkdir(parents=True)
+    added.touch()
+    python = of_checkout(parser.parse_args(words).baseline)
+    assert str(python.executable) == (str(added) if has_venv else sys.executable)
+    assert python.path == (tmp_path, tmp_path / "client")
